@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::json_option::JsonOutputArgs;
-use super::output_helpers::{self, json_instead};
+use super::output_formatting::{self, json_instead};
 use super::overwrite_protection::write_picture;
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
@@ -112,7 +112,7 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
 }
 
 fn table(comparison: &RunComparison) -> String {
-    let mut table = output_helpers::table([
+    let mut table = output_formatting::table([
         "METRIC",
         "CASE",
         "BEFORE",

@@ -9,7 +9,7 @@ use nix::unistd::Uid;
 
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
-use super::output_helpers::json_instead;
+use super::output_formatting::json_instead;
 use super::terminal::{self, hanging};
 use longhaul_core::formats;
 use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};

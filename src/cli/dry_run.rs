@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::json_option::JsonOutputArgs;
-use super::output_helpers::{self, json_instead};
+use super::output_formatting::{self, json_instead};
 use longhaul_agent::protocol::RowDiff;
 use longhaul_core::formats;
 use longhaul_network::intended::IntendedNetwork;
@@ -67,7 +67,7 @@ fn node_document(row: &Row, diff: &RowDiff) -> Value {
 }
 
 fn table(target: &ConnectedTestbed, rows: &[Row], compared: &[RowDiff]) -> String {
-    let mut table = output_helpers::table([
+    let mut table = output_formatting::table([
         "NODE",
         "BACKEND",
         "PATHS NOW",

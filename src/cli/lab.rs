@@ -11,7 +11,7 @@ use super::lab_exec::{self, ExecArgs};
 use super::lab_forward::ForwardArgs;
 use super::lab_name_args::LabNameArgs;
 use super::lab_programs::{self, ProgramsArgs};
-use super::output_helpers::{self, json_instead};
+use super::output_formatting::{self, json_instead};
 use longhaul_core::formats;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
 
@@ -156,7 +156,7 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         writeln!(out, "no lab is running")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut table = output_helpers::table(["NAME", "NODES", "SINCE", "PID", "MATRIX"]);
+    let mut table = output_formatting::table(["NAME", "NODES", "SINCE", "PID", "MATRIX"]);
     for lab in &labs {
         let info = lab.info();
         table.add_row([

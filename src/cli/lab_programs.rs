@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::json_option::JsonOutputArgs;
 use super::lab_name_args::LabNameArgs;
-use super::output_helpers::{self, json_instead};
+use super::output_formatting::{self, json_instead};
 use super::shared_args::{MatrixInputArgs, read_text};
 use longhaul_agent::process_control::leave_starter;
 use longhaul_core::formats;
@@ -247,7 +247,7 @@ pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<E
         )?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut table = output_helpers::table(["PROGRAM", "NODE", "STATE", "LOG"]);
+    let mut table = output_formatting::table(["PROGRAM", "NODE", "STATE", "LOG"]);
     for program in programs {
         let state = match (program.state, program.exit_code) {
             (ProgramState::Killed, _) => "killed".to_owned(),

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::json_option::JsonOutputArgs;
-use super::output_helpers;
+use super::output_formatting;
 use super::shell_completion;
 use longhaul_core::formats;
 use longhaul_experiment::kind_traits::PolicyDescriptor;
@@ -81,7 +81,7 @@ fn list(policies: &[PolicyDescriptor], out: &mut dyn Write) -> anyhow::Result<()
                 .map_or(kind, |known| known.title());
             writeln!(out, "{gap}{title}")?;
         }
-        output_helpers::policy(policy.name, policy.what, policy.parameters, out)?;
+        output_formatting::policy(policy.name, policy.what, policy.parameters, out)?;
     }
     Ok(())
 }

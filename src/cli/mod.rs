@@ -30,7 +30,7 @@ mod man_and_completions;
 pub mod matrix;
 mod measure;
 mod merge;
-mod output_helpers;
+mod output_formatting;
 mod overwrite_protection;
 mod panic;
 mod partition;

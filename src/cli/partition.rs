@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
-use super::output_helpers::json_instead;
+use super::output_formatting::json_instead;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::formats;

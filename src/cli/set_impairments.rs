@@ -9,7 +9,7 @@ use clap::{Arg, ArgGroup, ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
 
 use super::json_option::JsonOutputArgs;
-use super::output_helpers::json_instead;
+use super::output_formatting::json_instead;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::formats;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::kube::{KubeMatrixArgs, without_address};
-use super::output_helpers::{self, json_instead};
+use super::output_formatting::{self, json_instead};
 use super::status_links::LinkStatus;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::{hold, partition, set_impairments};
@@ -340,7 +340,7 @@ fn path_document(path: &RowPath, nodes: &[Node]) -> Value {
 }
 
 fn table(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> String {
-    let mut table = output_helpers::table([
+    let mut table = output_formatting::table([
         "NODE",
         "ADDRESS",
         "BACKEND",

@@ -28,11 +28,11 @@ pub(crate) const PURE: &[&str] = &[
     "src/dataplane/src/workload/rate_profile.rs",
     "src/dataplane/src/workload/service_time.rs",
     "src/external/src/balancing_protocol.rs",
-    "src/external/src/balancing/",
+    "src/external/src/balancing_protocol/",
     "src/external/src/error.rs",
     "src/external/src/common_messages.rs",
     "src/external/src/placement_protocol.rs",
-    "src/external/src/placement/",
+    "src/external/src/placement_protocol/",
     "src/external/src/conversation_replay.rs",
     "src/external/src/conversation_replay/",
     "src/experiment/src/plan/",
@@ -97,7 +97,11 @@ pub(crate) const PURE: &[&str] = &[
 
 /// Files that are exempt from the side-effect rule despite their directory, because they run
 /// programs in a lab.
-const LABS: [&str; 3] = ["lab/mod.rs", "lab/running.rs", "cluster/running.rs"];
+const LABS: [&str; 3] = [
+    "lab/mod.rs",
+    "lab/running_application.rs",
+    "cluster/run_trial.rs",
+];
 
 /// The only file in a pure module that may read files.
 const READS_FILES: &str = "src/formats/src/read.rs";

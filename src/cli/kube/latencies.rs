@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::KubeArgs;
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonReportArgs;
-use crate::cli::output_helpers::{self, to_json};
+use crate::cli::output_formatting::{self, to_json};
 use longhaul_core::formats;
 use longhaul_core::storage;
 use longhaul_core::units::Rtt;
@@ -116,7 +116,7 @@ fn table(rounds: &[PathRtt]) -> String {
         shown.sort_by_key(|round| std::cmp::Reverse(round.p50));
         shown.truncate(SHOWN_PATHS);
     }
-    let mut table = output_helpers::table(["FROM", "TO", "RTT P50 MS", "P99 MS", "LOST"]);
+    let mut table = output_formatting::table(["FROM", "TO", "RTT P50 MS", "P99 MS", "LOST"]);
     for round in shown {
         table.add_row([
             &round.from,

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::SplitRtt;
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonOutputArgs;
-use crate::cli::output_helpers::json_instead;
+use crate::cli::output_formatting::json_instead;
 use longhaul_core::formats;
 use longhaul_core::units::Span;
 use longhaul_matrix::DelayMatrix;

@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use super::external_formats;
 use super::input_notes::{noted, print_note};
 use super::worksheet_option::SheetArg;
-use crate::cli::output_helpers::stem;
+use crate::cli::output_formatting::stem;
 use crate::cli::terminal::EscapingWriter;
 use longhaul_core::storage;
 use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};

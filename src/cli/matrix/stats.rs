@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::MatrixSource;
 use crate::cli::json_option::JsonOutputArgs;
-use crate::cli::output_helpers::json_instead;
+use crate::cli::output_formatting::json_instead;
 use longhaul_core::formats;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;

@@ -14,7 +14,7 @@ use clap::{ArgGroup, Args};
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::matrix::{SplitRtt, example_matrix, print_note};
-use super::output_helpers;
+use super::output_formatting;
 use super::shared_args::read_text;
 use super::shell_completion;
 use super::workloads::{ObjectiveArgs, Options, Outputs, TrafficSourceArgs, run_place};
@@ -55,7 +55,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(after_help = "\
 Examples:
   longhaul place --example --explain
-  longhaul place -t traffic.csv -m trade.csv --capacities nodes.yaml -s services.yaml
+  longhaul place -t traffic.csv -m net.csv -s app.yaml --capacities nodes.yaml
   longhaul place --example --plot placement.svg
   longhaul place --example --program python3 policies/place.py
   longhaul place --kube --namespace shop --pin front
@@ -152,7 +152,7 @@ pub(super) struct PlaceArgs {
 pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if args.list {
         for policy in policies() {
-            output_helpers::policy(policy.name, policy.what, policy.parameters, out)?;
+            output_formatting::policy(policy.name, policy.what, policy.parameters, out)?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -187,7 +187,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         problem: &problem,
         initial: start(&problem),
     };
-    if !output_helpers::json_instead(&args.json, out, formats::PLACE, || {
+    if !output_formatting::json_instead(&args.json, out, formats::PLACE, || {
         answer.document(args.explain)
     })? {
         out.write_all(answer.text(args.explain).as_bytes())?;

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::rate_trace::{self, RateTrace};
 use crate::cli::matrix::{SplitRtt, noted, print_note};
-use crate::cli::output_helpers::stem;
+use crate::cli::output_formatting::stem;
 use crate::cli::shared_args::LinkSharingArgs;
 use longhaul_core::sheet::text_decoding::decode;
 use longhaul_core::topology::NodeName;

@@ -20,7 +20,7 @@ use super::exit_codes::{exit_code, yes_or_no};
 use super::hold;
 use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
-use super::output_helpers::backends;
+use super::output_formatting::backends;
 use super::shared_args::{DelayLineArgs, NodeBackendArgs};
 use super::signal_queue::SignalQueue;
 use super::testbed_selection::TestbedSelectionArgs;

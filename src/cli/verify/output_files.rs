@@ -8,7 +8,7 @@ use serde_json::json;
 use super::VerifyArgs;
 use super::run_verification::VerifyResult;
 use crate::cli::measure::missing_suffix;
-use crate::cli::output_helpers::backends;
+use crate::cli::output_formatting::backends;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::host_info;
 use longhaul_core::storage;

@@ -24,7 +24,7 @@ use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonReportArgs;
 use crate::cli::matrix::{SplitRtt, print_note};
 use crate::cli::shared_args::read_text;
-use crate::cli::{output_helpers, place, shell_completion};
+use crate::cli::{output_formatting, place, shell_completion};
 use longhaul_core::formats;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::sanitize::shown_path;
@@ -477,7 +477,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
         document["moves"][index]["discards"] = json!(check.discards);
     }
     args.json
-        .write(|| output_helpers::to_json(formats::MOVES, document))?;
+        .write(|| output_formatting::to_json(formats::MOVES, document))?;
     let is_complete = if args.dry_run {
         checks.iter().all(|check| check.refusal.is_none())
     } else {

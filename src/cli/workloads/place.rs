@@ -19,7 +19,7 @@ use longhaul_rescheduler::workload_locations::WorkloadLocations;
 use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::matrix::print_note;
-use crate::cli::{output_helpers, overwrite_protection};
+use crate::cli::{output_formatting, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
@@ -90,7 +90,7 @@ pub(in crate::cli) fn run(
     }
     let advice = PlacementAdvice::new(args, &args.kubectl()?, options)?;
     let found = &advice.recommendation;
-    if !output_helpers::json_instead(outputs.json, out, formats::RECOMMENDATION, || {
+    if !output_formatting::json_instead(outputs.json, out, formats::RECOMMENDATION, || {
         advice.document()
     })? {
         advice.print(out)?;
@@ -110,7 +110,7 @@ pub(in crate::cli) fn run(
         }
         storage::write(
             &folder.join(SAVED),
-            output_helpers::to_json(formats::RECOMMENDATION, advice.document()),
+            output_formatting::to_json(formats::RECOMMENDATION, advice.document()),
         )?;
     }
     if let Some(file) = outputs.plot {

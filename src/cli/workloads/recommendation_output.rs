@@ -9,7 +9,7 @@ use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::{Value, json};
 
 use super::place::PlacementAdvice;
-use crate::cli::output_helpers;
+use crate::cli::output_formatting;
 use crate::cli::terminal::hanging;
 
 /// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
@@ -216,7 +216,7 @@ fn print_moves(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {
     if found.moves.is_empty() {
         return writeln!(out, "No moves are recommended.");
     }
-    let mut table = output_helpers::table(["WORKLOAD", "FROM", "TO", "GAIN", "CUMULATIVE"]);
+    let mut table = output_formatting::table(["WORKLOAD", "FROM", "TO", "GAIN", "CUMULATIVE"]);
     for (step, detail) in steps(found) {
         table.add_row([
             &step.workload,

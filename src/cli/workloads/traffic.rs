@@ -16,7 +16,7 @@ use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::matrix::print_note;
-use crate::cli::{output_helpers, overwrite_protection};
+use crate::cli::{output_formatting, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::storage;
@@ -53,7 +53,7 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
     let (namespace, traffic, locations) = observe(&args.namespace)?;
     traffic.notes.iter().for_each(|note| print_note(note));
     let is_piped = args.output.as_deref().is_some_and(storage::is_output);
-    if !output_helpers::json_instead(&args.json, out, formats::TRAFFIC, || {
+    if !output_formatting::json_instead(&args.json, out, formats::TRAFFIC, || {
         document(&namespace, &traffic, &locations)
     })? && !is_piped
     {
@@ -152,7 +152,7 @@ fn table(traffic: &TrafficGraph, locations: &WorkloadLocations) -> String {
     let columns: Vec<usize> = (0..header.len())
         .filter(|column| rows.iter().any(|row| row[*column].is_some()))
         .collect();
-    let mut table = output_helpers::table(columns.iter().map(|column| header[*column]));
+    let mut table = output_formatting::table(columns.iter().map(|column| header[*column]));
     for row in &rows {
         table.add_row(
             columns

@@ -296,7 +296,7 @@ impl DomainManager {
             ManagerInput::Time => self.tick(now, &mut raft_outputs, out),
             ManagerInput::Kept(number) => self.consensus.kept(number, &mut raft_outputs),
             ManagerInput::Packet(from, bytes) => {
-                self.receive(now, from, &bytes, &mut raft_outputs, out)
+                self.receive(now, from, &bytes, &mut raft_outputs, out);
             }
         }
         self.handle_raft_outputs(now, raft_outputs, out);
@@ -486,10 +486,10 @@ impl DomainManager {
                     self.send(to, &ManagerPacket::Gossip(gossip), out);
                 }
                 GossipOutput::Joined(domain) => {
-                    out.push(ManagerOutput::Event(ManagerEvent::Joined { domain }))
+                    out.push(ManagerOutput::Event(ManagerEvent::Joined { domain }));
                 }
                 GossipOutput::Gone(domain) => {
-                    out.push(ManagerOutput::Event(ManagerEvent::Gone { domain }))
+                    out.push(ManagerOutput::Event(ManagerEvent::Gone { domain }));
                 }
             }
         }

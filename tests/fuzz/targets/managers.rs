@@ -113,7 +113,7 @@ impl Trio {
                         .at(self.managers[node].wake_at(), Next::Wake(node));
                 }
                 Next::Packet(from, to, bytes) => {
-                    self.take(now, to, ManagerInput::Packet(from, bytes))
+                    self.take(now, to, ManagerInput::Packet(from, bytes));
                 }
                 Next::Kept(node, number) => self.take(now, node, ManagerInput::Kept(number)),
             }

@@ -28,12 +28,12 @@ use longhaul_tc::{self as tc, KernelTc, PreparedChange, TcError, TrafficControl}
 
 struct AppliedImpairments {
     row: Row,
-    mode: ImpairmentInstallMode,
+    mode: InstallMode,
 }
 
 /// How rows are installed.
 #[derive(Clone)]
-struct ImpairmentInstallMode {
+struct InstallMode {
     chosen: BackendDecision,
     /// True for the steps of a timeline.
     is_replayed: bool,
@@ -51,7 +51,7 @@ pub(super) struct ShapedInterface {
     applied: Option<AppliedImpairments>,
     /// Kernel objects prepared for a replay whose first step is not due yet.
     device: KernelState,
-    replay_mode: Option<ImpairmentInstallMode>,
+    replay_mode: Option<InstallMode>,
     /// True if netem's drop counters include intended losses of any row since the last clear.
     drops_unknown: bool,
     prepared: Option<(Row, PreparedChange)>,
@@ -142,7 +142,7 @@ impl ShapedInterface {
             .clone()
     }
 
-    fn set_applied(&mut self, row: Row, mode: ImpairmentInstallMode) {
+    fn set_applied(&mut self, row: Row, mode: InstallMode) {
         if row.has_common_queue() {
             MAY_BATCH.store(false, Ordering::Relaxed);
         }
@@ -159,7 +159,7 @@ impl ShapedInterface {
 
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
     /// addresses.
-    fn extend(&self, row: &Row, mode: &ImpairmentInstallMode) -> Row {
+    fn extend(&self, row: &Row, mode: &InstallMode) -> Row {
         let mut row = self
             .link
             .as_ref()
@@ -202,28 +202,21 @@ impl ShapedInterface {
         Ok(chosen)
     }
 
-    fn mode_for_row(
-        &mut self,
-        row: &Row,
-        choice: BackendChoice,
-    ) -> Result<ImpairmentInstallMode, NodeError> {
-        Ok(ImpairmentInstallMode {
+    fn mode_for_row(&mut self, row: &Row, choice: BackendChoice) -> Result<InstallMode, NodeError> {
+        Ok(InstallMode {
             chosen: self.choose(choice, |chooser| chooser.for_row(row))?,
             is_replayed: false,
         })
     }
 
-    fn mode_for_timeline(
-        &mut self,
-        order: &ReplayRequest,
-    ) -> Result<ImpairmentInstallMode, NodeError> {
-        Ok(ImpairmentInstallMode {
+    fn mode_for_timeline(&mut self, order: &ReplayRequest) -> Result<InstallMode, NodeError> {
+        Ok(InstallMode {
             chosen: self.choose(order.backend, |chooser| chooser.for_timeline(order))?,
             is_replayed: true,
         })
     }
 
-    fn replay_mode(&self) -> Result<ImpairmentInstallMode, NodeError> {
+    fn replay_mode(&self) -> Result<InstallMode, NodeError> {
         self.replay_mode.clone().ok_or(NodeError::NotPrepared)
     }
 
@@ -430,7 +423,7 @@ impl ShapedInterface {
     fn dry_run(
         &mut self,
         order: &ReplayRequest,
-        mode: &ImpairmentInstallMode,
+        mode: &InstallMode,
     ) -> Result<Vec<usize>, NodeError> {
         let abilities = self.abilities();
         if order.steps.is_empty() {

@@ -92,7 +92,7 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     for (name, measurement) in selected(&args.only) {
         match measurement {
             ProxyBenchmark::Decisions => {
-                run.add(&name, balancer_decision_time::measure(policy, repeat))
+                run.add(&name, balancer_decision_time::measure(policy, repeat));
             }
             ProxyBenchmark::Footprint => {
                 let slices = measure_footprint(args, policy, repeat, &progress);

@@ -81,7 +81,7 @@ impl Trio {
                     }
                 }
                 SimEvent::Packet(from, to, bytes) => {
-                    self.take(to, ManagerInput::Packet(from, bytes))
+                    self.take(to, ManagerInput::Packet(from, bytes));
                 }
                 SimEvent::Kept(node, number) => self.take(node, ManagerInput::Kept(number)),
             }

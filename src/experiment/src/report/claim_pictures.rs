@@ -6,7 +6,7 @@ use longhaul_report::number;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, Picture, ThresholdLine};
 
-use super::page_helpers::{bar, capital, figure, heights, marks};
+use super::page_blocks::{bar, capital, figure, heights, marks};
 use super::results::RunResults;
 use super::sweep;
 use super::verdict::method;

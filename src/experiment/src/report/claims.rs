@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
 use super::claim_pictures;
-use super::page_helpers::{section as titled, table};
+use super::page_blocks::{section as titled, table};
 use super::results::RunResults;
 use super::verdict::{JudgedClaim, Verdict, explain_assumptions};
 

@@ -6,7 +6,7 @@ use longhaul_report::page::{Block, Cell, CellStyle, PageTable};
 use longhaul_report::statistics::quantile;
 use longhaul_report::{HeatMap, HeatMapKind, number};
 
-use super::page_helpers::{figure, table};
+use super::page_blocks::{figure, table};
 
 #[derive(Debug, Clone)]
 pub(super) struct TopologyDelays {

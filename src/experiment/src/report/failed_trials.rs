@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::page_helpers::{capital, counted, section, table};
+use super::page_blocks::{capital, counted, section, table};
 use super::results::RunResults;
 use crate::lab::fault_tables::{FaultRow, OperationOutcome, OperationRow};
 use crate::plan::TrialId;

@@ -1,6 +1,6 @@
 //! [`FigureInput`]: the plan and trials from which an experiment kind draws its figures.
 
-use super::page_helpers::counted;
+use super::page_blocks::counted;
 use super::results::{TrialTables, cells};
 use crate::run::PointDescription;
 use longhaul_matrix::DelayMatrix;

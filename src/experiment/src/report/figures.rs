@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::omitted_data_marks::{IncompleteChartPoints, separate, unanswered};
-use super::page_helpers::{capital, figure, is_wide, mean_point, picture};
+use super::page_blocks::{capital, figure, is_wide, mean_point, picture};
 use super::results::{MissingValues, RunResults};
 use super::sweep_values::NumericSweepValues;
 use super::trial_counts::TrialCounts;

@@ -22,8 +22,8 @@ mod figures;
 mod metrics_csv;
 mod omitted_data_marks;
 mod overview;
+mod page_blocks;
 mod page_builder;
-mod page_helpers;
 mod results;
 #[doc(hidden)]
 pub mod run_comparison;
@@ -41,7 +41,7 @@ mod verdict;
 
 pub use failed_trials::failure_picture;
 pub use figure_input::FigureInput;
-pub use page_helpers::{
+pub use page_blocks::{
     capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis,
 };
 pub use results::RunMetadata;

@@ -1,6 +1,6 @@
 //! Keeps line charts from misleading: marks what a mean leaves out, and separates categories.
 
-use super::page_helpers::counted;
+use super::page_blocks::counted;
 use super::results::RunResults;
 use super::trial_counts::TrialCounts;
 use longhaul_report::plot::{Line, LinePoint};

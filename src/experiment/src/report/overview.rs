@@ -8,7 +8,7 @@ use longhaul_report::page::{Block, Cell, CellStyle, PageTable};
 use longhaul_report::plot::{Axis, BarChart, BarGroup, BoxPlot, BoxSeries};
 use longhaul_report::statistics::TrialValues;
 
-use super::page_helpers::{self, bar, capital, counted, is_wide, marks};
+use super::page_blocks::{self, bar, capital, counted, is_wide, marks};
 use super::results::RunResults;
 use super::top_strategies::MAX_PICTURED;
 
@@ -117,7 +117,7 @@ pub(super) fn by_topology(
         metric.heading(),
         results.description.repetitions
     );
-    page_helpers::table(caption, &head, rows.collect())
+    page_blocks::table(caption, &head, rows.collect())
 }
 
 /// Returns the strategy with the best mean at a sweep point, and whether its lead is significant:
@@ -188,7 +188,7 @@ pub(super) fn figure(
     // A logarithmic axis cannot show zero.
     if !metric.is_percent() && is_wide(&values) && !values.contains(&0.0) {
         let picture = wide(results, point, metric, &cells, &values);
-        return page_helpers::figure(&name, caption, picture);
+        return page_blocks::figure(&name, caption, picture);
     }
     let groups: Vec<BarGroup> = cells
         .iter()
@@ -219,7 +219,7 @@ pub(super) fn figure(
         categories: Vec::new(),
         bounds: Vec::new(),
     };
-    page_helpers::figure(&name, caption, picture)
+    page_blocks::figure(&name, caption, picture)
 }
 
 /// Returns the common value if there are several values and all are equal.

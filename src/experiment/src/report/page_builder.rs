@@ -14,7 +14,7 @@ use super::claims;
 use super::delay_heat_maps::{self, TopologyDelays};
 use super::figures;
 use super::overview;
-use super::page_helpers::{counted, section, table};
+use super::page_blocks::{counted, section, table};
 use super::results::{RunResults, TrialTables};
 use super::shared_links_section;
 use super::simulation_comparison;

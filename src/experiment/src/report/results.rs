@@ -15,7 +15,7 @@ use longhaul_report::number;
 use longhaul_report::statistics::{TrialValues, interval_words};
 
 use super::bimodal_detection::modes;
-use super::page_helpers::counted;
+use super::page_blocks::counted;
 
 /// The results of a possibly unfinished run.
 #[derive(Debug, Clone)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::page_helpers::{figure, picture, section as titled, table, tops};
+use super::page_blocks::{figure, picture, section as titled, table, tops};
 use super::results::TrialTables;
 use crate::lab::{EventTimingRow, LinkTrafficRow};
 use crate::run::PointDescription;

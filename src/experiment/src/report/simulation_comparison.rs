@@ -5,7 +5,7 @@ use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, CellStyle, Section};
 use longhaul_report::statistics::MeanEstimate;
 
-use super::page_helpers::{section as titled, table};
+use super::page_blocks::{section as titled, table};
 use super::results::{RunResults, cells};
 use super::trial_counts::TrialCounts;
 

@@ -10,7 +10,7 @@ use longhaul_report::plot::{Axis, GridCell, GridChart, LineChart};
 
 use super::figures;
 use super::overview::{best, cell};
-use super::page_helpers::{self, capital, wide_axis};
+use super::page_blocks::{self, capital, wide_axis};
 use super::results::RunResults;
 use super::sweep_values::NumericSweepValues;
 
@@ -157,7 +157,7 @@ fn grid(
         first.varied[1].0,
         first.varied[0].0
     );
-    page_helpers::figure(
+    page_blocks::figure(
         name,
         caption,
         against_two(results, metric, subtitle, points),
@@ -322,7 +322,7 @@ fn table(results: &RunResults, metric: &MetricDescription) -> PageTable {
         "{} at every point: mean ± half of the 95 % interval",
         metric.heading()
     );
-    page_helpers::table(caption, &head, rows.collect())
+    page_blocks::table(caption, &head, rows.collect())
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::run::PointDescription;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
-use super::page_helpers::{section as titled, table};
+use super::page_blocks::{section as titled, table};
 use super::results::TrialTables;
 
 /// How a quantity is aggregated over several trials.

@@ -120,7 +120,7 @@ fn classify(key: &str) -> Option<(BandwidthKey, Option<DeclaredUnit>)> {
             "" | "host" | "rate" | "speed" => {}
             _ => {
                 has_other_words |=
-                    !matches!(DeclaredUnit::from_name(word), Some(DeclaredUnit::Rate(_)))
+                    !matches!(DeclaredUnit::from_name(word), Some(DeclaredUnit::Rate(_)));
             }
         }
     }

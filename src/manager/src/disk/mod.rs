@@ -102,7 +102,8 @@ impl StateFile {
                     record.vote = vote.map_err(|reason| anyhow::anyhow!("{path}: {reason}"))?;
                 }
                 None => {
-                    opened.renamed = legacy_upgrade::upgrade(&opened.disk.path, group, &mut record)?
+                    opened.renamed =
+                        legacy_upgrade::upgrade(&opened.disk.path, group, &mut record)?;
                 }
             }
             opened.records.push(record);

@@ -61,7 +61,7 @@ impl KernelTc {
                 tables.set_service(*profile, *block, Some(*verdicts))?;
             }
             (KernelObjectKey::Service(profile, block), None) => {
-                tables.set_service(*profile, *block, None)?
+                tables.set_service(*profile, *block, None)?;
             }
             (
                 KernelObjectKey::Program,

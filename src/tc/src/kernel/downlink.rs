@@ -141,7 +141,7 @@ impl KernelTc {
 fn configure(delay_line: &DelayLine, setting: &KernelObjectConfig) -> Result<(), TcError> {
     match setting {
         KernelObjectConfig::Downlink(link) => {
-            delay_line.set_incoming(Some(*link), &BTreeMap::new())?
+            delay_line.set_incoming(Some(*link), &BTreeMap::new())?;
         }
         KernelObjectConfig::Incoming(link, paths) => delay_line.set_incoming(*link, paths)?,
         _ => {}

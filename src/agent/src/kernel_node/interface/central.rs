@@ -1,6 +1,6 @@
 //! Connects the interface of a lab's node to the central line and its links.
 
-use super::{ImpairmentInstallMode, NodeError, ShapedInterface};
+use super::{InstallMode, NodeError, ShapedInterface};
 use crate::central_line::CentralLineAccess;
 use longhaul_shaping::{Backend, Row};
 use longhaul_tc::{ApplyError, CentralLine, KernelTc};
@@ -14,7 +14,7 @@ impl ShapedInterface {
     pub(super) fn central_line(
         &self,
         row: &Row,
-        mode: &ImpairmentInstallMode,
+        mode: &InstallMode,
     ) -> Result<Option<CentralLine>, NodeError> {
         if row.shared_links().is_some() && self.central().is_none() {
             return Err(NodeError::NoCentralLine);
@@ -30,7 +30,7 @@ impl ShapedInterface {
     pub(super) fn with_links<T>(
         &mut self,
         row: &Row,
-        mode: &ImpairmentInstallMode,
+        mode: &InstallMode,
         install: impl FnOnce(&mut KernelTc) -> Result<T, ApplyError>,
     ) -> Result<T, NodeError> {
         let central = self.central_line(row, mode)?;
