@@ -120,7 +120,7 @@ pub(super) struct CiArgs {
     /// Output directory for ci.json, junit.xml, measure.json and the logs of a lab's programs
     #[arg(long = "output", short, alias = "out", value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Leave the project running at the end, without delays
+    /// Leave the Compose project running at the end, with its delays removed
     #[arg(long)]
     keep: bool,
     /// Also remove the project's volumes, if this command created the project

@@ -72,7 +72,7 @@ fn table(target: &ConnectedTestbed, rows: &[Row], compared: &[RowDiff]) -> Strin
         "BACKEND",
         "PATHS NOW",
         "DESIRED",
-        "ADDED",
+        "ADDRESSES ADDED",
         "CHANGED",
         "REMOVED",
         "OPERATIONS",

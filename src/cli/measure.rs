@@ -103,12 +103,7 @@ fn measure_now(args: &MeasureArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     )?;
     drop(awake);
     progress.finish();
-    if args.require_delays
-        && result
-            .statuses
-            .iter()
-            .all(|status| status.backend.is_none())
-    {
+    if args.require_delays && result.lacks_delays() {
         result.comparison.verdict = longhaul_measure::Verdict::Fail;
     }
     print(&result, out)?;

@@ -305,7 +305,7 @@ fn rejects_bad_applications() {
          "graph.yaml:2:1: unknown field `services`, expected one of apiVersion, nodes"),
         ("rate: 10/s, stages: [{for: 10s, to: 20/s}]", "mix: {get: 1}", "plan.yaml:12:9: a load needs either `rate` or `trace`"),
         ("rate: 10/s, stages: [{for: 10s, to: 20/s}]", "trace: work.csv",
-         "plan.yaml:12:17: a trace's work time applies only to balancing experiments; in rescheduling, `service: {time: …}` sets the processing time of all services"),
+         "plan.yaml:12:17: a processing time in a trace applies only to balancing experiments; in rescheduling, `service: {time: …}` sets the processing time of all services"),
         ("rate: 10/s, stages: [{for: 10s, to: 20/s}]", "trace: kinds.csv, mix: {get: 1}",
          "plan.yaml:12:33: mix applies only to traces without the column `request`"),
     ]);

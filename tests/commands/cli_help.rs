@@ -183,6 +183,8 @@ fn usage_errors_are_helpful() {
         (&["verfy"][..], "tip: a similar subcommand exists: 'verify'"),
         (&["up", "net.csv"], "`longhaul lab up`"),
         (&["exec", "a", "--", "ls"], "`longhaul lab exec NODE"),
+        (&["delay"], "`longhaul apply`"),
+        (&["heal", "--all"], "ends all partitions"),
         (&["init"], "`longhaul example DIR`"),
         (&["set", "a", "b", "--latency", "5ms"], "tip: use --delay"),
         (&["apply", "--latency=5ms"], "`longhaul set FROM TO --delay"),

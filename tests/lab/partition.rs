@@ -143,6 +143,7 @@ fn commands_name_what_they_replace() {
     };
     let removed = "partitions and manual overrides from `set` are removed";
     lab.run("partition a b");
+    assert!(notes("apply net.csv --dry-run").contains("would be removed"));
     assert!(notes("apply net.csv").contains(removed));
     lab.send("a", "b");
     assert_eq!(lab.received("b"), 1);
@@ -162,4 +163,29 @@ fn verdict_does_not_claim_delays_that_were_not_measured() {
         text.contains("PASS for the intended loss only; no delay was judged"),
         "{text}"
     );
+}
+
+#[test]
+fn rules_do_not_count_as_required_delays() {
+    let lab = Lab::start();
+    let has_no_delays = || {
+        let output = lab.0.run(&["measure", "--require-delays", "--probes", "3"]);
+        let text = String::from_utf8_lossy(&output.stdout);
+        let has_note = text.contains("note: no delays are applied");
+        assert!(!has_note || output.status.code() == Some(1), "{output:?}");
+        has_note
+    };
+    lab.run("partition a b");
+    assert!(!has_no_delays());
+    for command in ["heal", "set --clear", "partition a b", "set a b --loss 1%"] {
+        lab.run("clear");
+        lab.run(command);
+        assert!(has_no_delays(), "{command}");
+    }
+    lab.run("set a b --delay 5ms");
+    assert!(!has_no_delays());
+    lab.0
+        .write("zero.csv", ",a,b,c\na,0,0,0\nb,0,0,0\nc,0,0,0\n");
+    lab.run("apply zero.csv");
+    assert!(!has_no_delays());
 }

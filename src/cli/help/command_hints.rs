@@ -19,7 +19,11 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
         "init" => "`longhaul example DIR` writes starter files, and `longhaul plan new` a plan",
         "logs" => "`longhaul lab programs` shows where the output of a lab's programs is",
         "test" => "to run a test command with delays, use `longhaul ci`",
-        "list" => "to list the running labs, use `longhaul lab list`",
+        "delay" | "latency" => {
+            "to apply a delay matrix, use `longhaul apply`; to change one path, `longhaul set`"
+        }
+        "ping" => "to probe every path, use `longhaul measure`",
+        "list" | "ls" => "to list the running labs, use `longhaul lab list`",
         "check" => "to check a file, use `longhaul matrix check` or `longhaul plan check`",
         "reset" => "to remove all delays, use `longhaul clear`",
         "version" => "use `longhaul --version`",
@@ -54,6 +58,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         (["lab", "exec" | "run"], word) if !word.starts_with('-') => {
             "put `--` before the command to run"
         }
+        (["heal", ..], "--all") => "without arguments, `longhaul heal` ends all partitions",
         (["lab", "up"], "-d") => "use --detach",
         (_, "--lab") => "to choose one of several running labs, use --name",
         _ => return None,

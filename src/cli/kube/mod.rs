@@ -54,7 +54,7 @@ pub(super) struct KubeMatrixArgs {
     /// Delay only the traffic between the nodes' own IP addresses, and leave pod traffic undelayed
     #[arg(long, conflicts_with = "remote")]
     nodes_only: bool,
-    /// Network delay between pods in the same region, if the matrix does not specify one
+    /// One-way delay between Kubernetes pods in the same region, if the matrix does not specify one
     #[arg(
         long = "local-delay",
         alias = "within",

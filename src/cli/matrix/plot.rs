@@ -55,6 +55,11 @@ pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
         heat_map(&HeatMap::from_matrix(&args.title, &stem, matrix))
     };
     write_picture(&args.output, &svg, args.scale)?;
-    writeln!(out, "{}: {} nodes", shown_path(&args.output), matrix.len())?;
+    writeln!(
+        out,
+        "wrote {} ({} nodes)",
+        shown_path(&args.output),
+        matrix.len()
+    )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -74,8 +74,8 @@ pub(super) struct PlaceArgs {
     /// Use the built-in example: 27 services on nine nodes
     #[arg(long, conflicts_with_all = ["traffic", "delays", "nodes", "services", "from"])]
     example: bool,
-    /// Table of the bytes sent between services, with the columns from,to,request,response (or
-    /// `stress`, the mean of the last two)
+    /// Table of the bytes sent between services, with the columns from,to,request,response, or
+    /// from,to,stress (the mean of request and response)
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     traffic: Option<PathBuf>,
     /// Matrix of one-way delays between the nodes, in any supported format

@@ -97,6 +97,22 @@ fn path_name_width(screen: &ViewState, round: &MeasurementRound, width: u16) -> 
             .min(spare)
 }
 
+/// Shortens `from→to` to `width` characters, so that a part of each name remains.
+fn shorten_path_name(name: &str, width: usize) -> String {
+    let Some((from, to)) = name.split_once('→') else {
+        return truncate(name, width);
+    };
+    let available = width.saturating_sub(1);
+    let from = truncate(
+        from,
+        available
+            .saturating_sub(to.chars().count())
+            .max(available / 2),
+    );
+    let to = truncate(to, available.saturating_sub(from.chars().count()));
+    format!("{from}→{to}")
+}
+
 /// Breaks a comma-separated list into lines of at most `width` characters.
 fn wrap_list(list: &str, width: u16) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
@@ -191,7 +207,7 @@ fn list_line(
     name_width: usize,
 ) -> String {
     let comparison = &round.comparison;
-    let name = truncate(&path_name(&screen.names, path), name_width);
+    let name = shorten_path_name(&path_name(&screen.names, path), name_width);
     if comparison.lacks(path) {
         return format!("!{name:name_width$} a node is missing");
     }
@@ -417,7 +433,13 @@ mod tests {
         assert!(
             drawn(&screen, (80, 12), ColourSupport::None)
                 .0
-                .contains("!Frankfurt-am…")
+                .contains("!Frankfurt…→n2")
+        );
+        assert_eq!(shorten_path_name("virginia→singapore", 13), "virgi…→singa…");
+        assert_eq!(shorten_path_name("n1→singapore-south", 13), "n1→singapore…");
+        assert_eq!(
+            wrap_list("6 paths, 0 lost, 2 cut", 16),
+            ["6 paths, 0 lost,", "2 cut"]
         );
         assert!(
             drawn(&screen, (200, 12), ColourSupport::None)

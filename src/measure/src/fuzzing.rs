@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::icmp_echo::{EchoKind, IpFamily, ProbeId, parse, request, trailing_probe};
 use super::icmp_prober::record;
+use super::icmp_socket::SocketEvent;
 use super::probe::{ReceivedProbe, SentProbe};
 use super::probe_log::ProbeLog;
 use super::probe_schedule::ProbeSequenceNumber;
-use super::raw_socket::SocketEvent;
 
 const RUN: u64 = 7;
 

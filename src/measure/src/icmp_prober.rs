@@ -15,11 +15,11 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
 use super::icmp_echo::{EchoKind, IpFamily, ProbeId, request};
+use super::icmp_socket::{IcmpSocket, SocketEvent, SocketKind, realtime_ns};
 use super::probe::{MAX_LATE, MAX_PROBES, MAX_RUN, ProbeError, ProbeReport, ProbeRequest, Prober};
 use super::probe_log::ProbeLog;
 use super::probe_schedule::{ProbePattern, ProbeSequenceNumber, ScheduledProbe};
-use super::raw_socket::{RawSocket, SocketEvent, SocketKind, realtime_ns};
-use super::stop_signal::{StopPhase, StopSignal};
+use super::stop_signal::{MeasurementPhase, StopSignal};
 use super::thread_priority;
 
 /// Interval between `Finished` messages to a peer.
@@ -172,7 +172,7 @@ impl Drop for TimerSlackGuard {
 }
 
 /// Opens a socket for each address family in use.
-fn open_sockets(addresses: &[IpAddr], access: SocketKind) -> Result<Vec<RawSocket>, ProbeError> {
+fn open_sockets(addresses: &[IpAddr], access: SocketKind) -> Result<Vec<IcmpSocket>, ProbeError> {
     [IpFamily::V4, IpFamily::V6]
         .into_iter()
         .filter(|family| {
@@ -180,7 +180,7 @@ fn open_sockets(addresses: &[IpAddr], access: SocketKind) -> Result<Vec<RawSocke
                 .iter()
                 .any(|ip| IpFamily::from_address(*ip) == *family)
         })
-        .map(|family| RawSocket::open(family, access))
+        .map(|family| IcmpSocket::open(family, access))
         .collect()
 }
 
@@ -222,10 +222,10 @@ impl ProbeBurst {
 
 struct ProbeRun<'a> {
     order: &'a ProbeRequest,
-    sockets: Vec<RawSocket>,
+    sockets: Vec<IcmpSocket>,
     ledger: ProbeLog,
     stop: &'a StopSignal,
-    phase: StopPhase,
+    phase: MeasurementPhase,
     start: Instant,
     is_batched: bool,
 }
@@ -251,7 +251,7 @@ impl<'a> ProbeRun<'a> {
             sockets,
             ledger,
             stop,
-            phase: StopPhase::Planned,
+            phase: MeasurementPhase::Planned,
             start: common_start(order)?,
             is_batched: false,
         })
@@ -351,7 +351,7 @@ impl<'a> ProbeRun<'a> {
 
     /// Waits for probes in flight after an early stop, so that they do not count as lost.
     fn receive_in_flight(&mut self) -> Result<(), ProbeError> {
-        self.phase = StopPhase::Finishing;
+        self.phase = MeasurementPhase::Finishing;
         let until = Instant::now() + one_way(self.order.grace).as_duration();
         self.wait_until(until, ProbeLog::complete)
     }
@@ -359,7 +359,7 @@ impl<'a> ProbeRun<'a> {
     fn into_report(mut self) -> ProbeReport {
         self.drain_all();
         let heard_until_ns = realtime_ns().saturating_sub(one_way(self.order.grace).as_nanos());
-        let unread = self.sockets.iter().map(RawSocket::unread).sum();
+        let unread = self.sockets.iter().map(IcmpSocket::unread).sum();
         self.ledger.into_report(heard_until_ns, unread)
     }
 

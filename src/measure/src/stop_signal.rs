@@ -9,8 +9,8 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll, ppoll};
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::sys::time::TimeSpec;
 
+use super::icmp_socket::IcmpSocket;
 use super::probe::ProbeError;
-use super::raw_socket::RawSocket;
 
 /// Ends a running measurement from another thread. Clones stop the same run.
 #[derive(Debug, Clone)]
@@ -60,11 +60,11 @@ impl StopSignal {
     /// `phase`. Returns `true` if there is data.
     pub(super) fn poll(
         &self,
-        phase: StopPhase,
-        sockets: &[RawSocket],
+        phase: MeasurementPhase,
+        sockets: &[IcmpSocket],
         timeout: Duration,
     ) -> Result<bool, ProbeError> {
-        let finish = if phase == StopPhase::Finishing {
+        let finish = if phase == MeasurementPhase::Finishing {
             PollFlags::empty()
         } else {
             PollFlags::POLLIN
@@ -97,7 +97,7 @@ fn is_ready(fd: &PollFd<'_>) -> bool {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StopPhase {
+pub(super) enum MeasurementPhase {
     Planned,
     /// The run was asked to finish, and waits for probes in flight.
     Finishing,

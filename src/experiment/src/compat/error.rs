@@ -29,7 +29,7 @@ pub enum DirectoryError {
     OutsidePlan(PathBuf),
     #[error("`files` lists {}, which does not exist in the plan's folder", shown_path(.0))]
     MissingInput(PathBuf),
-    #[error("{} contains a run {}; name a new directory with --output, or repeat that run's --set options", shown_path(.path), describe_settings(.settings))]
+    #[error("{} contains a run {}; name a new directory with --output, or use the same options as that run", shown_path(.path), describe_settings(.settings))]
     OtherSettings {
         path: PathBuf,
         settings: Vec<(String, String)>,

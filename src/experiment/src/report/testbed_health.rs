@@ -100,8 +100,9 @@ const MACHINE_COLUMNS: [HealthColumn; 6] = [
     ),
 ];
 
-const LATE_TEXT: &str = "Lateness is how long after its scheduled time a request was sent, \
-measured in plan time. It is part of the request's latency.";
+const LATE_TEXT: &str = "Lateness is how long after its scheduled time a request was sent. \
+It is part of the request's latency. If the plan sets timeScale, times are converted back to the \
+plan's own.";
 
 const COUNTS_TEXT: &str = "Counts are totals over all trials of a strategy; other numbers come \
     from its worst trial. Packets dropped by the emulation are testbed errors and exclude the \

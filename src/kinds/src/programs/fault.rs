@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use serde_json::{Value, json};
 
-use super::{LongRunningProgram, NodeRole};
+use super::{LongRunningProgram, NodeRoleQuery};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 
@@ -119,7 +119,7 @@ impl fmt::Display for ClockSkew {
 }
 
 /// Returns the names of nodes and roles.
-pub(super) fn names<'a>(targets: &'a [FaultTarget], roles: &'a [NodeRole]) -> Vec<&'a str> {
+pub(super) fn names<'a>(targets: &'a [FaultTarget], roles: &'a [NodeRoleQuery]) -> Vec<&'a str> {
     let names = targets.iter().map(|target| match target {
         FaultTarget::Node(name) => name.as_str(),
         FaultTarget::Role(role) => roles[*role].name.as_str(),
@@ -139,7 +139,11 @@ impl Fault {
     }
 
     /// Returns the fault as the event of a timeline entry.
-    pub(super) fn to_event(&self, services: &[LongRunningProgram], roles: &[NodeRole]) -> Value {
+    pub(super) fn to_event(
+        &self,
+        services: &[LongRunningProgram],
+        roles: &[NodeRoleQuery],
+    ) -> Value {
         let on = names(&self.victims, roles);
         match &self.effect {
             FaultEffect::Partition { others, is_one_way } => {
@@ -159,7 +163,7 @@ impl Fault {
     }
 
     /// Describes the fault in a phrase such as `kill etcd on a, b`.
-    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRole]) -> String {
+    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
         let on = match names(&self.victims, roles).as_slice() {
             [] => "all its nodes".to_owned(),
             names => names.join(", "),

@@ -49,7 +49,7 @@ pub struct ProgramsScenario {
     events: Vec<(Moment, TimelineEvent)>,
     /// The bounds of the faults that each trial draws, if it draws any.
     faults: Option<FaultLimits>,
-    roles: Vec<NodeRole>,
+    roles: Vec<NodeRoleQuery>,
     /// Commands that judge a trial after its loads have ended.
     checks: Vec<NodeCommand>,
     /// The built-in checks of the clients' history.
@@ -79,7 +79,7 @@ impl LongRunningProgram {
 
 /// A name for the node that a command prints, such as `leader`.
 #[derive(Debug, Clone)]
-struct NodeRole {
+struct NodeRoleQuery {
     name: String,
     command: NodeCommand,
 }

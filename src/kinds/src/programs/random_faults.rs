@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::fault::{ClockSkew, Fault, FaultEffect, FaultKind, FaultTarget, names};
-use super::{LongRunningProgram, NodeRole};
+use super::{LongRunningProgram, NodeRoleQuery};
 use longhaul_core::random::{ChaCha8Rng, below, unit_interval};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
@@ -212,7 +212,7 @@ impl FaultLimits {
     }
 
     /// Describes the limits in a phrase.
-    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRole]) -> String {
+    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.noun()).collect();
         let mut parts = vec![
             format!("{} to {}", self.count.start(), self.count.end()),

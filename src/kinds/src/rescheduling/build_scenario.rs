@@ -203,7 +203,7 @@ fn traced(
     let (name, trace) = trace(file, &kinds, part)?;
     let to = "balancing experiments; in rescheduling, `service: {time: …}` sets the processing time of all services";
     if trace.slots().iter().any(|slot| slot.work.is_some()) {
-        let field = "a trace's work time";
+        let field = "a processing time in a trace";
         return Err((file.spot, PlanErrorKind::Belongs { field, to }).into());
     }
     if let Some(mix) = mix.filter(|_| trace.has_kinds()) {

@@ -123,7 +123,6 @@ impl NetlinkDeserializable for TcObject {
     type Error = DecodeError;
 
     fn deserialize(_: &NetlinkHeader, payload: &[u8]) -> Result<Self, DecodeError> {
-        Self::parse(payload)
-            .ok_or_else(|| DecodeError::from("a traffic-control message is too short"))
+        Self::parse(payload).ok_or_else(|| DecodeError::from("the kernel sent a truncated message"))
     }
 }

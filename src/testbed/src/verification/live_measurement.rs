@@ -11,6 +11,7 @@ use crate::port::ConnectedTestbed;
 use crate::{ErrorKind, MeasureOptions, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::Node;
+use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelayComparison, ImpairmentCheck, Tolerance, Verdict};
 use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, Row};
@@ -26,6 +27,27 @@ pub struct LiveMeasurement {
     /// containers without a common network.
     pub is_partial: bool,
     pub notes: Vec<String>,
+}
+
+impl LiveMeasurement {
+    /// Returns `true` if neither a matrix nor `set` has given the testbed any delays.
+    pub fn lacks_delays(&self) -> bool {
+        lacks_delays(&self.statuses)
+    }
+}
+
+fn lacks_delays(statuses: &[NodeStatus]) -> bool {
+    statuses.iter().all(|status| {
+        // `partition`, `heal` and `set` start a backend even if no matrix is applied.
+        let row = &status.row;
+        let has_only_rules = row.rules.is_some()
+            && row.as_applied().paths.is_empty()
+            && row
+                .paths
+                .iter()
+                .all(|path| path.impairment.delay == Delay::ZERO);
+        status.backend.is_none() || has_only_rules
+    })
 }
 
 /// Measures every path. Nodes that match the selection but lack their delays fail the measurement.
@@ -87,11 +109,7 @@ pub fn measure_in_force(
         comparison.verdict = Verdict::Fail;
         notes.push(format!("missing: `{node}`: {why}"));
     }
-    if before
-        .statuses
-        .iter()
-        .all(|status| status.backend.is_none())
-    {
+    if lacks_delays(&before.statuses) {
         notes.push("note: no delays are applied, so the paths are compared with 0 ms".to_owned());
     }
     Ok(LiveMeasurement {

@@ -1,6 +1,6 @@
 //! Builds the commands that ask about the system under test: its checks and roles.
 
-use super::super::NodeRole;
+use super::super::NodeRoleQuery;
 use super::super::history::ConsistencyCheck;
 use super::super::node_command::NodeCommand;
 use super::super::plan_schema::{CheckDocument, CommandDocument};
@@ -65,8 +65,8 @@ fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedP
 pub(super) fn roles(
     documents: &[Located<CommandDocument>],
     topologies: &[Topology],
-) -> Result<Vec<NodeRole>, LocatedPlanError> {
-    let mut roles: Vec<NodeRole> = Vec::new();
+) -> Result<Vec<NodeRoleQuery>, LocatedPlanError> {
+    let mut roles: Vec<NodeRoleQuery> = Vec::new();
     for Located { value, spot } in documents {
         refused_fields(value, &["ready", "mayFail"], "start")?;
         refused_fields(value, &["after"], "prepare")?;
@@ -84,7 +84,7 @@ pub(super) fn roles(
             return Err((at.spot, PlanErrorKind::Twice { what, name }));
         }
         let command = command(value, *spot, &format!("role-{name}"), topologies)?;
-        roles.push(NodeRole { name, command });
+        roles.push(NodeRoleQuery { name, command });
     }
     Ok(roles)
 }

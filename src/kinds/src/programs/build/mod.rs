@@ -14,7 +14,7 @@ use super::plan_schema::{
     CommandDocument, LabProgramsDocument, NodeNameList, PlanSections, ProgramsDocument,
     ReadinessDocument,
 };
-use super::{LongRunningProgram, NodeRole, ProgramsScenario, SetupCommand};
+use super::{LongRunningProgram, NodeRoleQuery, ProgramsScenario, SetupCommand};
 use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
 use crate::timeline::timeline;
 use commands::{command, refused_fields};
@@ -37,7 +37,7 @@ fn invalid(spot: YamlLocation, message: impl Into<String>) -> LocatedPlanError {
 /// The programs, roles and topologies that events and faults may refer to.
 struct EventScope<'a> {
     programs: &'a [&'a str],
-    roles: Vec<NodeRole>,
+    roles: Vec<NodeRoleQuery>,
     topologies: &'a [Topology],
 }
 

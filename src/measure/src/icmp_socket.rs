@@ -49,7 +49,7 @@ pub(super) enum SocketKind {
 }
 
 /// A socket that receives timestamped echo messages of one address family.
-pub(super) struct RawSocket {
+pub(super) struct IcmpSocket {
     fd: OwnedFd,
     pub(super) family: IpFamily,
     access: SocketKind,
@@ -81,7 +81,7 @@ fn socket_error(family: IpFamily, operation: &'static str) -> impl Fn(Errno) -> 
     }
 }
 
-impl RawSocket {
+impl IcmpSocket {
     /// Opens and sets up the socket in the network namespace of the calling thread.
     pub(super) fn open(family: IpFamily, access: SocketKind) -> Result<Self, ProbeError> {
         let (domain, protocol) = match family {
@@ -201,7 +201,7 @@ impl RawSocket {
     }
 }
 
-impl AsFd for RawSocket {
+impl AsFd for IcmpSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.fd.as_fd()
     }
@@ -284,7 +284,7 @@ mod tests {
                 .unwrap()
                 .success()
         );
-        let mut socket = RawSocket::open(IpFamily::V4, SocketKind::Raw).unwrap();
+        let mut socket = IcmpSocket::open(IpFamily::V4, SocketKind::Raw).unwrap();
         let probe = ProbeId {
             run: 1,
             from: 0,
