@@ -16,6 +16,14 @@ fn main() {
     if std::env::var_os("CARGO_CFG_FUZZING").is_some() {
         println!("cargo::rustc-link-arg-bins=-Wl,--unresolved-symbols=ignore-all");
     }
+    // An unoptimised position-independent executable applies half a million relocations whenever
+    // it starts. Labs start it once per node, and page faults are slow in virtual time.
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    if variable("PROFILE") == "debug"
+        && !variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static")
+    {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     let version = env!("CARGO_PKG_VERSION");
     if let Some(revision) = git(&["rev-parse", "--short=12", "HEAD"]) {
         println!("cargo::rustc-env=LONGHAUL_REVISION={revision}");
