@@ -15,8 +15,8 @@ use crate::packet_scheduler::{HeldPacket, PacketScheduler};
 use crate::path_table::PathTable;
 use crate::{LineConfig, LineCounters, Neighbour};
 
-/// The logic of a [`Line`](crate::Line) on an Ethernet link. Times count from any origin, and must
-/// not decrease from one call to the next.
+/// The logic of a [`DelayLine`](crate::DelayLine) on an Ethernet link. Times count from any origin,
+/// and must not decrease from one call to the next.
 #[derive(Debug)]
 pub struct OfflineDelayLine {
     schedule: PacketScheduler<Packet>,

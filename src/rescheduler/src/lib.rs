@@ -6,8 +6,9 @@
 //! delays ──┘
 //! ```
 //!
-//! All requests to a cluster go through the trait [`api::Api`], so the command line (`kubectl`) and
-//! the controller (`kube`) run the same code. This crate is not part of the public API.
+//! All requests to a cluster go through the trait [`api::ApiClient`], so the command line
+//! (`kubectl`) and the controller (`kube`) run the same code. This crate is not part of the public
+//! API.
 
 pub mod api;
 pub mod cluster;

@@ -149,7 +149,8 @@ impl JitterAndLoss {
     }
 }
 
-/// Extracts the jitter and loss of an impairment; [`Network`](super::Network) handles the delay.
+/// Extracts the jitter and loss of an impairment; [`SimulatedNetwork`](super::SimulatedNetwork)
+/// handles the delay.
 fn beyond_delay(impairment: &Impairment) -> Impairment {
     let impairment = impairment.collapsed();
     Impairment::default()

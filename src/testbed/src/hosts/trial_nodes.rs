@@ -16,7 +16,7 @@ use longhaul_core::topology::NodeName;
 pub type AgentLauncher = Box<dyn Fn(&[&str]) -> Command + Send>;
 
 /// Returns a command builder ([`AgentLauncher`]) for each host, to run its agent outside of a
-/// session. See [`Hosts::connect`](super::Hosts::connect) for `version` and `push`.
+/// session. See [`HostTestbed::connect`](super::HostTestbed::connect) for `version` and `push`.
 pub fn starts(
     inventory: &Inventory,
     caller: &RemoteShell,
