@@ -112,8 +112,8 @@ fn hold(waiting: u64, events: u32, repetition: u32) -> f64 {
     })
 }
 
-/// Measures the simulation speed of each strategy in a plan on the plan's first topology, and
-/// returns one result row per strategy.
+/// Measures the simulation speed of each strategy in a plan on the plan's first topology and sweep
+/// point, and returns one result row per strategy.
 fn strategies(
     name: &str,
     text: &str,
@@ -123,7 +123,7 @@ fn strategies(
     let plan = load_builtin(text)?;
     let trials = plan
         .trials()
-        .filter(|trial| trial.id.topology == 0 && trial.id.repetition == 0);
+        .filter(|trial| (trial.id.point, trial.id.topology, trial.id.repetition) == (0, 0, 0));
     let mut rows = Vec::new();
     for trial in trials {
         let strategy = &trial.strategy.name;
@@ -188,6 +188,13 @@ fn cpu_time() -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_strategy_has_one_row() {
+        let text = with_duration(PAPER, Span::from_secs(1));
+        let rows = strategies("paper", &text, 0, &Progress::new()).expect("a built-in plan");
+        assert_eq!(rows.len(), 7);
+    }
 
     #[test]
     fn builtin_plans_produce_events() {
