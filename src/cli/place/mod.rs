@@ -55,7 +55,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(after_help = "\
 Examples:
   longhaul place --example --explain
-  longhaul place -t traffic.csv -m net.csv -s app.yaml --capacities nodes.yaml
+  longhaul place -t traffic.csv -m trade.csv -N nodes.yaml -s services.yaml
   longhaul place --example --plot placement.svg
   longhaul place --example --program python3 policies/place.py
   longhaul place --kube --namespace shop --pin front
@@ -84,7 +84,7 @@ pub(super) struct PlaceArgs {
     #[command(flatten)]
     split: SplitRtt,
     /// File that lists the nodes, with their capacities and current usage
-    #[arg(long = "capacities", alias = "nodes", short_alias = 'n', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
+    #[arg(long = "capacities", alias = "nodes", short_alias = 'n', short = 'N', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     nodes: Option<PathBuf>,
     /// File that lists the services, with their resource requests and allowed nodes
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
