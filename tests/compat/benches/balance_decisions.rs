@@ -1,8 +1,8 @@
 //! What a decision costs: every policy among 10, 100 and 1,000 instances.
 //!
-//! `cargo bench --bench balance_decisions` prints one line for each: the time of a pick, of a
-//! completion and of a maintenance, as median and 99th percentile of rounds of 64 requests. What is
-//! above that is the machine doing something else.
+//! `cargo bench --bench balance_decisions` prints one line for each: the time of a pick, of a completion and of a maintenance, as
+//! median and 99th percentile of rounds of 64 requests. What
+//! is above that is the machine doing something else.
 #![allow(clippy::unwrap_used)]
 
 use std::hint::black_box;

@@ -1,9 +1,7 @@
-//! What scheduling costs by the plug-ins of paper 003: 50 regions of 100 nodes, 5,000 pods of one
-//! group.
+//! What scheduling costs by the plug-ins of paper 003: 50 regions of 100 nodes, 5,000 pods of one group.
 //!
-//! `cargo bench --bench scheduler_plugins` prints, for each plug-in, the time of a pod when the
-//! cluster is empty, half and nearly full of the group: median and 99th percentile, the tiers with
-//! 20 ms of time; then whole groups of the paper's scenarios at once.
+//! `cargo bench --bench scheduler_plugins` prints, for each plug-in, the time of a pod when the cluster is empty, half and nearly full
+//! of the group: median and 99th percentile, the tiers with 20 ms of time; then whole groups of the paper's scenarios at once.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Instant;
