@@ -52,11 +52,6 @@ fn assert_complete(reports: &[Option<ProbeReport>], probes: u32) -> Vec<ProbeSam
             (report.stamps, report.user_stamped, report.refused),
             (TimestampSource::Kernel, 0, 0)
         );
-        assert!(
-            report.lateness.unwrap().p50 < Span::from_millis(50),
-            "{:?}",
-            report.lateness
-        );
     }
     collected.samples
 }
@@ -83,6 +78,21 @@ fn every_path_is_measured_over_ipv4() {
 fn every_path_is_measured_over_ipv6() {
     in_own_namespaces(|| {
         every_path_is_measured(4, v6);
+    });
+}
+
+/// The run takes two seconds, as one stall of the machine can delay most probes of a short run.
+#[test]
+fn probes_are_sent_on_schedule() {
+    in_own_namespaces(|| {
+        let lab = Bridged::build(3);
+        let reports = lab.measure(&[0, 1, 2], &order(3, v4, 100, Span::from_millis(20)));
+        for report in reports {
+            let report = report.unwrap();
+            assert!(report.sent.len() >= 200, "{}", report.sent.len());
+            let lateness = report.lateness.unwrap();
+            assert!(lateness.p50 < Span::from_millis(50), "{lateness:?}");
+        }
     });
 }
 
