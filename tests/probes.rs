@@ -81,17 +81,19 @@ fn every_path_is_measured_over_ipv6() {
     });
 }
 
-/// The run takes two seconds, as one stall of the machine can delay most probes of a short run.
+/// Each run takes two seconds, as one stall of the machine can delay most probes of a short run.
 #[test]
 fn probes_are_sent_on_schedule() {
     in_own_namespaces(|| {
         let lab = Bridged::build(3);
-        let reports = lab.measure(&[0, 1, 2], &order(3, v4, 100, Span::from_millis(20)));
-        for report in reports {
-            let report = report.unwrap();
-            assert!(report.sent.len() >= 200, "{}", report.sent.len());
-            let lateness = report.lateness.unwrap();
-            assert!(lateness.p50 < Span::from_millis(50), "{lateness:?}");
+        for address in [v4, v6] {
+            let order = order(3, address, 100, Span::from_millis(20));
+            for report in lab.measure(&[0, 1, 2], &order) {
+                let report = report.unwrap();
+                assert!(report.sent.len() >= 200, "{}", report.sent.len());
+                let lateness = report.lateness.unwrap();
+                assert!(lateness.p50 < Span::from_millis(50), "{lateness:?}");
+            }
         }
     });
 }
