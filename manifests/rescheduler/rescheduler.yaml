@@ -24,6 +24,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes, pods]
     verbs: [list, watch]
+  # To tell the Services of other namespaces from servers outside the cluster.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list]
   - apiGroups: [metrics.k8s.io]
     resources: [pods]
     verbs: [list]
@@ -60,6 +64,11 @@ rules:
   - apiGroups: [""]
     resources: [services, persistentvolumeclaims]
     verbs: [list]
+  # Headers and certificates for probes.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [longhaul-probe]
+    verbs: [get]
   - apiGroups: [apps]
     resources: [deployments, replicasets]
     verbs: [get, list]

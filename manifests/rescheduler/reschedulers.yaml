@@ -48,7 +48,20 @@ spec:
                   properties:
                     service: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$"}
                     port: {type: integer, minimum: 1, maximum: 65535, description: Port of the Service; the first by default.}
-                    probe: {type: string, maxLength: 1000, pattern: "^/[!-~]*$", description: Path to request for response times.}
+                    probe: {type: string, maxLength: 1000, pattern: "^/[!-~]*$", description: Short form of one probe with this path.}
+                    probes:
+                      description: GET requests that judge the moves. Together they should reach every workload that may move.
+                      type: array
+                      maxItems: 8
+                      items:
+                        type: object
+                        required: [path]
+                        properties:
+                          path: {type: string, maxLength: 1000, pattern: "^/[!-~]*$"}
+                          port: {type: integer, minimum: 1, maximum: 65535, description: Port of the Service; that of the entry by default.}
+                          scheme: {type: string, enum: [HTTP, HTTPS], description: HTTP by default.}
+                          status: {type: integer, minimum: 200, maximum: 499, description: Expected status; any of 200 to 299 by default.}
+                          secret: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$", description: Secret with headers and certificates. The rescheduler may read longhaul-probe.}
                 policy: {type: string, maxLength: 63, description: A policy of `longhaul place --list`; search by default.}
                 parameters:
                   description: Parameters of the policy.

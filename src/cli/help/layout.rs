@@ -81,6 +81,7 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
             "by",
             "pin",
             "save",
+            "patch",
         ],
     ),
     (

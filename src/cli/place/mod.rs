@@ -48,7 +48,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 ))]
 #[command(group(
     ArgGroup::new("observed")
-        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "save"])
+        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "save", "patch"])
         .multiple(true)
         .requires("cluster")
 ))]
@@ -145,6 +145,10 @@ pub(super) struct PlaceArgs {
     /// Save the recommended moves, and the inputs that they were computed from, in a new directory
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
+    /// Write the placement to a new directory as a Kustomize component with preferred affinities,
+    /// which survives rollouts
+    #[arg(long, value_name = "DIR", conflicts_with = "save")]
+    patch: Option<PathBuf>,
     #[command(flatten)]
     json: JsonOutputArgs,
 }
@@ -168,10 +172,12 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             placer: solve::placer(&args.policy, &args.set, args.seed)?,
             max_moves: args.max_moves,
             within: args.within,
+            is_rollout: args.patch.is_some(),
         };
         let outputs = Outputs {
             explain: args.explain,
             save: args.save.as_deref(),
+            patch: args.patch.as_deref(),
             plot: args.plot.as_deref(),
             json: &args.json,
         };

@@ -2,6 +2,8 @@
 
 mod clear;
 mod move_command;
+mod move_output;
+mod move_probes;
 mod place;
 mod recommendation_output;
 mod traffic;
@@ -17,7 +19,7 @@ use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, PrometheusClient};
 use longhaul_rescheduler::traffic::{
-    MetricSourceQueries, SOURCES, TrafficGraph, WorkloadNameMap, sockets,
+    MetricSourceQueries, SOURCES, TrafficGraph, WorkloadNameMap, observe,
 };
 
 pub(super) use self::clear::clear_moves;
@@ -129,6 +131,35 @@ impl TrafficSourceArgs {
         flags.join(" ")
     }
 
+    /// Returns the options that choose the same Prometheus, each after a space.
+    fn as_prometheus_flags(&self) -> anyhow::Result<String> {
+        let options = [
+            (
+                "prometheus",
+                self.prometheus()?.map(|client| client.endpoint.to_string()),
+            ),
+            (
+                "prometheus-credentials",
+                self.prometheus_credentials
+                    .as_ref()
+                    .map(|path| path.display().to_string()),
+            ),
+            (
+                "prometheus-cluster",
+                self.prometheus_cluster.as_ref().map(ToString::to_string),
+            ),
+            ("metrics", self.source.clone()),
+            (
+                "names",
+                self.names.as_ref().map(|path| path.display().to_string()),
+            ),
+        ];
+        Ok(options
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!(" --{name} {}", quoted(&value?))))
+            .collect())
+    }
+
     fn window(&self) -> Duration {
         Duration::from_secs(self.over.as_duration().as_secs())
     }
@@ -181,10 +212,9 @@ impl TrafficSourceArgs {
                 table_text(file)?.as_bytes(),
                 self.window(),
             )?,
-            (None, Some(prometheus)) => {
-                prometheus.observe(kubectl, &snapshot.namespace, self.window())?
+            (None, prometheus) => {
+                observe(kubectl, prometheus.as_ref(), &snapshot, self.window(), None)?
             }
-            (None, None) => sockets::observe(kubectl, &snapshot, self.window())?,
         };
         traffic.resolve(&snapshot);
         Ok((snapshot, traffic))

@@ -3,22 +3,24 @@
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{ArgGroup, Args};
 use longhaul_rescheduler::api::{ApiError, parse_name};
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::moves::client::{
-    BatchOutcome, BatchReport, MoveBatch, MoveRecord, PreflightResult, ProbeSeries, ProbeTarget,
-    Prober, SavedRecommendation, SystemClock,
+    BatchOutcome, BatchReport, BatchSensors, ExternalProbe, MoveBatch, MoveRecord, PreflightResult,
+    SavedRecommendation, SystemClock,
 };
 use longhaul_rescheduler::moves::{AffinityMode, MoveSpec, Phase, client};
 use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
 
+use super::move_output::print_impact;
+use super::move_probes::MoveProbeArgs;
 use super::place::PlacementAdvice;
-use super::recommendation_output::consent_command;
 use super::{ObjectiveArgs, Options, TrafficSourceArgs};
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonReportArgs;
@@ -30,10 +32,15 @@ use longhaul_core::program::{YEAR, time};
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_kubernetes::workloads::measured_delays;
+use longhaul_rescheduler::traffic::observe;
+
+/// The time for which probes and traffic are observed. Prometheus needs four scrapes.
+const WINDOW: Duration = Duration::from_secs(30);
+const PROMETHEUS_WINDOW: Duration = Duration::from_secs(60);
 
 /// The options that compute a new recommendation.
-const RECOMMENDING: [&str; 11] = [
-    "prometheus",
+const RECOMMENDING: [&str; 10] = [
     "over",
     "by",
     "pin",
@@ -46,7 +53,7 @@ const RECOMMENDING: [&str; 11] = [
     "seed",
 ];
 
-/// Move pods of Deployments to other nodes without losing requests
+/// Move pods of Deployments to other nodes
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).required(true)))]
 #[command(mut_arg("namespace", |arg| arg.short('n')))]
@@ -59,17 +66,18 @@ Examples:
 
 Without WORKLOAD, the command carries out the moves that `longhaul place --kube` recommends, and
 stops at the first that fails. The Deployment is not edited, and the new pod is serving before the
-old one is removed.
+old one is removed. As in a rollout, open connections break and requests in flight may fail. A move
+lasts until the next rollout; `longhaul place --kube --patch` writes a placement that survives it.
 
 Moves require the rescheduler; install it with `longhaul manifests rescheduler --namespaces shop`. A
 move continues after Ctrl-C, without probes; `longhaul clear --kube --moves` undoes it.
 
-Exit code: 0 all pods have moved, 1 a move was refused, undone or rolled back, 2 input or system
-error, or a blocked rollback.")]
+Exit code: 0 all pods have moved, 1 a move was refused, undone, rolled back or inconclusive, 2 input
+or system error, or a blocked rollback.")]
 pub(in crate::cli) struct MoveArgs {
     /// Deployment whose pod to move
     #[arg(value_parser = parse_name, requires = "to", conflicts_with_all = RECOMMENDING)]
-    workload: Option<String>,
+    pub(super) workload: Option<String>,
     /// Node that the pod runs on
     #[arg(value_parser = parse_name)]
     from: Option<String>,
@@ -77,21 +85,19 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(value_parser = parse_name)]
     to: Option<String>,
     #[command(flatten)]
-    namespace: TrafficSourceArgs,
+    pub(super) namespace: TrafficSourceArgs,
     /// Carry out the moves in this file, saved from `longhaul place --kube --json`
     #[arg(long, value_name = "FILE", conflicts_with = "workload", conflicts_with_all = RECOMMENDING)]
-    recommendation: Option<PathBuf>,
-    /// Check the moves and show which pod data would be lost, without moving anything
+    pub(super) recommendation: Option<PathBuf>,
+    /// Check the moves and show what they would interrupt or discard, without moving anything
     #[arg(long)]
     dry_run: bool,
-    /// Send test requests to this `SERVICE[:PORT]/PATH` or http:// URL, and roll back the moves if
-    /// responses get slower or fail
-    #[arg(long, value_name = "TARGET")]
-    probe: Option<ProbeTarget>,
+    #[command(flatten)]
+    probes: MoveProbeArgs,
     /// Move a pod back to undo an earlier move, even if the Deployment is not ready, is scaling or
     /// is rolling out
     #[arg(long, requires = "workload", conflicts_with_all = ["probe", "recommendation"], conflicts_with_all = RECOMMENDING)]
-    rollback: bool,
+    pub(super) rollback: bool,
     /// Type of node affinity that puts the new pod on the target node; `required` guarantees the
     /// node, but may preempt other pods
     #[arg(long, value_name = "AFFINITY", default_value = "preferred", value_parser = ["preferred", "required"])]
@@ -136,13 +142,13 @@ pub(in crate::cli) struct MoveArgs {
 }
 
 /// The moves to carry out.
-struct MovePlan {
-    namespace: String,
-    moves: Vec<MoveSpec>,
+pub(super) struct MovePlan {
+    pub(super) namespace: String,
+    pub(super) moves: Vec<MoveSpec>,
     /// The predicted gain of each move; empty unless it is a response time.
     gains_ms: Vec<f64>,
     /// The range of their sum.
-    gain_range: Option<[f64; 2]>,
+    pub(super) gain_range: Option<[f64; 2]>,
     /// True if recommended moves were left out for lack of traffic data.
     is_withheld: bool,
 }
@@ -160,9 +166,7 @@ impl MoveArgs {
                 _ => AffinityMode::Preferred,
             },
             timeout: (self.timeout).map(|timeout| {
-                DurationWithUnit(std::time::Duration::from_secs(
-                    timeout.as_duration().as_secs(),
-                ))
+                DurationWithUnit(Duration::from_secs(timeout.as_duration().as_secs()))
             }),
         }
     }
@@ -192,6 +196,11 @@ impl MoveArgs {
     }
 
     fn plan(&self, kubectl: &Kubectl, out: &mut dyn Write) -> anyhow::Result<MovePlan> {
+        let is_given = self.recommendation.is_some() || self.workload.is_some();
+        anyhow::ensure!(
+            !is_given || self.namespace.prometheus.is_none() || !self.probes.probe.is_empty(),
+            "--prometheus has no effect on given moves, unless --probe judges them; add --probe"
+        );
         if let Some(file) = &self.recommendation {
             let saved = SavedRecommendation::parse(read_text(file)?.as_bytes())
                 .with_context(|| format!("cannot use {}", shown_path(file)))?;
@@ -236,6 +245,7 @@ impl MoveArgs {
             placer: place::placer(&self.policy, &self.set, self.seed)?,
             max_moves: self.max_moves,
             within: self.within,
+            is_rollout: false,
         };
         let advice = PlacementAdvice::new(&self.namespace, kubectl, options)?;
         advice.print(out)?;
@@ -269,7 +279,7 @@ impl MoveArgs {
         match ClusterSnapshot::read(kubectl, &plan.namespace) {
             // The right to create a `PodMove` is enough for a plain move.
             Err(ApiError::Forbidden(_))
-                if self.workload.is_some() && !self.dry_run && self.probe.is_none() =>
+                if self.workload.is_some() && !self.dry_run && self.probes.probe.is_empty() =>
             {
                 print_note(
                     "cannot show which data the move discards; that requires the role \
@@ -277,7 +287,14 @@ impl MoveArgs {
                 );
                 Ok(vec![PreflightResult::default()])
             }
-            snapshot => Ok(client::check(snapshot?, &plan.moves)),
+            snapshot => {
+                let snapshot = snapshot?;
+                // The output says so if the connections could not be counted.
+                let traffic = (!self.rollback)
+                    .then(|| observe(kubectl, None, &snapshot, 2 * WINDOW, None).ok())
+                    .flatten();
+                Ok(client::check(snapshot, traffic.as_ref(), &plan.moves))
+            }
         }
     }
 
@@ -296,17 +313,35 @@ impl MoveArgs {
         checks: &[PreflightResult],
         out: &mut dyn Write,
     ) -> anyhow::Result<BatchReport> {
+        if plan.moves.is_empty() {
+            return Ok(BatchReport::default());
+        }
         for (spec, check) in plan.moves.iter().zip(checks) {
+            print_impact(&format!("{spec}: "), check, out)?;
             if let Some(data) = &check.discards {
                 writeln!(out, "{spec} discards {data}; a rollback cannot restore it")?;
             }
         }
         out.flush()?;
-        let target = self.probe.as_ref().filter(|_| !plan.moves.is_empty());
-        let prober = target
-            .map(|target| Prober::start(target, kubectl, &plan.namespace, kubectl.command()))
-            .transpose()
-            .context("--probe")?;
+        let prometheus = self.namespace.prometheus()?;
+        let probes = self.probes.start(kubectl, &plan.namespace)?;
+        let sensors = BatchSensors {
+            probes: probes.iter().map(ExternalProbe::series).collect(),
+            traffic: &|snapshot, window, sent| {
+                observe(kubectl, prometheus.as_ref(), snapshot, window, Some(sent))
+            },
+            // Without measured delays, the round trips of the sockets count.
+            delays: if probes.is_empty() {
+                None
+            } else {
+                measured_delays(kubectl).unwrap_or_default()
+            },
+            window: if prometheus.is_some() {
+                PROMETHEUS_WINDOW
+            } else {
+                WINDOW
+            },
+        };
         let mut batch = MoveBatch {
             api: kubectl,
             namespace: &plan.namespace,
@@ -317,136 +352,19 @@ impl MoveArgs {
                 let _ = out.flush();
             },
         };
-        Ok(batch.run(
-            &plan.moves,
-            prober.as_ref().map(|prober| prober as &dyn ProbeSeries),
-        ))
-    }
-
-    /// Prints the results of checks, and returns them as a report of moves that did not start.
-    fn print_checks(
-        &self,
-        plan: &MovePlan,
-        checks: &[PreflightResult],
-        out: &mut dyn Write,
-    ) -> std::io::Result<BatchReport> {
-        let mut report = BatchReport::default();
-        for (spec, check) in plan.moves.iter().zip(checks) {
-            let mut record = MoveRecord::new(spec);
-            if let Some(refusal) = &check.refusal {
-                record.phase = Phase::Refused;
-                record.message.clone_from(refusal);
-                writeln!(out, "{spec}: Refused: {refusal}")?;
-            } else {
-                writeln!(out, "{spec}: possible")?;
-            }
-            if let Some(data) = check
-                .discards
-                .as_ref()
-                .filter(|data| !record.message.contains(*data))
-            {
-                writeln!(out, "  It would discard {data}.")?;
-            }
-            if !check.consents.is_empty() {
-                let flags = self.namespace.as_kubectl_flags(&plan.namespace);
-                let command = consent_command(&flags, &spec.workload, &check.consents.join(" "));
-                writeln!(out, "  To accept that: {command}")?;
-            }
-            report.moves.push(record);
-        }
-        writeln!(out, "Nothing was moved.")?;
-        if self.recommendation.is_some()
-            && checks
-                .iter()
-                .any(|check| check.refusal.is_some() && check.consents.is_empty())
-        {
-            writeln!(
-                out,
-                "The recommendation is stale; save a new one with `longhaul place --kube --json`."
-            )?;
-        }
-        Ok(report)
-    }
-
-    /// Prints the verdict, and the commands that the user may need next.
-    fn print_report(
-        &self,
-        plan: &MovePlan,
-        report: &BatchReport,
-        out: &mut dyn Write,
-    ) -> std::io::Result<()> {
-        let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
-        if let Some(judgement) = &report.judgement {
-            writeln!(out)?;
-            if let Some(measured) = judgement.measured_gain_ms {
-                let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
-                    Some([low, high])
-                        if high - low >= 0.1 && done(report).count() == plan.moves.len() =>
-                    {
-                        format!(", {low:.1} to {high:.1} ms predicted")
-                    }
-                    _ => format!(", {gain:.1} ms predicted"),
-                });
-                writeln!(
-                    out,
-                    "gain: {measured:.1} ms measured{}",
-                    predicted.unwrap_or_default()
-                )?;
-            }
-            writeln!(out, "{:?}: {}", judgement.outcome, judgement.message)?;
-            if !judgement.unreversed.is_empty() {
-                writeln!(out, "\nTo finish the rollback:")?;
-            }
-            for step in &judgement.unreversed {
-                writeln!(
-                    out,
-                    "  {command} {} {} {} --rollback",
-                    step.workload, step.to, step.from
-                )?;
-            }
-            if judgement.outcome != BatchOutcome::Kept {
-                return Ok(());
-            }
-        }
-        if let [only] = report.moves.as_slice()
-            && self.workload.is_some()
-            && !self.rollback
-            && only.phase == Phase::Refused
-            && client::is_waived_by_rollback(&only.message)
-        {
-            writeln!(
-                out,
-                "\nIf you are undoing a harmful move, skip this check with:"
-            )?;
-            writeln!(
-                out,
-                "  {command} {} {} {} --rollback",
-                only.workload, only.from, only.to
-            )?;
-        }
-        if done(report).next().is_some() {
-            writeln!(out, "\nTo move back:")?;
-        }
-        for step in done(report).rev() {
-            writeln!(
-                out,
-                "  {command} {} {} {}",
-                step.workload, step.to, step.from
-            )?;
-        }
-        Ok(())
+        Ok(batch.run(&plan.moves, (!probes.is_empty()).then_some(&sensors)))
     }
 }
 
 impl MovePlan {
     /// Returns the predicted gain of the moves that were carried out.
-    fn predicted_ms(&self, report: &BatchReport) -> Option<f64> {
+    pub(super) fn predicted_ms(&self, report: &BatchReport) -> Option<f64> {
         let gains = self.gains_ms.iter().take(done(report).count());
         gains.copied().reduce(|sum, gain| sum + gain)
     }
 }
 
-fn done(report: &BatchReport) -> impl DoubleEndedIterator<Item = &MoveRecord> {
+pub(super) fn done(report: &BatchReport) -> impl DoubleEndedIterator<Item = &MoveRecord> {
     report
         .moves
         .iter()
@@ -475,6 +393,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     });
     for (index, check) in checks.iter().enumerate().take(report.moves.len()) {
         document["moves"][index]["discards"] = json!(check.discards);
+        document["moves"][index]["impact"] = json!(check.impact);
     }
     args.json
         .write(|| output_formatting::to_json(formats::MOVES, document))?;
@@ -490,7 +409,9 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
         Some(BatchOutcome::RollbackBlocked) => {
             anyhow::bail!("the moves made the service worse, and their rollback is blocked")
         }
-        Some(BatchOutcome::RolledBack | BatchOutcome::NotRecovered) => Ok(yes_or_no(false)),
+        Some(
+            BatchOutcome::Inconclusive | BatchOutcome::RolledBack | BatchOutcome::NotRecovered,
+        ) => Ok(yes_or_no(false)),
         Some(BatchOutcome::Kept) | None => Ok(yes_or_no(is_complete && !plan.is_withheld)),
     }
 }

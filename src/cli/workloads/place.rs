@@ -10,12 +10,13 @@ use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::recommend::{
-    CostObjective, MoveRestrictions, RecommendError, Recommendation, RecommendationRequest,
-    possible, recommend,
+    AffinityPatch, CostObjective, MoveRestrictions, RecommendError, Recommendation,
+    RecommendationRequest, possible, recommend,
 };
 use longhaul_rescheduler::traffic::TrafficGraph;
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
 
+use super::recommendation_output::print_warning;
 use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::matrix::print_note;
@@ -54,11 +55,14 @@ pub(in crate::cli) struct Options<'a> {
     pub(in crate::cli) placer: Box<dyn Placer>,
     pub(in crate::cli) max_moves: Option<usize>,
     pub(in crate::cli) within: Option<Span>,
+    /// True if the pods will move by their Deployments' own rollouts.
+    pub(in crate::cli) is_rollout: bool,
 }
 
 pub(in crate::cli) struct Outputs<'a> {
     pub(in crate::cli) explain: bool,
     pub(in crate::cli) save: Option<&'a Path>,
+    pub(in crate::cli) patch: Option<&'a Path>,
     pub(in crate::cli) plot: Option<&'a Path>,
     pub(in crate::cli) json: &'a JsonOutputArgs,
 }
@@ -73,6 +77,7 @@ pub(super) struct PlacementAdvice {
     pub(super) possible: Option<Recommendation>,
     /// The options of `kubectl` that choose the same cluster and namespace.
     pub(super) kubectl_flags: String,
+    pub(super) patch: Option<AffinityPatch>,
 }
 
 pub(in crate::cli) fn run(
@@ -81,26 +86,44 @@ pub(in crate::cli) fn run(
     outputs: &Outputs<'_>,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    if let Some(folder) = outputs.save {
+    if let Some(folder) = outputs.save.or(outputs.patch) {
         anyhow::ensure!(
             !folder.exists() || storage::output_directory::is_empty(folder).unwrap_or(false),
-            "--save: {} already exists; name a new folder",
+            "{} already exists; name a new folder",
             shown_path(folder)
         );
     }
     let advice = PlacementAdvice::new(args, &args.kubectl()?, options)?;
     let found = &advice.recommendation;
+    if let Some((folder, patch)) = outputs.patch.zip(advice.patch.as_ref()) {
+        anyhow::ensure!(
+            !found.is_unreliable() && !advice.traffic.is_incomplete,
+            "no patch was written, because too much traffic was missed or is unassigned; use \
+             --over to choose a period without rollouts or moves"
+        );
+        anyhow::ensure!(
+            !patch.nodes.is_empty(),
+            "no Deployment can be patched; {}",
+            patch
+                .warnings
+                .first()
+                .map_or("those with traffic run on every node", String::as_str)
+        );
+        std::fs::create_dir_all(folder)
+            .with_context(|| format!("cannot create {}", shown_path(folder)))?;
+        for (name, text) in &patch.files {
+            storage::write(&folder.join(name), text)?;
+        }
+    }
     if !output_formatting::json_instead(outputs.json, out, formats::RECOMMENDATION, || {
         advice.document()
     })? {
         advice.print(out)?;
         advice.print_stays(outputs.explain, out)?;
-        print_commands(
-            found,
-            &args.as_flags(&advice.snapshot.namespace),
-            outputs.save,
-            out,
-        )?;
+        match outputs.patch.zip(advice.patch.as_ref()) {
+            Some((folder, patch)) => print_patch(patch, folder, out)?,
+            None => print_commands(&advice, args, outputs.save, out)?,
+        }
     }
     if let Some(folder) = outputs.save {
         std::fs::create_dir_all(folder)
@@ -127,27 +150,73 @@ pub(in crate::cli) fn run(
     Ok(ExitCode::SUCCESS)
 }
 
+fn print_patch(patch: &AffinityPatch, folder: &Path, out: &mut dyn Write) -> std::io::Result<()> {
+    let folder = shown_path(folder);
+    writeln!(
+        out,
+        "\nWrote {folder}, which restarts these Deployments with a preference for their nodes:"
+    )?;
+    for (name, nodes) in &patch.nodes {
+        writeln!(out, "  {name}: {}", nodes.join(", "))?;
+    }
+    for warning in &patch.warnings {
+        print_warning(warning, out)?;
+    }
+    writeln!(
+        out,
+        "\nList the folder under `components` in your kustomization.yaml, and review it with\n\
+         `kubectl diff -k`. Nothing measures the result or rolls it back."
+    )
+}
+
 fn print_commands(
-    found: &Recommendation,
-    flags: &str,
+    advice: &PlacementAdvice,
+    args: &TrafficSourceArgs,
     saved: Option<&Path>,
     out: &mut dyn Write,
-) -> std::io::Result<()> {
+) -> anyhow::Result<()> {
+    let found = &advice.recommendation;
     if found.moves.is_empty() {
         return Ok(());
     }
+    let served = advice.snapshot.served_workloads();
+    let entry = found
+        .entries
+        .iter()
+        .find_map(|name| served.get(name.as_str()));
+    let probe = format!(
+        "--probe {}/{}",
+        entry.map_or("SERVICE", |service| &service.metadata.name),
+        args.as_prometheus_flags()?
+    );
+    let command = format!(
+        "longhaul move {}",
+        args.as_flags(&advice.snapshot.namespace)
+    );
     writeln!(out, "\nTo carry out the moves:")?;
     if let Some(folder) = saved {
         let file = quoted(&folder.join(SAVED).to_string_lossy());
-        return writeln!(out, "  longhaul move {flags} --recommendation {file}");
-    }
-    for step in &found.moves {
+        writeln!(out, "  {command} --recommendation {file} {probe}")?;
+    } else if found.moves.iter().any(|step| step.gain <= 0.0) {
         writeln!(
             out,
-            "  longhaul move {flags} {} {} {}",
-            step.workload, step.from, step.to
+            "  They pay only together, so repeat this command with --save DIR, and then run:"
         )?;
+        writeln!(out, "  {command} --recommendation DIR/{SAVED} {probe}")?;
+    } else {
+        for step in &found.moves {
+            writeln!(
+                out,
+                "  {command} {} {} {} {probe}",
+                step.workload, step.from, step.to
+            )?;
+        }
     }
+    writeln!(
+        out,
+        "Repeat --probe with paths that reach each moved workload. A move lasts until the next \
+         rollout;\n--patch DIR writes a placement that survives it."
+    )?;
     Ok(())
 }
 
@@ -184,6 +253,7 @@ impl PlacementAdvice {
                 .map(|name| (name.clone(), "the workload is pinned".to_owned()))
                 .collect(),
             max_moves: options.max_moves,
+            is_rollout: options.is_rollout,
             ..MoveRestrictions::default()
         };
         let request = RecommendationRequest {
@@ -199,6 +269,7 @@ impl PlacementAdvice {
         let possible = possible(
             request,
             &recommendation,
+            &restrictions,
             &mut *options.placer,
             &timer(limit),
         )?;
@@ -208,6 +279,9 @@ impl PlacementAdvice {
             .for_each(|note| print_note(note));
         Ok(Self {
             kubectl_flags: args.as_kubectl_flags(&snapshot.namespace),
+            patch: options
+                .is_rollout
+                .then(|| AffinityPatch::new(&snapshot, &traffic, &recommendation)),
             possible,
             snapshot,
             traffic,

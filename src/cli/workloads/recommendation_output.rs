@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::MoveBlocker;
+use longhaul_rescheduler::moves::MoveImpact;
 use longhaul_rescheduler::recommend::{CostUnit, MoveDetails, Recommendation, RecommendedMove};
-use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::{Value, json};
 
 use super::place::PlacementAdvice;
@@ -15,7 +15,11 @@ use crate::cli::terminal::hanging;
 /// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
 const SHOWN_STAYS: usize = 30;
 
-const COLUMNS: usize = 100;
+pub(super) const COLUMNS: usize = 100;
+
+pub(super) fn print_warning(text: &str, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "{}", hanging("warning: ", text, 2, COLUMNS))
+}
 
 /// Returns the command that adds `annotations` to a Deployment.
 pub(super) fn consent_command(kubectl_flags: &str, workload: &str, annotations: &str) -> String {
@@ -45,16 +49,22 @@ impl PlacementAdvice {
         let found = &self.recommendation;
         writeln!(
             out,
-            "traffic of {} over {}, from {}; {:.1} % unassigned",
+            "traffic of {} {}; {:.1} % unassigned",
             self.snapshot.namespace,
-            DurationWithUnit(self.traffic.window),
-            self.traffic.source,
+            self.traffic.origin(),
             100.0 * found.unassigned
         )?;
+        if let Some(ms) = found.response_ms {
+            writeln!(
+                out,
+                "mean response time of the users' requests: {}",
+                found.unit.amount(ms)
+            )?;
+        }
         writeln!(out, "{}\n", self.costs())?;
-        print_moves(found, out)?;
+        print_moves(found, self.patch.is_some(), out)?;
         for warning in self.warnings() {
-            writeln!(out, "{}", hanging("warning: ", &warning, 2, COLUMNS))?;
+            print_warning(&warning, out)?;
         }
         if let Some(possible) = &self.possible {
             let gain = possible.unit.range(possible.gain);
@@ -63,17 +73,25 @@ impl PlacementAdvice {
                 "\nIf these blocked moves were allowed, the total gain would be {gain}:"
             )?;
         }
-        for (step, detail) in self.blocked() {
-            let gain = found.unit.amount(step.gain);
+        // The gains of single steps depend on their order, and one may exceed the total.
+        for (step, detail) in self.blocked().chain(self.accompanying()) {
+            let role = if detail.blockers.is_empty() {
+                ", which pays only with them"
+            } else {
+                ""
+            };
             writeln!(
                 out,
-                "  {} from {} to {}: {gain}",
+                "  {} from {} to {}{role}",
                 step.workload, step.from, step.to
             )?;
             for blocker in &detail.blockers {
                 writeln!(out, "{}", hanging("    ", &blocker.to_string(), 4, COLUMNS))?;
             }
-            if let Some(command) = self.consent(step, detail) {
+            if let Some(command) = self
+                .consent(step, detail)
+                .filter(|_| !detail.blockers.is_empty())
+            {
                 writeln!(out, "    to allow it: {command}")?;
             }
         }
@@ -91,6 +109,19 @@ impl PlacementAdvice {
                 ))
             })
             .collect();
+        warnings.extend(found.unknown_delays.iter().map(|why| format!("{why}. `move WORKLOAD FROM TO --probe SERVICE/PATH` measures that delay, and rolls back if it harms users.")));
+        let undrained: Vec<&str> = steps(found)
+            .filter(|(_, detail)| detail.impact.lacks_overlap() && self.patch.is_none())
+            .map(|(step, _)| step.workload.as_str())
+            .collect();
+        if !undrained.is_empty() {
+            warnings.push(format!(
+                "single replicas without a preStop hook may lose requests, as in their rollouts: \
+                 {}. If two copies may run for up to 47 s, annotate them with {} to drain them.",
+                undrained.join(", "),
+                MoveImpact::OVERLAP
+            ));
+        }
         if !found.lengthened.is_empty() {
             let edges: Vec<String> = found
                 .lengthened
@@ -111,6 +142,19 @@ impl PlacementAdvice {
             .iter()
             .flat_map(steps)
             .filter(|(_, detail)| !detail.blockers.is_empty())
+    }
+
+    /// Returns the allowed moves that are recommended only together with the blocked ones.
+    fn accompanying(&self) -> impl Iterator<Item = (&RecommendedMove, &MoveDetails)> {
+        self.possible
+            .iter()
+            .flat_map(steps)
+            .filter(|(step, detail)| {
+                let mut recommended = self.recommendation.moves.iter();
+                detail.blockers.is_empty()
+                    && !recommended
+                        .any(|other| other.workload == step.workload && other.to == step.to)
+            })
     }
 
     /// Returns the command that allows a blocked move, if annotations lift all of its blockers.
@@ -134,6 +178,7 @@ impl PlacementAdvice {
             .iter()
             .filter(|stay| {
                 self.blocked()
+                    .chain(self.accompanying())
                     .all(|(step, _)| step.workload != stay.workload)
             })
             .collect();
@@ -168,12 +213,14 @@ impl PlacementAdvice {
         let possible = self.possible.as_ref().unwrap_or(found);
         let moves = steps(found).map(|(step, detail)| {
             let mut entry = json!(step);
+            entry["impact"] = json!(self.patch.is_none().then_some(&detail.impact));
             entry["totalGainRange"] = json!(detail.total_gain.range());
             entry["localData"] = json!(detail.local_data);
             entry
         });
         let blocked = self.blocked().map(|(step, detail)| {
             let mut entry = json!(step);
+            entry["gain"] = json!(step.gain.min(possible.gain.expected));
             entry["blockers"] = detail.blockers.iter().map(ToString::to_string).collect();
             entry["command"] = json!(self.consent(step, detail));
             entry["localData"] = json!(detail.local_data);
@@ -201,6 +248,9 @@ impl PlacementAdvice {
             "moves": moves.collect::<Value>(),
             "blocked": blocked.collect::<Value>(),
             "lengthened": lengthened.collect::<Value>(),
+            "accompanying": self.accompanying().map(|(step, _)| step).collect::<Vec<_>>(),
+            "responseMs": found.response_ms,
+            "patch": self.patch.as_ref().map(|patch| json!({"nodes": patch.nodes, "warnings": patch.warnings})),
             "stays": found.stays,
             "warnings": self.warnings(),
             "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
@@ -212,21 +262,43 @@ fn steps(found: &Recommendation) -> impl Iterator<Item = (&RecommendedMove, &Mov
     found.moves.iter().zip(&found.details)
 }
 
-fn print_moves(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {
+fn print_moves(found: &Recommendation, is_rollout: bool, out: &mut dyn Write) -> io::Result<()> {
     if found.moves.is_empty() {
         return writeln!(out, "No moves are recommended.");
     }
-    let mut table = output_formatting::table(["WORKLOAD", "FROM", "TO", "GAIN", "CUMULATIVE"]);
+    let mut table = output_formatting::table([
+        "WORKLOAD",
+        "FROM",
+        "TO",
+        "GAIN",
+        "CUMULATIVE",
+        "TWO COPIES",
+        "CONNECTIONS",
+    ]);
     for (step, detail) in steps(found) {
+        let impact = &detail.impact;
+        let overlap = if is_rollout {
+            "as in a rollout".to_owned()
+        } else {
+            format!("{} s", impact.overlap_seconds)
+        };
         table.add_row([
             &step.workload,
             &step.from,
             &step.to,
             &found.unit.amount(step.gain),
             &found.unit.range(detail.total_gain),
+            &overlap,
+            &impact
+                .open_connections
+                .map_or("unknown".to_owned(), |count| count.to_string()),
         ]);
     }
     writeln!(out, "{}", table.trim_fmt())?;
+    writeln!(
+        out,
+        "Two copies also run while one starts and the other exits. The open connections will break."
+    )?;
     if found.moves.len() > 1 {
         writeln!(out, "Each gain assumes that the moves above it were made.")?;
     }

@@ -6,7 +6,6 @@ use std::process::ExitCode;
 
 use clap::Args;
 use comfy_table::CellAlignment;
-use longhaul_rescheduler::time::DurationWithUnit;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
 use longhaul_rescheduler::traffic::{TrafficEdge, TrafficEndpoint, TrafficGraph};
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
@@ -167,11 +166,7 @@ fn table(traffic: &TrafficGraph, locations: &WorkloadLocations) -> String {
 }
 
 fn summary(amounts: &str, traffic: &TrafficGraph) -> String {
-    let origin = format!(
-        "over {}, from {}",
-        DurationWithUnit(traffic.window),
-        traffic.source
-    );
+    let origin = traffic.origin();
     if traffic.edges.is_empty() {
         return format!("no traffic {origin}");
     }
@@ -205,6 +200,7 @@ fn document(namespace: &str, traffic: &TrafficGraph, locations: &WorkloadLocatio
         "seconds": traffic.window.as_secs(),
         "unassigned": traffic.unassigned_share(&[]),
         "complete": !traffic.is_incomplete,
+        "countedShare": traffic.quiet_share.unwrap_or(1.0),
         "notes": traffic.notes,
         "edges": edges.collect::<Vec<_>>(),
     })

@@ -18,7 +18,7 @@ use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::moves::zone_migration;
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, PrometheusClient};
-use longhaul_rescheduler::traffic::{MetricSourceQueries, TrafficGraph, sockets};
+use longhaul_rescheduler::traffic::{MetricSourceQueries, TrafficGraph, observe};
 
 /// Maximum affinity, given to two services whose call rate is at least the `full` setting.
 const FULL_AFFINITY: f64 = 100.0;
@@ -127,7 +127,7 @@ impl TrafficObservationConfig {
                     ..PrometheusClient::new(endpoint.clone(), MetricSourceQueries::built_in(None)?)
                 }
                 .observe(&kubectl, namespace, window)?,
-                None => sockets::observe(&kubectl, &snapshot, window)?,
+                None => observe(&kubectl, None, &snapshot, window, None)?,
             }
         };
         ensure!(

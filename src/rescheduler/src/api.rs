@@ -37,6 +37,7 @@ const fn kind(group: &'static str, version: &'static str, plural: &'static str) 
 pub(crate) const NODES: ResourceKind = kind("", "v1", "nodes");
 pub const PODS: ResourceKind = kind("", "v1", "pods");
 pub(crate) const SERVICES: ResourceKind = kind("", "v1", "services");
+pub(crate) const SECRETS: ResourceKind = kind("", "v1", "secrets");
 pub(crate) const CLAIMS: ResourceKind = kind("", "v1", "persistentvolumeclaims");
 pub(crate) const DEPLOYMENTS: ResourceKind = kind("apps", "v1", "deployments");
 pub(crate) const REPLICA_SETS: ResourceKind = kind("apps", "v1", "replicasets");

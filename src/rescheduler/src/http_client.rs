@@ -6,21 +6,28 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, HOST, HeaderMap, USER_AGENT};
+use hyper::header::{CONNECTION, HOST, HeaderMap, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
+use crate::credentials::Credentials;
+
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
+
+/// A function that fetches an `https://` URL within a timeout.
+pub type HttpsClient = fn(&str, &Credentials, Duration) -> Result<Response, HttpError>;
 
 #[derive(Debug, Clone)]
 pub struct Response {
     pub status: u16,
     pub body: Bytes,
+    /// The target of a redirect.
+    pub location: Option<String>,
     /// Duration of the TCP handshake, which is one round trip.
     pub connect_time: Duration,
-    /// Time from the end of the handshake to the end of the response.
+    /// Time from the end of all handshakes to the end of the response.
     pub exchange_time: Duration,
 }
 
@@ -30,6 +37,16 @@ pub enum HttpError {
     Url,
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
+    #[error("cannot connect: {0}")]
+    Connect(String),
+    /// The server's certificate was rejected.
+    #[error("{0}")]
+    Untrusted(String),
+    #[error("cannot run curl, which is needed for HTTPS and passwords: {0}")]
+    NoCurl(std::io::Error),
+    /// The HTTPS client failed. Holds its message.
+    #[error("{0}")]
+    Transport(String),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
@@ -39,16 +56,7 @@ pub enum HttpError {
 }
 
 /// Sends a GET request over a new connection. Redirects are not followed.
-pub fn get(url: &str, timeout: Duration) -> Result<Response, HttpError> {
-    get_with(url, &HeaderMap::new(), timeout)
-}
-
-/// Like [`get`], with additional headers.
-pub(crate) fn get_with(
-    url: &str,
-    headers: &HeaderMap,
-    timeout: Duration,
-) -> Result<Response, HttpError> {
+pub fn get(url: &str, headers: &HeaderMap, timeout: Duration) -> Result<Response, HttpError> {
     if !url.starts_with("http://") {
         return Err(HttpError::Url);
     }
@@ -63,7 +71,12 @@ pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     wrap: impl AsyncFnOnce(String, TcpStream) -> std::io::Result<S>,
 ) -> Result<Response, HttpError> {
     send(url, headers, timeout, async |host: String, port| {
-        let stream = TcpStream::connect((host.as_str(), port)).await?;
+        // This timeout must expire before that of the whole request.
+        let stream =
+            tokio::time::timeout(timeout * 9 / 10, TcpStream::connect((host.as_str(), port)))
+                .await
+                .unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
+                .map_err(|error| HttpError::Connect(error.to_string()))?;
         let connected = Instant::now();
         stream.set_nodelay(true)?;
         Ok((wrap(host, stream).await?, connected))
@@ -74,10 +87,11 @@ pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 pub(crate) fn get_unix(
     socket: &Path,
     path: &str,
+    headers: &HeaderMap,
     timeout: Duration,
 ) -> Result<Response, HttpError> {
     let url = format!("http://localhost{path}");
-    send(&url, &HeaderMap::new(), timeout, async |_, _| {
+    send(&url, headers, timeout, async |_, _| {
         Ok((UnixStream::connect(socket).await?, Instant::now()))
     })
 }
@@ -87,7 +101,7 @@ fn send<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     url: &str,
     headers: &HeaderMap,
     timeout: Duration,
-    connect: impl AsyncFnOnce(String, u16) -> std::io::Result<(S, Instant)>,
+    connect: impl AsyncFnOnce(String, u16) -> Result<(S, Instant), HttpError>,
 ) -> Result<Response, HttpError> {
     let uri: Uri = url.parse().map_err(|_| HttpError::Url)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -103,7 +117,7 @@ fn send<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     uri: &Uri,
     headers: &HeaderMap,
-    connect: impl AsyncFnOnce(String, u16) -> std::io::Result<(S, Instant)>,
+    connect: impl AsyncFnOnce(String, u16) -> Result<(S, Instant), HttpError>,
 ) -> Result<Response, HttpError> {
     let authority = uri.authority().ok_or(HttpError::Url)?;
     let default_port = if uri.scheme_str() == Some("https") {
@@ -122,6 +136,7 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     let start = Instant::now();
     let port = authority.port_u16().unwrap_or(default_port);
     let (stream, connected) = connect(host.to_owned(), port).await?;
+    let ready = Instant::now();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let (head, body) = sender.send_request(request).await?.into_parts();
@@ -133,6 +148,10 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         status: head.status.as_u16(),
         body: body.to_bytes(),
         connect_time: connected - start,
-        exchange_time: connected.elapsed(),
+        exchange_time: ready.elapsed(),
+        location: head
+            .headers
+            .get(LOCATION)
+            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()),
     })
 }

@@ -136,7 +136,12 @@ impl WorkloadLocations {
         let mut weights = 0.0;
         for ((caller, callee), part) in self.between_nodes(from, to, edge) {
             let weight = if has_calls { part.calls } else { part.bytes() }?;
-            total += self.round_trip_ms(caller, callee)? * weight;
+            let measured = part
+                .samples
+                .round_trip_ms
+                .mean()
+                .filter(|_| matches!(to, TrafficEndpoint::Outside(_)));
+            total += self.round_trip_ms(caller, callee).or(measured)? * weight;
             weights += weight;
         }
         (weights > 0.0).then(|| total / weights)

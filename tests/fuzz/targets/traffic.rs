@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use longhaul_rescheduler::credentials::parse_headers;
 use longhaul_rescheduler::moves::client::{ProbeTarget, SavedRecommendation};
-use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, parse_headers};
+use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint};
 use longhaul_rescheduler::traffic::{MetricSourceQueries, TrafficGraph, WorkloadNameMap};
 
 use crate::claims;

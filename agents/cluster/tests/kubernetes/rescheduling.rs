@@ -180,7 +180,7 @@ fn slower_responses_are_rolled_back(cluster: &Cluster) {
     cluster.kubectl("cordon n3");
     apply_rescheduler(cluster, "Move", &["store"]);
     wait_for_condition(cluster, "LastRoundKept", "RolledBack");
-    wait_for_condition(cluster, "Moving", "NothingToGain");
+    wait_for_condition(cluster, "Moving", "Barred");
     assert_eq!(moves(cluster), "n1 n2");
     assert_eq!(cluster.field(OBJECT, ".status.kept.cart"), "");
     assert_eq!(cluster.nodes_of("cart"), "n2");
@@ -193,13 +193,12 @@ fn slower_responses_are_rolled_back(cluster: &Cluster) {
 }
 
 fn placement_survives_a_rollout(cluster: &Cluster) {
-    // `front` has not moved, so it is not steered.
     assert_eq!(
         parse(&cluster.field(OBJECT, ".status.kept")),
-        json!({"cart": ["n1"], "store": ["n1"]})
+        json!({"cart": ["n1"], "front": ["n1"], "store": ["n1"]})
     );
-    cluster.kubectl("rollout restart deployment cart store --namespace=shop");
-    for name in ["cart", "store"] {
+    cluster.kubectl("rollout restart deployment --namespace=shop");
+    for name in ["front", "cart", "store"] {
         cluster.kubectl(&format!(
             "rollout status deployment {name} --namespace=shop"
         ));

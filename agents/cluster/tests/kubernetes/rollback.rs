@@ -14,6 +14,7 @@ fn remove_hook(cluster: &Cluster) -> String {
         "terminationGracePeriodSeconds": 20,
         "containers": [{"name": "nginx", "lifecycle": null}],
     }}}});
+    cluster.kubectl("--namespace=shop annotate deployment front longhaul.dev/overlap=accept");
     cluster.kubectl("cordon n2 n3");
     cluster.kubectl(&format!(
         "--namespace=shop patch deployment front --patch={patch}"
@@ -75,7 +76,7 @@ fn failing_move_is_rolled_back(cluster: &Cluster) {
         ".status.conditions[?(@.type==\"LastRoundKept\")].message",
     );
     assert!(
-        verdict.contains("requests failed; now cart runs on n2"),
+        verdict.contains("requests failed (status 503") && verdict.contains("now cart runs on n2"),
         "{verdict}"
     );
     assert_eq!(cluster.field(OBJECT, ".status.budget.barred[*].to"), "n1");

@@ -9,6 +9,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 
 use longhaul_core::units::Span;
+use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::traffic::sockets::{PORT, TrafficAgent};
 
 use super::http_server::{TextResponse, any_address, serve};
@@ -32,32 +33,39 @@ pub(super) async fn run() -> anyhow::Result<()> {
         std::future::ready(answer(request.uri(), &shared))
     }));
     loop {
-        tokio::time::sleep(TrafficAgent::TICK).await;
-        observer
+        let pause = observer
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .tick()?;
+        tokio::time::sleep(pause).await;
     }
 }
 
 fn answer(uri: &Uri, observer: &Mutex<TrafficAgent>) -> TextResponse {
-    let seconds = uri
-        .query()
-        .and_then(|query| query.strip_prefix("seconds=")?.parse::<u32>().ok());
-    match (uri.path(), seconds) {
-        ("/readyz", _) => TextResponse::line(StatusCode::OK, "ok"),
-        ("/flows", Some(seconds)) => {
-            let mut observer = observer.lock().unwrap_or_else(PoisonError::into_inner);
-            match observer.report(Span::from_secs(seconds.into())) {
-                Ok(report) => TextResponse::json(report),
-                Err(error) => {
-                    TextResponse::line(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
-                }
-            }
+    let window = parameter(uri, "seconds=")
+        .and_then(|seconds| seconds.parse::<u32>().ok())
+        .map(|seconds| Span::from_secs(seconds.into()));
+    let probed = parameter(uri, "probed=").and_then(|name| parse_name(name).ok());
+    let mut observer = observer.lock().unwrap_or_else(PoisonError::into_inner);
+    let report = match (uri.path(), window, probed) {
+        ("/readyz", ..) => return TextResponse::line(StatusCode::OK, "ok"),
+        ("/flows", Some(window), None) => observer.report(window),
+        ("/slots", Some(window), Some(namespace)) => observer.report_slots(window, &namespace),
+        _ => {
+            return TextResponse::line(
+                StatusCode::NOT_FOUND,
+                "not found; use /flows?seconds=N, /slots?seconds=N&probed=NAMESPACE or /readyz",
+            );
         }
-        _ => TextResponse::line(
-            StatusCode::NOT_FOUND,
-            "not found; the endpoints are /flows?seconds=N and /readyz",
-        ),
+    };
+    match report {
+        Ok(report) => TextResponse::json(report),
+        Err(error) => TextResponse::line(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     }
+}
+
+fn parameter<'a>(uri: &'a Uri, prefix: &str) -> Option<&'a str> {
+    uri.query()?
+        .split('&')
+        .find_map(|pair| pair.strip_prefix(prefix))
 }

@@ -15,7 +15,7 @@ use longhaul_rescheduler::api::{
 use longhaul_rescheduler::cluster::{ClusterSnapshot, PartialObject, Pod, Service};
 use longhaul_rescheduler::controller::ReschedulerOverview;
 use longhaul_rescheduler::moves::{NAME, PodMove};
-use longhaul_rescheduler::traffic::{TrafficError, sockets};
+use longhaul_rescheduler::traffic::{TrafficError, observe};
 
 use crate::kubectl::{Kubectl, KubectlError, text};
 
@@ -340,7 +340,7 @@ impl<'a> TrialNamespace<'a> {
             }
         }
         // A rescheduler that reads Prometheus needs no agents.
-        match sockets::observe(self.kubectl, &snapshot, Duration::from_secs(1)) {
+        match observe(self.kubectl, None, &snapshot, Duration::from_secs(1), None) {
             Err(TrafficError::NoAgents) if reads_prometheus(self.kubectl)? => Ok(()),
             observed => Ok(observed.map(drop)?),
         }

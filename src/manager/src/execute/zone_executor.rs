@@ -4,8 +4,8 @@ use anyhow::ensure;
 
 use longhaul_consensus::migration_ledger::{MigrationStage, MigrationStep, ServiceAction};
 use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_rescheduler::controller::ResponseBaseline;
 use longhaul_rescheduler::moves::zone_migration;
+use longhaul_rescheduler::probe::ResponseBaseline;
 
 use super::MigrationExecutor;
 

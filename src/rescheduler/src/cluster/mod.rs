@@ -21,6 +21,7 @@ pub use cache::ClusterCache;
 pub use job::Job;
 pub use local_data::LocalData;
 pub use move_eligibility::MoveBlocker;
+pub(crate) use move_eligibility::{OVERLAP, has_hook, needs_brief_overlap};
 pub use network_objects::{BlockAffinity, Endpoints};
 pub use objects::{Condition, EndpointSlice, Metadata, Node, PartialObject, Service};
 pub(crate) use objects::{Deployment, ReplicaSet};

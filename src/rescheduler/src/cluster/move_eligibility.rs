@@ -15,6 +15,10 @@ const MOVE: &str = "longhaul.dev/move";
 /// Annotations by which the owner of a workload accepts a risk.
 const SAFE: &str = "longhaul.dev/move=safe";
 const DISCARD: &str = "longhaul.dev/local-data=discard";
+const LOSE_REQUESTS: &str = "longhaul.dev/lost-requests=accept";
+pub(crate) const OVERLAP: &str = "longhaul.dev/overlap=accept";
+
+/// The annotation that turns draining off.
 const NO_DRAIN: &str = "longhaul.dev/drain=never";
 
 /// The priority of `system-cluster-critical`.
@@ -86,6 +90,10 @@ pub enum MoveBlocker {
          {0}"
     )]
     Undrainable(DrainBlocker),
+    #[error(
+        "a move would run two copies of the only replica, whereas its rollout does not"
+    )]
+    Overlap,
     #[error("a move would lose {0}")]
     LocalData(LocalData),
     #[error("the Deployment is paused")]
@@ -106,10 +114,25 @@ impl MoveBlocker {
     pub fn consent(&self) -> Option<&'static str> {
         match self {
             Self::NoReadinessProbe => Some(SAFE),
-            Self::Undrainable(_) => Some(NO_DRAIN),
+            Self::Undrainable(_) => Some(LOSE_REQUESTS),
+            Self::Overlap => Some(OVERLAP),
             Self::LocalData(_) => Some(DISCARD),
             _ => None,
         }
+    }
+
+    /// Returns `false` for risks that a rollout by the Deployment itself does not add.
+    pub(crate) fn blocks_rollout(&self) -> bool {
+        !matches!(
+            self,
+            Self::NoSurge
+                | Self::Budget(_)
+                | Self::TwoBudgets
+                | Self::SelectedByHash(..)
+                | Self::NoReadinessProbe
+                | Self::Undrainable(_)
+                | Self::Overlap
+        )
     }
 
     /// Returns `false` for precautions that matter less than ending the harm of an earlier move.
@@ -169,8 +192,10 @@ impl ClusterSnapshot {
             (!has_probe && !is_safe).then_some(MoveBlocker::NoReadinessProbe),
             self.drain(pod, deployment)
                 .err()
-                .filter(|_| !is_safe)
+                .filter(|_| !is_safe && !has_consent(pod, deployment, LOSE_REQUESTS))
                 .map(MoveBlocker::Undrainable),
+            (needs_brief_overlap(pod, deployment) && stops_old_pod_first(deployment))
+                .then_some(MoveBlocker::Overlap),
             self.check_settled(deployment, replicas).err(),
         ]
         .into_iter()
@@ -186,14 +211,18 @@ impl ClusterSnapshot {
     ) -> Result<Option<DrainPlan>, DrainBlocker> {
         if own_containers(pod, deployment).all(|container| container.lifecycle.pre_stop.is_some())
             || has_consent(pod, deployment, NO_DRAIN)
+            || needs_brief_overlap(pod, deployment)
         {
             return Ok(None);
         }
-        let has_hook =
-            own_containers(pod, deployment).any(|container| container.lifecycle.pre_stop.is_some());
         // The container with the hook is likely to be the one that serves.
-        self.plan_drain(pod)
-            .or_else(|why| if has_hook { Ok(None) } else { Err(why) })
+        self.plan_drain(pod).or_else(|why| {
+            if has_hook(pod, deployment) {
+                Ok(None)
+            } else {
+                Err(why)
+            }
+        })
     }
 
     /// Checks that a Deployment has all its replicas, of one revision and ready.
@@ -330,13 +359,30 @@ fn is_zero(amount: &Value) -> bool {
 
 fn check_strategy(deployment: &Deployment) -> Result<(), MoveBlocker> {
     let strategy = &deployment.spec.strategy;
-    if strategy["type"] == "Recreate" || is_zero(&strategy["rollingUpdate"]["maxSurge"]) {
-        return Err(MoveBlocker::NoSurge);
-    }
     if deployment.spec.template["spec"]["nodeName"].is_string() {
         return Err(MoveBlocker::NodeName);
     }
+    if strategy["type"] == "Recreate" || is_zero(&strategy["rollingUpdate"]["maxSurge"]) {
+        return Err(MoveBlocker::NoSurge);
+    }
     Ok(())
+}
+
+/// Returns `true` if the rollout of a single replica does not wait for the new pod. Kubernetes
+/// rounds a percentage down.
+fn stops_old_pod_first(deployment: &Deployment) -> bool {
+    let unavailable = &deployment.spec.strategy["rollingUpdate"]["maxUnavailable"];
+    unavailable.as_u64() > Some(0) || unavailable == "100%"
+}
+
+/// Returns `true` if two copies of a pod may run no longer than in its own rollout. A single replica
+/// may rely on being the only one, for example to run jobs.
+pub(crate) fn needs_brief_overlap(pod: &Pod, deployment: &Deployment) -> bool {
+    deployment.spec.replicas == 1 && !has_consent(pod, deployment, OVERLAP)
+}
+
+pub(crate) fn has_hook(pod: &Pod, deployment: &Deployment) -> bool {
+    own_containers(pod, deployment).any(|container| container.lifecycle.pre_stop.is_some())
 }
 
 fn has_consent(pod: &Pod, deployment: &Deployment, annotation: &str) -> bool {

@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -132,6 +131,7 @@ pub(crate) struct Container {
     pub(crate) ports: Vec<Port>,
     pub(crate) readiness_probe: Option<Probe>,
     liveness_probe: Option<Probe>,
+    startup_probe: Option<Probe>,
     pub(crate) lifecycle: Lifecycle,
 }
 
@@ -139,7 +139,28 @@ pub(crate) struct Container {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Probe {
     exec: Option<IgnoredAny>,
-    period_seconds: u64,
+    grpc: Option<IgnoredAny>,
+    tcp_socket: Option<IgnoredAny>,
+    http_get: HttpAction,
+    pub(crate) period_seconds: u64,
+    pub(crate) failure_threshold: u64,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct HttpAction {
+    scheme: Box<str>,
+}
+
+impl Probe {
+    /// Returns the largest number of data segments that one probe exchanges in both directions.
+    pub(crate) fn max_segments(&self) -> u64 {
+        if self.grpc.is_some() || &*self.http_get.scheme == "HTTPS" {
+            8
+        } else {
+            self.tcp_socket.is_none().into()
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -298,19 +319,26 @@ impl Pod {
             .filter_map(|address| address.ip.parse().ok())
     }
 
-    /// Returns an upper bound on the connections that the kubelet's probes open during `window`.
-    pub(crate) fn probe_connections(&self, window: Duration) -> u64 {
-        (self
+    /// Returns the periodic probes for which the kubelet connects to the pod.
+    pub(crate) fn network_probes(&self) -> impl Iterator<Item = &Probe> {
+        let containers = self
             .spec
             .containers
             .iter()
-            .chain(&self.spec.init_containers))
-        .flat_map(|container| [&container.readiness_probe, &container.liveness_probe])
-        .flatten()
-        .filter(|probe| probe.exec.is_none())
-        // The kubelet probes a few more times while a pod starts.
-        .map(|probe| window.as_secs() / probe.period_seconds.max(1) + 5)
-        .sum()
+            .chain(&self.spec.init_containers);
+        containers
+            .flat_map(|container| [&container.readiness_probe, &container.liveness_probe])
+            .flatten()
+            .filter(|probe| probe.exec.is_none())
+    }
+
+    /// Returns a start-up probe for which the kubelet connects to the pod.
+    pub(crate) fn startup_probe(&self) -> Option<&Probe> {
+        self.spec
+            .containers
+            .iter()
+            .filter_map(|container| container.startup_probe.as_ref())
+            .find(|probe| probe.exec.is_none())
     }
 
     /// Returns the scheduler's explanation if it found no node.

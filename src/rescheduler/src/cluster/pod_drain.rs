@@ -48,6 +48,8 @@ pub enum DrainBlocker {
     NetworkPolicy(String),
     #[error("service mesh policies may select the pod by the same labels as its Service")]
     Mesh,
+    #[error("Cilium breaks the open connections of a pod that leaves its Service")]
+    Cilium,
 }
 
 impl ClusterSnapshot {
@@ -69,6 +71,8 @@ impl ClusterSnapshot {
             }
             if service.spec.cluster_ip == "None" {
                 seconds = HEADLESS_SECONDS;
+            } else if self.has_cilium() {
+                return Err(DrainBlocker::Cilium);
             }
             if !service.selects(&remaining) {
                 continue;
@@ -88,6 +92,14 @@ impl ClusterSnapshot {
         }
         let time = DurationWithUnit::seconds(seconds);
         Ok((!labels.is_empty()).then_some(DrainPlan { labels, time }))
+    }
+
+    /// Returns `true` if Cilium's agents run in the cluster. GKE calls them `anetd`.
+    fn has_cilium(&self) -> bool {
+        self.pods.iter().any(|pod| {
+            pod.metadata.label("k8s-app") == Some("cilium")
+                || matches!(pod.workload(), ("DaemonSet", "cilium" | "anetd"))
+        })
     }
 
     /// Returns a `NetworkPolicy` that treats pods with the labels `a` and `b` differently.

@@ -88,6 +88,26 @@ impl ClusterSnapshot {
         workloads
     }
 
+    /// Returns the namespace's workloads that are behind a Service, each with the first such Service.
+    pub fn served_workloads(&self) -> BTreeMap<&str, &Service> {
+        let mut served = BTreeMap::new();
+        for pod in self
+            .pods
+            .iter()
+            .filter(|pod| pod.metadata.namespace == self.namespace)
+        {
+            let (_, name) = pod.workload();
+            if !served.contains_key(name) {
+                let service = self
+                    .services
+                    .iter()
+                    .find(|service| service.selects(&pod.metadata.labels));
+                served.extend(service.map(|service| (name, service)));
+            }
+        }
+        served
+    }
+
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.metadata.name == name)
     }

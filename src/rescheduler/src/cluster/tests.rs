@@ -167,7 +167,10 @@ fn pod_behind_node_local_service_stays() {
 fn injected_probe_does_not_count() {
     let app = json!({"name": "app", "resources": {"requests": {"cpu": "1"}}});
     let proxy = json!({"name": "istio-proxy", "readinessProbe": {}, "lifecycle": {"preStop": {}}});
-    let mut snapshot = with_cart(&json!({"spec": {"containers": [app, proxy]}}));
+    let mut snapshot = with_cart(&json!({
+        "metadata": {"annotations": {"longhaul.dev/overlap": "accept"}},
+        "spec": {"containers": [app, proxy]},
+    }));
     snapshot.deployments[0].spec.template = json!({"spec": {"containers": [app]}});
     snapshot
         .services
@@ -182,10 +185,24 @@ fn injected_probe_does_not_count() {
 }
 
 #[test]
+fn single_replica_needs_consent_if_its_rollout_has_no_overlap() {
+    let mut snapshot = with_cart(&json!({}));
+    for (unavailable, expected) in [
+        (json!("25%"), Ok(())),
+        (json!(1), Err(MoveBlocker::Overlap)),
+    ] {
+        snapshot.deployments[0].spec.strategy =
+            json!({"rollingUpdate": {"maxUnavailable": unavailable}});
+        assert_eq!(verdict(&snapshot), expected);
+    }
+}
+
+#[test]
 fn drain_keeps_the_labels_of_network_policies() {
+    let labels = json!({"tier": "web", "longhaul.dev/overlap": "accept"});
     let app = json!({"resources": {"requests": {"cpu": "1"}}, "readinessProbe": {}});
     let mut snapshot =
-        with_cart(&json!({"metadata": {"labels": {"tier": "web"}}, "spec": {"containers": [app]}}));
+        with_cart(&json!({"metadata": {"labels": labels}, "spec": {"containers": [app]}}));
     snapshot
         .services
         .push(named(&json!({"selector": {"app": "cart", "tier": "web"}})));
@@ -197,6 +214,16 @@ fn drain_keeps_the_labels_of_network_policies() {
     assert_eq!(
         json!(drain.unwrap()),
         json!({"labels": {"tier": "web"}, "time": "30s"})
+    );
+    let mut with_cilium = snapshot.clone();
+    with_cilium.deploy(
+        "agent",
+        &["n2"],
+        &json!({"metadata": {"labels": {"k8s-app": "cilium"}}}),
+    );
+    assert_eq!(
+        verdict(&with_cilium),
+        Err(MoveBlocker::Undrainable(DrainBlocker::Cilium))
     );
     snapshot
         .services

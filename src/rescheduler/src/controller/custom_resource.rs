@@ -1,18 +1,19 @@
 //! The `Rescheduler` custom resource. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::sanitize::short;
 
-use super::response_stats::{MeasurementWindow, ResponseStats, RollbackThresholds};
-use super::serde_percentage;
 use crate::cluster::ClusterSnapshot;
 use crate::moves::AffinityMode;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::recommend::{CostObjective, RecommendedMove};
 use crate::time::{DurationWithUnit, Timestamp};
+use crate::verdict::{
+    Evidence, MeasurementWindow, ResponseStats, RollbackThresholds, serde_percentage,
+};
 
 /// The name of a namespace's single `Rescheduler` object.
 pub(crate) const NAME: &str = "longhaul";
@@ -43,8 +44,39 @@ pub(super) enum Mode {
 pub(super) struct EntryPoint {
     pub(super) service: String,
     pub(super) port: Option<u16>,
-    /// The HTTP path that is requested to measure response times.
-    pub(super) probe: Option<String>,
+    /// The short form of a probe that has only a path.
+    probe: Option<String>,
+    #[serde(default)]
+    probes: Vec<ProbeSpec>,
+}
+
+impl EntryPoint {
+    pub(super) fn all_probes(&self) -> impl Iterator<Item = ProbeSpec> {
+        let short = self.probe.clone().map(|path| ProbeSpec {
+            path,
+            ..ProbeSpec::default()
+        });
+        short.into_iter().chain(self.probes.iter().cloned())
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct ProbeSpec {
+    pub(super) path: String,
+    pub(super) port: Option<u16>,
+    pub(super) scheme: Scheme,
+    pub(super) status: Option<u16>,
+    /// The name of a Secret with headers and certificates.
+    pub(super) secret: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub(super) enum Scheme {
+    #[default]
+    Http,
+    Https,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
@@ -102,6 +134,12 @@ pub(super) struct Status {
     pub(super) placement: BTreeMap<String, Vec<String>>,
     /// The part of the placement that was judged and kept. The webhook directs new pods to it.
     pub(super) kept: BTreeMap<String, Vec<String>>,
+    /// The workloads in `kept` that have not moved themselves.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) anchors: BTreeSet<String>,
+    /// The probes that have succeeded since the spec last changed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) working_probes: BTreeSet<String>,
     /// The responses before the last kept round. Steering ends when responses are worse than these.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) kept_baseline: Option<ResponseStats>,
@@ -167,6 +205,11 @@ pub(super) struct MoveRound {
     /// The measurements from the observation window before this round of moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<MeasurementWindow>,
+    /// The probes and the users' traffic in that window.
+    pub(super) before: Evidence,
+    /// The end of the last handover in which failures were expected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) handover_end: Option<Timestamp>,
     /// The state before each move, which a rollback restores.
     pub(super) checkpoints: Vec<WorkloadCheckpoint>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -184,6 +227,10 @@ pub(super) struct MoveRound {
 }
 
 impl MoveRound {
+    pub(super) fn completed(&self) -> &[WorkloadCheckpoint] {
+        &self.checkpoints[..self.done.len().min(self.checkpoints.len())]
+    }
+
     /// Adds checkpoints to a round that 0.3.0 stored. There, a rollback was a list of moves back.
     pub(super) fn migrate(&mut self, now: Timestamp) {
         if self.started.is_some() {

@@ -4,6 +4,7 @@ use longhaul_policies::parameters::ParameterError;
 use longhaul_policies::placement;
 
 use crate::api::ApiError;
+use crate::credentials::CredentialsError;
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
@@ -23,8 +24,15 @@ pub(super) enum PeriodicCheckError {
     NoService(String),
     #[error("cannot probe the Service {0}: it has no cluster IP")]
     NoClusterIp(String),
-    #[error("cannot probe the Service {0}: it has no port that matches entry.port")]
+    #[error("cannot probe the Service {0}: it has no port that matches `port`")]
     NoPort(String),
+    #[error("cannot use the Secret {0} for a probe: {1}{advice}", advice = secret_advice(.1))]
+    Secret(String, CredentialsError),
+    #[error("the Secret of the probe {0} has certificates; set `scheme: HTTPS`")]
+    NoTls(String),
+    /// A probe is too slow for its slot. Holds a description.
+    #[error("{0}")]
+    SlowProbe(String),
     #[error(transparent)]
     Parameter(#[from] ParameterError),
     #[error(transparent)]
@@ -33,6 +41,15 @@ pub(super) enum PeriodicCheckError {
     Traffic(#[from] TrafficError),
     #[error(transparent)]
     Recommend(#[from] RecommendError),
+}
+
+fn secret_advice(error: &CredentialsError) -> &'static str {
+    match error {
+        CredentialsError::Api(ApiError::Forbidden(_)) => {
+            "; name it longhaul-probe, or let the rescheduler get it"
+        }
+        _ => "",
+    }
 }
 
 fn policy_names() -> String {

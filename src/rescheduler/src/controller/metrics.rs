@@ -115,6 +115,14 @@ impl Metrics {
             .set(is_entry_failing.into());
     }
 
+    /// Removes the gauges of a namespace that is no longer managed.
+    pub(super) fn remove(&self, namespace: &str) {
+        self.set(namespace, GaugeValues::default());
+        let labels = vec![("namespace", namespace.to_owned())];
+        self.rollback_pending.remove(&labels);
+        self.entry_failing.remove(&labels);
+    }
+
     pub(super) fn set(&self, namespace: &str, readings: GaugeValues) {
         let labels = vec![("namespace", namespace.to_owned())];
         let values = [

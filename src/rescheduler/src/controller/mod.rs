@@ -6,23 +6,21 @@
 
 mod custom_resource;
 mod delay_smoothing;
+mod entry_probes;
 mod error;
 mod metrics;
 mod namespace_monitor;
 mod placement_tracking;
 mod reconciler;
-pub(crate) mod response_stats;
-mod response_time_probe;
 mod round_evaluation;
 mod round_planner;
-mod serde_percentage;
 mod status_overview;
 #[cfg(test)]
 mod tests;
+mod withheld_gain;
 
 pub(crate) use custom_resource::NAME;
 pub use metrics::Metrics;
 pub use namespace_monitor::{DataSources, TrafficAndDelaySource};
 pub use reconciler::Controller;
-pub use response_time_probe::{ResponseBaseline, ResponseRegression, RunningProbe};
 pub use status_overview::ReschedulerOverview;

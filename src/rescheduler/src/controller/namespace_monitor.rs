@@ -11,19 +11,24 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_policies::parameters::Parameters;
 use longhaul_policies::placement::{self, Placer, Setting};
 
-use super::custom_resource::Spec;
+use super::custom_resource::{MoveRound, Spec, Status};
 use super::delay_smoothing::RecentDelays;
+use super::entry_probes::EntryProbes;
 use super::error::PeriodicCheckError;
-use super::response_stats::{MeasurementWindow, ResponseStats};
-use super::response_time_probe::{self, Prober, RunningProbe};
-use super::round_planner::{NamespaceObservation, RoundPlanner};
+use super::round_evaluation::EntryHealth;
+use super::round_planner::{NamespaceMeasurements, NamespaceObservation, RoundPlanner};
 use crate::api::{ApiClient, ApiError};
 use crate::cluster::ClusterSnapshot;
+use crate::http_client::HttpsClient;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{Recommendation, RecommendationRequest, recommend};
+use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries, Prober};
+use crate::recommend::{Recommendation, RecommendationRequest, possible, recommend};
 use crate::time::Timestamp;
 use crate::traffic::prometheus::PrometheusClient;
-use crate::traffic::{TrafficError, TrafficGraph, sockets};
+use crate::traffic::{self, TrafficError, TrafficGraph};
+use crate::verdict::{
+    EXTENDED_WINDOW, Evidence, MeasurementWindow, ProbeMeasurement, ResponseStats, find_burst,
+};
 
 /// Time limit for the placement policy's search.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
@@ -36,19 +41,25 @@ const RECENT: Duration = Duration::from_secs(60);
 /// The time between two queries for a mesh's response times during a round.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The number of probes that decide whether the entry is failing.
+pub(super) const HEALTH_PROBES: usize = 10;
+/// The window that holds enough probes at their lower rate.
+const LONG_WINDOW: Duration = Duration::from_secs(120);
+
 /// The controller's view of everything but the API server.
 pub trait TrafficAndDelaySource {
-    /// Returns the traffic of a snapshot's namespace in a window that ends now.
+    /// Returns the traffic of a snapshot's namespace in a window that ends now. `probes` is the
+    /// number of probes in that window, if the namespace is probed.
     fn traffic(
         &self,
         api: &dyn ApiClient,
         snapshot: &ClusterSnapshot,
         window: Duration,
+        probes: Option<usize>,
     ) -> Result<TrafficGraph, TrafficError>;
     /// Returns the latest measured delays.
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError>;
-    /// Starts to request `url`, often enough to judge windows of this length.
-    fn probe(&self, url: &str, window: Duration) -> Box<dyn RunningProbe>;
+    fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries>;
 }
 
 /// The sources of traffic and delay data, which are chosen when the rescheduler is installed.
@@ -57,6 +68,8 @@ pub struct DataSources<'a> {
     pub prometheus: Option<&'a PrometheusClient>,
     /// Returns the latest measured delays.
     pub delays: &'a (dyn Fn() -> Result<Option<DelayMatrix>, ApiError> + Sync),
+    /// The client for probes with TLS.
+    pub https: HttpsClient,
 }
 
 impl TrafficAndDelaySource for DataSources<'_> {
@@ -65,28 +78,21 @@ impl TrafficAndDelaySource for DataSources<'_> {
         api: &dyn ApiClient,
         snapshot: &ClusterSnapshot,
         window: Duration,
+        probes: Option<usize>,
     ) -> Result<TrafficGraph, TrafficError> {
-        match self.prometheus {
-            Some(prometheus) => prometheus.observe(api, &snapshot.namespace, window),
-            None => sockets::observe(api, snapshot, window),
-        }
+        traffic::observe(api, self.prometheus, snapshot, window, probes)
     }
 
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError> {
         (self.delays)()
     }
 
-    fn probe(&self, url: &str, window: Duration) -> Box<dyn RunningProbe> {
-        Box::new(Prober::start(url.to_owned(), window))
+    fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries> {
+        let https = self.https;
+        Box::new(Prober::start(request.name.clone(), move || {
+            request.send(https)
+        }))
     }
-}
-
-/// The measurements that remain available even if computing a recommendation fails.
-#[derive(Debug, Default)]
-struct NamespaceMeasurements {
-    window: Option<MeasurementWindow>,
-    is_incomplete: bool,
-    checkpoints: Vec<WorkloadCheckpoint>,
 }
 
 /// The observations of one namespace. They are lost on a restart, and when the spec changes.
@@ -95,8 +101,7 @@ pub(super) struct NamespaceMonitor<'a> {
     namespace: &'a str,
     observer: &'a dyn TrafficAndDelaySource,
     since: Timestamp,
-    /// The probe of the entry, with its URL.
-    probe: Option<(String, Box<dyn RunningProbe>)>,
+    probes: EntryProbes,
     /// The time of the last query of a mesh, and the responses that it reported.
     reported: Option<(Timestamp, Option<ResponseStats>)>,
     delays: RecentDelays,
@@ -114,15 +119,92 @@ impl<'a> NamespaceMonitor<'a> {
             namespace,
             observer,
             since: now,
-            probe: None,
+            probes: EntryProbes::default(),
             reported: None,
             delays: RecentDelays::default(),
         }
     }
 
-    /// Returns the results of the probes sent since `start`, if the entry is probed.
-    pub(super) fn probes_since(&self, start: Timestamp) -> Option<Vec<Option<f64>>> {
-        self.probe.as_ref().map(|(_, probe)| probe.since(start))
+    fn is_probing(&self) -> bool {
+        !self.probes.series().is_empty()
+    }
+
+    /// Returns the results of all probes sent since `start`.
+    pub(super) fn probes_since(&self, start: Timestamp) -> Vec<ProbeSample> {
+        self.probes
+            .series()
+            .iter()
+            .flat_map(|probe| probe.since(start))
+            .collect()
+    }
+
+    /// Probes faster during a round, which shows harm and the probes' reach sooner.
+    pub(super) fn set_pace(&self, rounds: &RoundPlanner<'_>) {
+        for probe in self.probes.series() {
+            probe.set_idle(
+                rounds.status.round.is_none() && rounds.spec.trigger.window.0 >= LONG_WINDOW,
+            );
+        }
+    }
+
+    /// Judges the latest responses, and records the probes that work in `status`.
+    pub(super) fn health(&self, status: &mut Status, now: Timestamp) -> EntryHealth {
+        let failing = "most requests to the entry point fail";
+        if !self.is_probing()
+            && self
+                .latest(HEALTH_PROBES, None, now)
+                .is_some_and(ResponseStats::is_outage)
+        {
+            return EntryHealth::Failing(failing.to_owned());
+        }
+        let mut health = EntryHealth::Working;
+        for probe in self.probes.series() {
+            let name = probe.name();
+            let samples = probe.since(now - RECENT);
+            if samples.iter().any(|sample| sample.error().is_none()) {
+                status.working_probes.insert(name.to_owned());
+            }
+            if !summarise_last(&samples, HEALTH_PROBES).is_some_and(ResponseStats::is_outage) {
+                continue;
+            }
+            let cause = samples
+                .iter()
+                .rev()
+                .find_map(ProbeSample::error)
+                .unwrap_or_default();
+            if status.working_probes.contains(name)
+                || !matches!(samples.last(), Some(ProbeSample::Rejected(_)))
+            {
+                return EntryHealth::Failing(format!("{failing}; the probe {name}: {cause}"));
+            }
+            health = EntryHealth::Unknown(format!(
+                "the probe {name} has never succeeded, so check its settings and the network policies: {cause}"
+            ));
+        }
+        health
+    }
+
+    /// Describes a recent burst of failures during a round.
+    pub(super) fn burst(&self, round: &MoveRound, spec: &Spec, now: Timestamp) -> Option<String> {
+        let baseline = round.baseline?.responses;
+        if !self.is_probing() {
+            let latest = self.latest(HEALTH_PROBES, round.started, now)?;
+            // A mesh reports totals, from which the failures of a handover cannot be removed.
+            let has_handover = round.handover_end
+                > Some(now - RECENT.min(spec.trigger.window.0) - REFRESH_INTERVAL);
+            let is_burst =
+                latest.is_burst(baseline, spec.rollback) && (!has_handover || latest.is_outage());
+            return is_burst.then(|| latest.describe_failures());
+        }
+        let start = round.started.max(round.handover_end)?.max(now - RECENT);
+        self.probes.series().iter().find_map(|probe| {
+            let before = round
+                .before
+                .probes
+                .get(probe.name())
+                .map_or(baseline, |found| found.all);
+            find_burst(before, &probe.since(start), spec.rollback)
+        })
     }
 
     /// Summarises the last `count` probes of those sent since `start`. Without a probe, returns
@@ -133,10 +215,17 @@ impl<'a> NamespaceMonitor<'a> {
         start: Option<Timestamp>,
         now: Timestamp,
     ) -> Option<ResponseStats> {
-        let Some(samples) = self.probes_since(start.unwrap_or(now - RECENT)) else {
+        if !self.is_probing() {
             return self.reported.filter(|(at, _)| Some(*at) > start)?.1;
-        };
-        ResponseStats::from_samples(&samples[samples.len().saturating_sub(count)..])
+        }
+        let start = start.unwrap_or(now - RECENT);
+        let parts: Option<Vec<_>> = self
+            .probes
+            .series()
+            .iter()
+            .map(|probe| summarise_last(&probe.since(start), count))
+            .collect();
+        ResponseStats::combine(&parts?)
     }
 
     /// Keeps [`Self::latest`] current during a round, also directly after a restart.
@@ -145,7 +234,7 @@ impl<'a> NamespaceMonitor<'a> {
         spec: &Spec,
         now: Timestamp,
     ) -> Result<(), PeriodicCheckError> {
-        if self.probe.is_some()
+        if self.is_probing()
             || self
                 .reported
                 .is_some_and(|(at, _)| now.since(at) < REFRESH_INTERVAL)
@@ -155,10 +244,9 @@ impl<'a> NamespaceMonitor<'a> {
         let snapshot = ClusterSnapshot::read(self.api, self.namespace)?;
         self.reported = Some((now, None));
         self.update_probe(spec, &snapshot, now)?;
-        if self.probe.is_none() {
-            let traffic =
-                self.observer
-                    .traffic(self.api, &snapshot, RECENT.min(spec.trigger.window.0))?;
+        if !self.is_probing() {
+            let window = RECENT.min(spec.trigger.window.0);
+            let traffic = self.observer.traffic(self.api, &snapshot, window, None)?;
             self.reported = Some((
                 now,
                 ResponseStats::from_edge(&traffic.arriving_at(&entries(spec, &snapshot)?)),
@@ -169,24 +257,37 @@ impl<'a> NamespaceMonitor<'a> {
 
     pub(super) fn observe(&mut self, rounds: &mut RoundPlanner<'_>) -> NamespaceObservation {
         let now = rounds.now;
-        let length = rounds.spec.trigger.window.0;
-        let mut measured = NamespaceMeasurements::default();
-        let recommendation = self.recommend(rounds, &mut measured);
-        // Probes allow the round to be judged even if the traffic is unknown, for example after a
-        // move that broke the application.
-        let window = measured.window.or_else(|| {
-            ResponseStats::from_samples(&self.probes_since(now - length)?)
-                .map(MeasurementWindow::from_responses)
-        });
+        let mut length = rounds.spec.trigger.window.0;
+        let observed = now.since(self.since);
+        if let Some(ended) = rounds
+            .status
+            .last_round_ended
+            .filter(|_| rounds.status.round.is_some())
+        {
+            let available = now.since(ended).min(observed).min(EXTENDED_WINDOW);
+            length = length.max(Duration::from_secs(available.as_secs()));
+        }
+        // Probes can show harm even if the traffic is unknown, as after a move that broke the
+        // application.
+        let evidence = Evidence::from_probes(&self.probes.series(), now - length);
+        let mut measured = NamespaceMeasurements {
+            window: evidence.responses().map(MeasurementWindow::from_responses),
+            evidence,
+            ..NamespaceMeasurements::default()
+        };
+        let recommendation = self.recommend(rounds, length, &mut measured);
+        if let Err(error) = &recommendation
+            && !measured.has_traffic
+        {
+            measured.evidence.gap = Some(format!("the users' traffic was unknown: {error}"));
+        }
         if rounds.status.round.is_none() {
-            self.reported = Some((now, window.map(|window| window.responses)));
+            self.reported = Some((now, measured.window.map(|window| window.responses)));
         }
         NamespaceObservation {
             recommendation,
-            checkpoints: measured.checkpoints,
-            window,
+            measured,
             is_full: now.since(self.since) >= length,
-            is_incomplete: measured.is_incomplete,
         }
     }
 
@@ -194,10 +295,10 @@ impl<'a> NamespaceMonitor<'a> {
     fn recommend(
         &mut self,
         rounds: &mut RoundPlanner<'_>,
+        window: Duration,
         measured: &mut NamespaceMeasurements,
     ) -> Result<Recommendation, PeriodicCheckError> {
         let RoundPlanner { spec, now, .. } = *rounds;
-        let window = spec.trigger.window.0;
         if !WINDOWS.contains(&window) {
             return Err(PeriodicCheckError::Window);
         }
@@ -206,14 +307,28 @@ impl<'a> NamespaceMonitor<'a> {
         rounds.status.record_placement(&snapshot, now);
         self.update_probe(spec, &snapshot, now)?;
         let entries = entries(spec, &snapshot)?;
-        let mut traffic = self.observer.traffic(self.api, &snapshot, window)?;
+        let probes = self
+            .is_probing()
+            .then(|| self.probes_since(now - window).len());
+        let mut traffic = self.observer.traffic(self.api, &snapshot, window, probes)?;
         traffic.resolve(&snapshot);
+        // An inferred entry must be the same in both windows of a round.
+        let judged = rounds
+            .status
+            .round
+            .as_ref()
+            .filter(|_| entries.is_empty())
+            .map_or(&entries[..], |round| round.before.entries());
+        measured.evidence.add_traffic(&snapshot, &traffic, judged);
+        measured.has_traffic = true;
+        traffic.probed_response_ms = measured.evidence.representative_probe_ms();
         let latest = self.observer.delays()?;
         // Calls between the workloads include retries, so they do not measure the load.
         let arriving = traffic.arriving_at(&entries);
-        let responses = match self.probes_since(now - window) {
-            Some(samples) => ResponseStats::from_samples(&samples),
-            None => ResponseStats::from_edge(&arriving),
+        let responses = if self.is_probing() {
+            measured.evidence.responses()
+        } else {
+            ResponseStats::from_edge(&arriving)
         };
         measured.is_incomplete = traffic.is_incomplete || traffic.window < window / 2;
         measured.window = responses.map(|responses| MeasurementWindow {
@@ -222,17 +337,34 @@ impl<'a> NamespaceMonitor<'a> {
                 / traffic.window.as_secs_f64().max(1.0),
             delay_ms: latest.as_ref().map_or(0.0, mean_delay_ms),
         });
-        let delays = latest.map(|latest| self.delays.add(latest, window, now));
+        measured.delays = latest.map(|latest| self.delays.add(latest, window, now));
+        if let Some(why) = measured.evidence.overlong_probe() {
+            return Err(PeriodicCheckError::SlowProbe(why));
+        }
         let request = RecommendationRequest {
             snapshot: &snapshot,
             traffic: &traffic,
-            delays: delays.as_ref(),
+            delays: measured.delays.as_ref(),
             by: spec.by,
             entries: &entries,
             restrictions: &rounds.restrictions(&entries),
         };
         let deadline = Instant::now() + SEARCH_TIME;
         let mut found = recommend(request, &mut *placer, &|| Instant::now() >= deadline)?;
+        if rounds.status.round.is_none() && !rounds.is_worth(&found) {
+            let unlimited = RecommendationRequest {
+                restrictions: &rounds.lasting_restrictions(&entries),
+                ..request
+            };
+            let deadline = Instant::now() + SEARCH_TIME;
+            measured.unlimited = possible(
+                unlimited,
+                &found,
+                request.restrictions,
+                &mut *placer,
+                &|| Instant::now() >= deadline,
+            )?;
+        }
         found.notes.extend(traffic.notes);
         measured.checkpoints = checkpoints(&found, &snapshot);
         Ok(found)
@@ -244,22 +376,19 @@ impl<'a> NamespaceMonitor<'a> {
         snapshot: &ClusterSnapshot,
         now: Timestamp,
     ) -> Result<(), PeriodicCheckError> {
-        let Some((entry, Some(path))) = spec.entry.as_ref().map(|entry| (entry, &entry.probe))
-        else {
-            return Ok(());
-        };
-        let url = response_time_probe::url(entry, path, &snapshot.services);
-        // The address of a deleted Service may be given to another one.
-        self.probe
-            .take_if(|(old, _)| url.as_ref().ok() != Some(old));
-        let url = url?;
-        if self.probe.is_none() {
-            let probe = self.observer.probe(&url, spec.trigger.window.0);
-            self.probe = Some((url, probe));
+        if let Some(entry) = &spec.entry
+            && self
+                .probes
+                .update(entry, self.api, snapshot, self.observer)?
+        {
             self.since = now;
         }
         Ok(())
     }
+}
+
+fn summarise_last(samples: &[ProbeSample], count: usize) -> Option<ResponseStats> {
+    Some(ProbeMeasurement::new(&samples[samples.len().saturating_sub(count)..])?.all)
 }
 
 pub(super) fn checkpoints(

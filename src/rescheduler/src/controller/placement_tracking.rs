@@ -1,14 +1,14 @@
 //! Tracks where workloads run, and which placements the webhook preserves. Performs no I/O.
 //!
-//! Any doubt about a kept placement ends its steering, so that recreating a pod remains a cure. At
-//! worst a later round has to repeat a move.
+//! A lasting doubt about a kept placement ends its steering, so that recreating a pod remains a
+//! cure. At worst a later round has to repeat a move.
 
 use std::time::Duration;
 
 use super::custom_resource::{MoveRound, Status};
-use super::response_stats::{MeasurementWindow, ResponseStats, RollbackThresholds, judge};
 use crate::cluster::{ClusterSnapshot, MoveBlocker};
 use crate::time::Timestamp;
+use crate::verdict::{Evidence, MeasurementWindow, ResponseStats, RollbackThresholds, judge};
 
 /// The age at which an unready pod no longer counts as starting.
 const START_TIME: Duration = Duration::from_secs(60);
@@ -29,6 +29,7 @@ impl Status {
                 !pod.is_ready() && pod.metadata.creation_timestamp < Some(now - START_TIME)
             });
             let is_marked = self.kept.contains_key(&name)
+                && !self.anchors.contains(&name)
                 && matches!(
                     snapshot.check_movable(&snapshot.pods[replicas[0]], &replicas),
                     Err(MoveBlocker::Marked(_))
@@ -48,11 +49,27 @@ impl Status {
             }
         }
         self.kept.retain(|_, nodes| !nodes.is_empty());
+        self.anchors.retain(|name| self.kept.contains_key(name));
     }
 
-    /// Preserves the placement of the workloads that a round has moved, unless they have left.
-    pub(super) fn keep(&mut self, round: &MoveRound) {
+    /// Preserves the placement of the workloads that a round has moved, unless they have left, and
+    /// that of the workloads on which their gain depends.
+    pub(super) fn keep(&mut self, round: &MoveRound, evidence: &Evidence) {
+        for name in evidence.anchors(round.completed()) {
+            let has_moved = round.checkpoints.iter().any(|moved| moved.workload == name);
+            if !has_moved
+                && !self.kept.contains_key(name)
+                && let Some(nodes) = self.placement.get(name)
+            {
+                // Replicas that share a node by accident are free to spread.
+                let mut nodes = nodes.clone();
+                nodes.dedup();
+                self.kept.insert(name.to_owned(), nodes);
+                self.anchors.insert(name.to_owned());
+            }
+        }
         for done in &round.done {
+            self.anchors.remove(&done.workload);
             if let Some(nodes) = self
                 .placement
                 .get(&done.workload)
@@ -64,20 +81,27 @@ impl Status {
         self.kept_baseline = round.baseline.map(|window| window.responses);
     }
 
-    /// Ends all steering if the `latest` responses are slower than those before the last kept
-    /// round, or show a burst of failures. During a round, its own moves are the suspects.
-    pub(super) fn review_kept(&mut self, latest: ResponseStats, limits: RollbackThresholds) {
+    /// Returns `true` if the `latest` responses are slower than those before the last kept round, or
+    /// show a burst of failures. During a round, its own moves are the suspects.
+    pub(super) fn is_kept_in_doubt(
+        &self,
+        latest: ResponseStats,
+        limits: RollbackThresholds,
+    ) -> bool {
         let Some(before) = self.kept_baseline.filter(|_| self.round.is_none()) else {
-            return;
+            return false;
         };
         let successes = MeasurementWindow::from_responses(ResponseStats {
             failed: 0.0,
             ..latest
         });
         let (verdict, _) = judge(MeasurementWindow::from_responses(before), successes, limits);
-        if verdict.is_harmful() || latest.is_burst(before, limits) || latest.is_outage() {
-            self.kept.clear();
-            self.kept_baseline = None;
-        }
+        verdict.is_harmful() || latest.is_burst(before, limits) || latest.is_outage()
+    }
+
+    pub(super) fn end_steering(&mut self) {
+        self.kept.clear();
+        self.anchors.clear();
+        self.kept_baseline = None;
     }
 }

@@ -10,25 +10,27 @@ use serde_json::{Value, json};
 
 use super::custom_resource::{Mode, MoveRound, NAME, Spec, Status};
 use super::metrics::{GaugeValues, Metrics};
-use super::namespace_monitor::{NamespaceMonitor, TrafficAndDelaySource};
-use super::response_stats::ResponseStats;
+use super::namespace_monitor::{HEALTH_PROBES, NamespaceMonitor, TrafficAndDelaySource};
+use super::round_evaluation::EntryHealth;
 use super::round_planner::{READY, RoundPlanner};
 use crate::TRIAL_NAMESPACE;
 use crate::api::{
     ApiClient, ApiError, POD_MOVES, PODS, PatchKind, RESCHEDULERS, find, list, status_patch,
 };
 use crate::cluster::{Metadata, Pod};
-use crate::kubernetes_events::publish;
+use crate::kubernetes_events::{KubernetesEvent, publish};
 use crate::moves::rollback::{Rollback, RollbackProgress, is_steered};
 use crate::moves::{MoveSpec, Phase, PodMove, SharedWebhookState};
 use crate::time::Timestamp;
+use crate::verdict::ResponseStats;
 
 /// The time between two steps during a round, and the longest such time otherwise.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The number of probes in which a burst of failures is looked for.
-const BURST_PROBES: usize = 10;
+/// The time for which responses must be worse before steering ends. A rollout disturbs them for
+/// less, and must not end the steering that it needs.
+const MAX_DOUBT: Duration = Duration::from_secs(15);
 /// The number of probes that must show a recovery.
 const RECOVERY_PROBES: usize = 20;
 /// The time for which a moved pod may be unready before its round is rolled back.
@@ -41,6 +43,8 @@ pub struct Controller<'a> {
     webhook: &'a SharedWebhookState,
     metrics: &'a Metrics,
     reconciler: Option<Reconciler<'a>>,
+    /// True if the namespace, or the role binding in it, was missing at the last step.
+    is_forbidden: bool,
 }
 
 impl<'a> Controller<'a> {
@@ -58,6 +62,7 @@ impl<'a> Controller<'a> {
             webhook,
             metrics,
             reconciler: None,
+            is_forbidden: namespace == TRIAL_NAMESPACE,
         }
     }
 
@@ -66,13 +71,18 @@ impl<'a> Controller<'a> {
     pub fn tick(&mut self, now: Timestamp) -> Result<Option<Duration>, ApiError> {
         let address = RESCHEDULERS.named(Some(self.namespace), NAME);
         let found = match find::<Value>(self.api, address) {
-            Err(ApiError::Forbidden(_)) if self.namespace == TRIAL_NAMESPACE => None,
+            Err(error @ ApiError::Forbidden(_)) => {
+                if !std::mem::replace(&mut self.is_forbidden, true) {
+                    tracing::warn!(%error, self.namespace, "the namespace was deleted or withdrawn");
+                }
+                self.stop();
+                return Ok(None);
+            }
             found => found?,
         };
+        self.is_forbidden = self.namespace == TRIAL_NAMESPACE;
         let Some(object) = found else {
-            self.reconciler = None;
-            self.webhook.set_placement(self.namespace, BTreeMap::new());
-            self.metrics.set(self.namespace, GaugeValues::default());
+            self.stop();
             self.metrics.set_health(self.namespace, false, false);
             return Ok(None);
         };
@@ -82,6 +92,7 @@ impl<'a> Controller<'a> {
         if status.observed_generation != metadata.generation {
             status.observed_generation = metadata.generation;
             status.rollbacks = 0;
+            status.working_probes.clear();
         }
         if let Some(round) = &mut status.round {
             round.migrate(now);
@@ -125,6 +136,12 @@ impl<'a> Controller<'a> {
         result.map(Some)
     }
 
+    fn stop(&mut self) {
+        self.reconciler = None;
+        self.webhook.set_placement(self.namespace, BTreeMap::new());
+        self.metrics.remove(self.namespace);
+    }
+
     fn reconciler(&mut self, object: &Metadata, now: Timestamp) -> &mut Reconciler<'a> {
         self.reconciler.take_if(|old| {
             old.object.uid != object.uid || old.object.generation != object.generation
@@ -137,6 +154,7 @@ impl<'a> Controller<'a> {
             monitor: NamespaceMonitor::new(self.api, self.namespace, self.observer, now),
             next_check: now,
             unready_since: None,
+            doubt_since: None,
         })
     }
 }
@@ -151,6 +169,8 @@ struct Reconciler<'a> {
     next_check: Timestamp,
     /// The time since which a pod that the round has moved is unready.
     unready_since: Option<Timestamp>,
+    /// The time since which responses have been worse than before the last kept round.
+    doubt_since: Option<Timestamp>,
 }
 
 impl Reconciler<'_> {
@@ -170,6 +190,7 @@ impl Reconciler<'_> {
             self.check(rounds);
             self.publish_health(rounds);
         }
+        self.monitor.set_pace(rounds);
         result.map(|()| match rounds.status.round {
             Some(_) => ROUND_INTERVAL,
             None => self
@@ -179,13 +200,32 @@ impl Reconciler<'_> {
         })
     }
 
-    fn publish_health(&self, rounds: &mut RoundPlanner<'_>) {
-        let latest = self.monitor.latest(BURST_PROBES, None, rounds.now);
-        let is_failing = latest.is_some_and(ResponseStats::is_outage);
-        if let Some(latest) = latest {
-            rounds.status.review_kept(latest, rounds.spec.rollback);
+    /// Ends all steering once the responses have been in doubt for [`MAX_DOUBT`].
+    fn review_kept(&mut self, rounds: &mut RoundPlanner<'_>, is_failing: bool) {
+        let RoundPlanner { spec, now, .. } = *rounds;
+        let status = &mut *rounds.status;
+        let latest = self.monitor.latest(HEALTH_PROBES, None, now);
+        let is_in_doubt = (is_failing && status.round.is_none())
+            || latest.is_some_and(|latest| status.is_kept_in_doubt(latest, spec.rollback));
+        if status.kept.is_empty() || !is_in_doubt {
+            self.doubt_since = None;
+        } else if now.since(*self.doubt_since.get_or_insert(now)) >= MAX_DOUBT {
+            status.end_steering();
+            rounds.events.push(KubernetesEvent {
+                reason: "SteeringEnded",
+                note: "responses are worse than before the last kept round, so new pods are no longer steered".to_owned(),
+                is_warning: true,
+            });
         }
-        rounds.publish_health(is_failing);
+    }
+
+    fn publish_health(&mut self, rounds: &mut RoundPlanner<'_>) {
+        let health = self.monitor.health(rounds.status, rounds.now);
+        let is_failing = matches!(health, EntryHealth::Failing(_));
+        if !matches!(health, EntryHealth::Unknown(_)) {
+            self.review_kept(rounds, is_failing);
+        }
+        rounds.publish_health(health);
         let is_pending = rounds
             .status
             .round
@@ -211,7 +251,7 @@ impl Reconciler<'_> {
                 readings.gain_ratio = Some((found.before - found.after) / found.before.max(1e-12));
                 readings.unassigned_ratio = Some(found.unassigned);
             }
-            observation.window.map(|window| window.responses)
+            observation.measured.window.map(|window| window.responses)
         };
         readings.response_seconds = responses
             .filter(|responses| responses.good > 0.0)
@@ -248,13 +288,8 @@ impl Reconciler<'_> {
             }
             return Ok(());
         }
-        if let Some((before, latest)) =
-            round
-                .baseline
-                .zip(self.monitor.latest(BURST_PROBES, round.started, now))
-            && latest.is_burst(before.responses, spec.rollback)
-        {
-            rounds.start_rollback(latest.describe_failures(), true);
+        if let Some(burst) = self.find_burst(round, rounds) {
+            rounds.start_rollback(burst, true);
             return Ok(());
         }
         let Some(harm) = self.find_unready(round)? else {
@@ -265,6 +300,19 @@ impl Reconciler<'_> {
             rounds.start_rollback(harm, true);
         }
         Ok(())
+    }
+
+    /// Describes a burst of failures that the handover of the running move does not explain.
+    fn find_burst(&self, round: &MoveRound, rounds: &RoundPlanner<'_>) -> Option<String> {
+        self.monitor.burst(round, rounds.spec, rounds.now)?;
+        let name = self.move_name(rounds, round.attempts + 1);
+        let mut round = round.clone();
+        if let Ok(Some(running)) =
+            find::<PodMove>(self.api, POD_MOVES.named(Some(self.namespace), &name))
+        {
+            round.handover_end = round.handover_end.max(running.status.handover_end);
+        }
+        self.monitor.burst(&round, rounds.spec, rounds.now)
     }
 
     /// Describes an unready pod that a finished move of the round has placed, if there is one.
@@ -302,7 +350,7 @@ impl Reconciler<'_> {
                 "cancelling the PodMove {name}"
             )));
         }
-        let latest = self.monitor.latest(BURST_PROBES, None, rounds.now);
+        let latest = self.monitor.latest(HEALTH_PROBES, None, rounds.now);
         let rollback = Rollback {
             namespace: self.namespace,
             checkpoints: &round.checkpoints,
@@ -345,6 +393,9 @@ impl Reconciler<'_> {
         let mut is_requested = false;
         match find::<PodMove>(self.api, POD_MOVES.named(Some(self.namespace), &name))? {
             Some(PodMove { status, .. }) if status.phase.is_final() => {
+                if let Some(round) = &mut rounds.status.round {
+                    round.handover_end = round.handover_end.max(status.handover_end);
+                }
                 rounds.finish_move(status.phase, &status.message);
             }
             Some(_) => is_requested = true,
@@ -371,13 +422,12 @@ impl Reconciler<'_> {
         }
         if let Some(round) = &mut rounds.status.round {
             round.is_requested = is_requested;
-            let probes = round
-                .started
-                .and_then(|start| self.monitor.probes_since(start));
+            let probes = self
+                .monitor
+                .probes_since(round.started.unwrap_or(rounds.now));
             let failed = probes
                 .iter()
-                .flatten()
-                .filter(|time| time.is_none())
+                .filter(|sample| sample.error().is_some())
                 .count();
             round.failed_probes = round.failed_probes.max(failed);
         }

@@ -3,16 +3,30 @@
 use std::time::Duration;
 
 use super::custom_resource::{GainStatus, RecentMove};
-use super::response_stats::{MeasurementWindow, ResponseStats, RollbackVerdict, judge};
 use super::round_planner::{DEGRADED, LAST_ROUND, MOVING, NamespaceObservation, RoundPlanner};
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::rollback::RollbackProgress;
 use crate::recommend::CostObjective;
+use crate::verdict::{
+    EXTENDED_WINDOW, MeasurementWindow, ResponseStats, RollbackVerdict, RoundComparison, judge,
+};
 
 /// The time for which the pods must have been back before a rollback ends.
 const MIN_RESTORED: Duration = Duration::from_secs(5);
 /// The time that responses get to recover after the pods are back.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The reason of the conditions while a probe has never succeeded.
+pub(super) const PROBE_FAILING: &str = "ProbeFailing";
+
+/// The state of the entry point, with a description of the problem.
+#[derive(Debug)]
+pub(super) enum EntryHealth {
+    Working,
+    Failing(String),
+    /// A probe has never succeeded, which says nothing about the users' requests.
+    Unknown(String),
+}
 
 impl RoundPlanner<'_> {
     /// Compares the first full window after a round with the one before it.
@@ -20,19 +34,31 @@ impl RoundPlanner<'_> {
         let Some(round) = &self.status.round else {
             return;
         };
-        let windows = round.baseline.zip(observation.window);
-        let (verdict, mut note) = match windows {
-            Some((before, after)) => judge(before, after, self.spec.rollback),
-            None if round.baseline.is_some() && observation.recommendation.is_err() => {
+        let measured = &observation.measured;
+        let windows = round.baseline.zip(measured.window);
+        let comparison = RoundComparison {
+            moves: round.completed(),
+            before: &round.before,
+            after: &measured.evidence,
+            windows,
+            delays: measured.delays.as_ref(),
+            limits: self.spec.rollback,
+        };
+        let (verdict, mut note) = comparison.judge();
+        if verdict == RollbackVerdict::Inconclusive && round.baseline.is_some() {
+            let waited = self
+                .now
+                .since(self.status.last_round_ended.unwrap_or(self.now));
+            let is_early = waited < self.spec.trigger.window.0 + RECOVERY_TIMEOUT;
+            if !measured.has_traffic && (windows.is_none() || is_early) {
                 let message =
                     "the last round of moves cannot be evaluated yet; see the Ready condition";
                 return self.hold(&("CannotObserve", message.to_owned()));
             }
-            None => (
-                RollbackVerdict::Inconclusive,
-                "there are no response times to compare before and after the moves".to_owned(),
-            ),
-        };
+            if waited < EXTENDED_WINDOW {
+                return self.hold(&("Settling", format!("waiting for more evidence: {note}")));
+            }
+        }
         if round.failed_probes > 0 {
             note = format!(
                 "{note}; failed probes while pods were moving: {}",
@@ -62,7 +88,7 @@ impl RoundPlanner<'_> {
         };
         self.status.rollbacks = 0;
         if verdict == RollbackVerdict::Kept {
-            self.status.keep(&round);
+            self.status.keep(&round, &measured.evidence);
             self.end_round(true, "Kept", note);
         } else {
             self.end_round(true, "Inconclusive", note);
@@ -188,18 +214,28 @@ impl RoundPlanner<'_> {
         }
     }
 
+    /// Describes a probe that has never succeeded.
+    pub(super) fn probe_problem(&self) -> Option<String> {
+        let degraded = self.status.condition(DEGRADED)?;
+        (degraded.reason == PROBE_FAILING).then(|| degraded.message.clone())
+    }
+
     /// Sets the condition `Degraded`.
-    pub(super) fn publish_health(&mut self, is_entry_failing: bool) {
+    pub(super) fn publish_health(&mut self, health: EntryHealth) {
         let rollback = self.status.round.as_ref().filter(|round| round.is_rollback);
-        let is_degraded = rollback.is_some() || is_entry_failing;
-        let (reason, message) = match rollback {
-            Some(round) => ("RollbackPending", round.harm.clone()),
-            None if is_entry_failing => (
-                "EntryFailing",
-                "most requests to the entry point fail".to_owned(),
-            ),
-            None => ("NoHarmSeen", String::new()),
+        let (is_degraded, reason, message) = match (rollback, health) {
+            (Some(round), _) => (true, "RollbackPending", round.harm.clone()),
+            (None, EntryHealth::Failing(why)) => (true, "EntryFailing", why),
+            (None, EntryHealth::Unknown(why)) => (false, PROBE_FAILING, why),
+            (None, EntryHealth::Working) => (false, "NoHarmSeen", String::new()),
         };
+        if reason == PROBE_FAILING && self.probe_problem().is_none() {
+            self.events.push(KubernetesEvent {
+                reason,
+                note: message.clone(),
+                is_warning: true,
+            });
+        }
         self.status
             .set_condition(DEGRADED, is_degraded, reason, &message, self.now);
     }

@@ -1,19 +1,19 @@
 //! Decides when a round of moves starts and continues. Performs no I/O.
 
-use std::time::Duration;
-
 use longhaul_core::units::{Moment, Span};
+use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::Cost;
 use longhaul_policies::placement::trade::rescheduling_trigger::{Rule, Trigger};
 
 use super::custom_resource::{Mode, MoveRound, RecentMove, RecommendationStatus, Spec, Status};
 use super::error::PeriodicCheckError;
-use super::response_stats::{MeasurementWindow, ResponseStats};
+use super::round_evaluation::PROBE_FAILING;
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::Phase;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, MoveRestrictions, Recommendation, RecommendedMove};
+use crate::recommend::{CostObjective, Recommendation, RecommendedMove};
 use crate::time::Timestamp;
+use crate::verdict::{Evidence, MeasurementWindow, ResponseStats};
 
 /// The status condition that reports whether traffic and delays can be observed.
 pub(super) const READY: &str = "Ready";
@@ -27,8 +27,6 @@ pub(super) const LAST_ROUND: &str = "LastRoundKept";
 /// The status condition that reports a pending rollback or a failing entry.
 pub(super) const DEGRADED: &str = "Degraded";
 
-const HOUR: Duration = Duration::from_secs(3_600);
-const BARRED_FOR: Duration = Duration::from_secs(86_400);
 const MAX_ROLLBACKS: u32 = 2;
 /// The minimum time saved per request that justifies moves, if the objective is calls times
 /// round-trip time.
@@ -38,18 +36,29 @@ const MIN_GAIN_MS: f64 = 1.0;
 #[derive(Debug)]
 pub(super) struct NamespaceObservation {
     pub(super) recommendation: Result<Recommendation, PeriodicCheckError>,
+    pub(super) measured: NamespaceMeasurements,
+    /// True if data was collected for the full length of the observation window.
+    pub(super) is_full: bool,
+}
+
+/// The parts of an observation that remain available if computing a recommendation fails.
+#[derive(Debug, Default)]
+pub(super) struct NamespaceMeasurements {
     /// The present state of the workloads that the recommendation moves.
     pub(super) checkpoints: Vec<WorkloadCheckpoint>,
     /// The measurements of the observation window, or `None` if no response times are available.
     pub(super) window: Option<MeasurementWindow>,
-    /// True if data was collected for the full length of the observation window.
-    pub(super) is_full: bool,
+    pub(super) evidence: Evidence,
+    pub(super) delays: Option<DelayMatrix>,
+    pub(super) has_traffic: bool,
+    /// A better recommendation that the budget or a blocker rules out.
+    pub(super) unlimited: Option<Recommendation>,
     /// True if the traffic source is known to have missed some traffic.
     pub(super) is_incomplete: bool,
 }
 
 /// The reason and message of the `Moving` condition when no round starts.
-type WaitReason = (&'static str, String);
+pub(super) type WaitReason = (&'static str, String);
 
 pub(super) struct RoundPlanner<'a> {
     pub(super) spec: &'a Spec,
@@ -68,53 +77,6 @@ impl<'a> RoundPlanner<'a> {
             now,
             events: Vec::new(),
             outcome: None,
-        }
-    }
-
-    /// Removes expired records of earlier moves, and returns the restrictions on the next round of
-    /// moves.
-    pub(super) fn restrictions(&mut self, entries: &[String]) -> MoveRestrictions {
-        let now = self.now;
-        let limits = self.spec.budget;
-        let ledger = &mut self.status.budget;
-        ledger
-            .spent
-            .retain(|record| now.since(record.at) < HOUR.max(limits.same_pod_after.0));
-        ledger
-            .barred
-            .retain(|record| now.since(record.at) < BARRED_FOR);
-        let spent = ledger
-            .spent
-            .iter()
-            .filter(|record| now.since(record.at) < HOUR);
-        ledger.left = limits.per_hour.saturating_sub(spent.count());
-
-        let recent = ledger
-            .spent
-            .iter()
-            .filter(|record| now.since(record.at) < limits.same_pod_after.0)
-            .map(|record| (&record.workload, "the workload was moved recently"));
-        let pinned = self
-            .spec
-            .pinned
-            .iter()
-            .map(|name| (name, "the workload is pinned"));
-        let entries = entries
-            .iter()
-            .map(|name| (name, "the workload is the entry point"));
-        MoveRestrictions {
-            pinned: recent
-                .chain(pinned)
-                .chain(entries)
-                .map(|(name, why)| (name.clone(), why.to_owned()))
-                .collect(),
-            barred: (ledger.barred.iter())
-                .map(|record| (record.workload.clone(), record.to.clone()))
-                .collect(),
-            max_moves: Some(match ledger.left {
-                0 => limits.per_round,
-                left => left.min(limits.per_round),
-            }),
         }
     }
 
@@ -167,10 +129,10 @@ impl<'a> RoundPlanner<'a> {
             round
                 .checkpoints
                 .truncate(round.attempts - usize::from(phase == Phase::Refused));
+            self.status.last_round_ended = Some(self.now).max(round.handover_end);
             self.status
                 .round
                 .take_if(|round| round.checkpoints.is_empty());
-            self.status.last_round_ended = Some(self.now);
             self.status.recommendation = None;
             self.hold(&(
                 "Settling",
@@ -183,6 +145,9 @@ impl<'a> RoundPlanner<'a> {
     pub(super) fn check(&mut self, observation: &NamespaceObservation) {
         let previous = self.status.recommendation.take();
         self.publish(observation);
+        if let Some(problem) = self.probe_problem().filter(|_| self.status.round.is_none()) {
+            return self.hold(&(PROBE_FAILING, problem));
+        }
         let window = self.spec.trigger.window.0;
         let ended = self.status.last_round_ended;
         if !observation.is_full || ended.is_some_and(|at| self.now.since(at) < window) {
@@ -207,9 +172,19 @@ impl<'a> RoundPlanner<'a> {
     }
 
     pub(super) fn publish_responses(&mut self, all: Option<ResponseStats>) {
+        let problem = self.probe_problem();
         let status = &mut *self.status;
         let responses = all.filter(|responses| responses.good > 0.0);
         status.response_time = responses.map(|responses| format!("{:.1}ms", responses.mean_ms));
+        if let Some(problem) = problem {
+            return status.set_condition(
+                ROLLBACK_AVAILABLE,
+                false,
+                PROBE_FAILING,
+                &problem,
+                self.now,
+            );
+        }
         let (reason, message) = match (responses, all) {
             (Some(_), _) => (
                 "ResponseTimesKnown",
@@ -233,7 +208,7 @@ impl<'a> RoundPlanner<'a> {
     }
 
     fn publish(&mut self, observation: &NamespaceObservation) {
-        self.publish_responses(observation.window.map(|window| window.responses));
+        self.publish_responses(observation.measured.window.map(|window| window.responses));
         let status = &mut *self.status;
         match &observation.recommendation {
             Ok(recommendation) => {
@@ -267,6 +242,19 @@ impl<'a> RoundPlanner<'a> {
                 "no moves can be recommended; see the Ready condition".to_owned(),
             ));
         };
+        if !self.is_worth(recommendation) {
+            let unlimited = observation
+                .measured
+                .unlimited
+                .as_ref()
+                .filter(|found| self.is_worth(found));
+            if let Some(reason) = unlimited.and_then(|found| self.explain_withheld(found)) {
+                return Err(reason);
+            }
+            if !recommendation.unknown_delays.is_empty() {
+                return Err(("OutsideServer", recommendation.unknown_delays.join("; ")));
+            }
+        }
         if recommendation.moves.is_empty() {
             return Err((
                 "NothingToGain",
@@ -284,7 +272,7 @@ impl<'a> RoundPlanner<'a> {
                 allow moves again";
             return Err(("Suspended", message.to_owned()));
         }
-        if observation.is_incomplete || recommendation.is_unreliable() {
+        if observation.measured.is_incomplete || recommendation.is_unreliable() {
             let percent = 100.0 * recommendation.unassigned;
             let message = format!(
                 "the traffic data is incomplete, or too much traffic ({percent:.0} %) cannot be \
@@ -293,22 +281,7 @@ impl<'a> RoundPlanner<'a> {
             return Err(("TrafficUnknown", message));
         }
         self.check_trigger(observation, recommendation)?;
-        let ended = self.status.last_round_ended;
-        if ended.is_some_and(|at| self.now.since(at) < spec.trigger.cool_down.0) {
-            return Err((
-                "CoolingDown",
-                format!(
-                    "waiting for the cool-down of {} after the last round of moves",
-                    spec.trigger.cool_down
-                ),
-            ));
-        }
-        if self.status.budget.left == 0 {
-            return Err((
-                "BudgetSpent",
-                "the hourly budget of moves is used up".to_owned(),
-            ));
-        }
+        self.check_pace(recommendation)?;
         if previous
             .is_none_or(|previous| targets(&previous.moves) != targets(&recommendation.moves))
         {
@@ -320,6 +293,27 @@ impl<'a> RoundPlanner<'a> {
         Ok(recommendation.moves.clone())
     }
 
+    fn trigger(&self) -> Trigger {
+        let settings = self.spec.trigger;
+        Trigger::new(Rule {
+            target: settings
+                .target
+                .map_or(Span::ZERO, crate::time::DurationWithUnit::span),
+            errors: self.spec.rollback.errors,
+            // The cool-down is kept in the status, so that it survives a restart.
+            cool_down: Span::ZERO,
+            least_gain: settings.least_gain,
+        })
+    }
+
+    /// Returns `true` if a recommendation gains enough for a round.
+    pub(super) fn is_worth(&self, found: &Recommendation) -> bool {
+        let is_tiny =
+            self.spec.by == CostObjective::Calls && found.before - found.after < MIN_GAIN_MS;
+        let [before, after] = [found.before, found.after].map(Cost::from_kb_ms);
+        !found.moves.is_empty() && !is_tiny && self.trigger().is_worth(before, after)
+    }
+
     /// Checks that `TraDE`'s trigger fires and that the recommended moves reach the minimum gain,
     /// using the same rules as the simulation.
     fn check_trigger(
@@ -328,22 +322,14 @@ impl<'a> RoundPlanner<'a> {
         found: &Recommendation,
     ) -> Result<(), WaitReason> {
         let settings = self.spec.trigger;
-        let mut trigger = Trigger::new(Rule {
-            target: settings
-                .target
-                .map_or(Span::ZERO, crate::time::DurationWithUnit::span),
-            errors: self.spec.rollback.errors,
-            // The cool-down is kept in the status, so that it survives a restart.
-            cool_down: Span::ZERO,
-            least_gain: settings.least_gain,
-        });
-        let responses = observation.window.map(|window| window.responses);
+        let mut trigger = self.trigger();
+        let responses = observation.measured.window.map(|window| window.responses);
         // A probe that always fails is more likely a wrong path than a slow network.
         let is_probed = self
             .spec
             .entry
             .as_ref()
-            .is_some_and(|entry| entry.probe.is_some());
+            .is_some_and(|entry| entry.all_probes().next().is_some());
         if (is_probed || settings.target.is_some())
             && responses.is_none_or(|responses| responses.good <= 0.0)
         {
@@ -362,15 +348,13 @@ impl<'a> RoundPlanner<'a> {
                 format!("the mean response time is within the target of {target}"),
             ));
         }
-        let is_tiny =
-            self.spec.by == CostObjective::Calls && found.before - found.after < MIN_GAIN_MS;
-        if is_tiny
-            || !trigger.is_worth(
-                Cost::from_kb_ms(found.before),
-                Cost::from_kb_ms(found.after),
-            )
-        {
-            return Err(("GainTooSmall", advice(found).summary));
+        if !self.is_worth(found) {
+            let percent = 100.0 * settings.least_gain;
+            let message = format!(
+                "{}, which is less than trigger.leastGain ({percent:.0} %) or {MIN_GAIN_MS} ms",
+                advice(found).summary
+            );
+            return Err(("GainTooSmall", message));
         }
         Ok(())
     }
@@ -391,8 +375,12 @@ impl<'a> RoundPlanner<'a> {
         }
         self.status.round = Some(MoveRound {
             pending: moves,
-            baseline: observation.window,
-            checkpoints: observation.checkpoints.clone(),
+            baseline: observation.measured.window,
+            checkpoints: observation.measured.checkpoints.clone(),
+            before: observation
+                .measured
+                .evidence
+                .compact(&observation.measured.checkpoints),
             started: Some(self.now),
             ..MoveRound::default()
         });
@@ -407,7 +395,7 @@ fn targets(moves: &[RecommendedMove]) -> std::collections::BTreeSet<[&String; 3]
         .collect()
 }
 
-fn describe(moves: &[RecommendedMove]) -> String {
+pub(super) fn describe(moves: &[RecommendedMove]) -> String {
     moves
         .iter()
         .map(|pod_move| format!("{} {} → {}", pod_move.workload, pod_move.from, pod_move.to))

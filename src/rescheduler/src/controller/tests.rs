@@ -13,15 +13,17 @@ use longhaul_policies::placement::NO_DEADLINE;
 use super::custom_resource::{Spec, Status};
 use super::delay_smoothing::RecentDelays;
 use super::namespace_monitor::checkpoints;
-use super::response_stats::{
-    MeasurementWindow, ResponseStats, RollbackThresholds, RollbackVerdict, judge,
+use super::round_planner::{
+    LAST_ROUND, MOVING, NamespaceMeasurements, NamespaceObservation, RoundPlanner,
 };
-use super::round_planner::{LAST_ROUND, MOVING, NamespaceObservation, RoundPlanner};
 use crate::cluster::ClusterSnapshot;
 use crate::moves::Phase;
 use crate::moves::rollback::RollbackProgress;
 use crate::recommend::{RecommendationRequest, recommend};
 use crate::test_fixtures::{CHAIN, at, cluster, delays, object, placer, pod, shop, traffic};
+use crate::verdict::{
+    Evidence, MeasurementWindow, ResponseStats, RollbackThresholds, RollbackVerdict, judge,
+};
 
 fn window(mean_ms: f64) -> MeasurementWindow {
     MeasurementWindow {
@@ -80,15 +82,26 @@ impl Simulation {
             restrictions: &rounds.restrictions(&entries),
         };
         let found = recommend(request, &mut *placer("exact", 1), NO_DEADLINE);
-        rounds.check(&NamespaceObservation {
+        // The traffic as a mesh would report it.
+        for edge in traffic.edges.values_mut() {
+            edge.milliseconds = edge.calls.map(|calls| calls * mean_ms);
+        }
+        let mut evidence = Evidence::default();
+        evidence.add_traffic(&self.snapshot, &traffic, &entries);
+        let measured = NamespaceMeasurements {
             checkpoints: found
                 .iter()
                 .flat_map(|found| checkpoints(found, &self.snapshot))
                 .collect(),
-            recommendation: found.map_err(Into::into),
             window: Some(window(mean_ms)),
+            evidence,
+            has_traffic: true,
+            ..NamespaceMeasurements::default()
+        };
+        rounds.check(&NamespaceObservation {
+            measured,
+            recommendation: found.map_err(Into::into),
             is_full: self.second >= 300,
-            is_incomplete: false,
         });
         let reason = rounds.status.condition(MOVING).unwrap().reason.clone();
         let mut moves = Vec::new();
@@ -202,12 +215,16 @@ fn changed_recommendation_is_confirmed_before_moves_start() {
 #[test]
 fn next_round_of_moves_waits_for_cool_down() {
     let mut simulation = Simulation::new(&json!({"budget": {"perRound": 1}}));
-    simulation.edges = "front,cart,1,1,600\nfront,store,1,1,500";
+    simulation.edges = "node:n1,front,1,1,600\nfront,cart,1,1,600\nfront,store,1,1,500";
     simulation.run(10, 80.0);
     assert_eq!(
         simulation.run(29, 40.0),
         ["Settling", "Kept", "CoolingDown"]
     );
+    let message = &simulation.status.condition(MOVING).unwrap().message;
+    for part in ["33.3 ms", "trigger.coolDown", "until 1970-01-12T14:06:40Z"] {
+        assert!(message.contains(part), "{message}");
+    }
     assert_eq!(simulation.check(40.0), "RoundStarted");
     assert_eq!(simulation.moves, ["cart n1", "store n1"]);
 }
@@ -275,7 +292,7 @@ fn rollback_decision_accounts_for_noise_and_load() {
     );
     assert_eq!(
         verdict(|after| after.responses.deviation_ms = 150.0),
-        RollbackVerdict::Kept
+        RollbackVerdict::Inconclusive
     );
     assert_eq!(
         verdict(|after| after.load = 13.0),
@@ -287,7 +304,7 @@ fn rollback_decision_accounts_for_noise_and_load() {
     );
     let fast_failures = verdict(|after| {
         after.responses.mean_ms = 1.0;
-        after.responses.failed = 2.0;
+        after.responses.failed = 10.0;
         after.load = 100.0;
         after.delay_ms = 100.0;
     });
@@ -303,8 +320,9 @@ fn rollback_decision_accounts_for_noise_and_load() {
 #[test]
 fn burst_is_relative_to_earlier_failures() {
     for (earlier, good, failed, expected) in [
-        (0.0, 8.0, 2.0, false),
-        (0.0, 7.0, 3.0, true),
+        (0.0, 7.0, 3.0, false),
+        (0.0, 5.0, 5.0, true),
+        (0.0, 0.0, 4.0, true),
         (0.0, 950.0, 50.0, false),
         (10.0, 6.0, 4.0, false),
         (10.0, 0.0, 10.0, true),

@@ -1,5 +1,6 @@
 //! Checks a requested move against the cluster and chooses its pod. Performs no I/O.
 
+use super::MoveImpact;
 use super::pod_move::{MoveSpec, MovedPod};
 use crate::cluster::{
     ClusterSnapshot, DrainPlan, MoveBlocker, Pod, PodAssignment, SchedulingObstacle,
@@ -116,7 +117,10 @@ pub(crate) fn admit(
         return Err(MoveBlocker::Changing.into());
     };
     let drain = snapshot.drain(pod, deployment).unwrap_or_default();
+    let impact = MoveImpact::new(snapshot, pod, &spec.to, None);
     Ok(MovedPod {
+        is_brief: impact.is_brief,
+        is_abrupt: impact.may_lose_requests,
         move_uid: String::new(),
         drain: drain.map(|drain| DrainPlan {
             time: if spec.rollback {

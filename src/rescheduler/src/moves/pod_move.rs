@@ -132,6 +132,10 @@ pub struct MoveStatus {
     /// The time at which the old pod, which has left its Services, may be evicted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) drained_at: Option<Timestamp>,
+    /// The time until which requests may fail because the old pod exits undrained. Such failures
+    /// say nothing about the new node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) handover_end: Option<Timestamp>,
 }
 
 impl MoveStatus {
@@ -166,6 +170,12 @@ pub(crate) struct MovedPod {
     pub(crate) newest_pod: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) drain: Option<DrainPlan>,
+    /// True if two copies may run no longer than in a rollout.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_brief: bool,
+    /// True if the pod has neither a drain nor a hook.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_abrupt: bool,
     /// A description of the data that the move loses, with its owner's consent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) discards: Option<String>,

@@ -4,11 +4,23 @@ use std::time::Duration;
 
 use super::pod_move::{MoveSpec, MoveStatus, MovedPod, Phase};
 use super::release::{find_replacement, is_marked};
-use crate::cluster::{Deployment, EndpointSlice, Pod, ReplicaSet};
+use crate::cluster::{Deployment, EndpointSlice, OVERLAP, Pod, ReplicaSet};
 use crate::time::Timestamp;
 
 /// The minimum time for which the replacement pod must serve traffic before the old pod is evicted.
 const MIN_SERVING: Duration = Duration::from_secs(5);
+
+/// The time for which a disruption budget may prolong an overlap that must be brief.
+const BRIEF_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time that the proxies of all nodes need to stop routing to an evicted pod.
+const HANDOVER_TIME: Duration = Duration::from_secs(4);
+
+/// Returns the time for which the replacement serves before the old pod is retired.
+pub(super) fn serving_time(is_brief: bool, min_ready_seconds: u64) -> Duration {
+    let own = Duration::from_secs(min_ready_seconds);
+    if is_brief { own } else { own.max(MIN_SERVING) }
+}
 
 /// The objects that a running move depends on.
 #[derive(Debug, Clone, Default)]
@@ -123,11 +135,35 @@ impl<'a> MoveStateMachine<'a> {
             return self.wait_or_abandon(status, None);
         }
         let since = *status.serving_since.get_or_insert(self.now);
-        let deployment = self.view.deployment.as_ref();
+        let deployment = self
+            .view
+            .deployment
+            .as_ref()
+            .filter(|_| !self.spec.rollback);
         let min_ready = deployment.map_or(0, |deployment| deployment.spec.min_ready_seconds);
-        if self.now.since(since) < MIN_SERVING.max(Duration::from_secs(min_ready)) {
-            "the replacement pod has started serving".clone_into(&mut status.message);
-            return self.wait_or_abandon(status, None);
+        let left = (since + serving_time(self.subject.is_brief, min_ready)).since(self.now);
+        if !left.is_zero() {
+            // This wait is progress. The changing message shows that to the clients.
+            status.message = match left.as_secs() / 60 {
+                0 => "the replacement pod has started serving".to_owned(),
+                minutes => {
+                    format!("the replacement pod serves; {minutes} min of minReadySeconds remain")
+                }
+            };
+            return (status, None);
+        }
+        let is_overdue = status.phase == Phase::Evicting
+            && status
+                .since
+                .is_some_and(|since| self.now.since(since) > BRIEF_EVICTION_TIMEOUT);
+        if is_overdue && self.subject.is_brief && !self.spec.rollback {
+            return self.abandon(format!(
+                "two copies of the only replica may not run longer without {OVERLAP}: {}",
+                status.message
+            ));
+        }
+        if self.subject.is_abrupt && !is_overdue {
+            status.handover_end = Some(self.now + HANDOVER_TIME);
         }
         self.retire(status)
     }

@@ -25,7 +25,11 @@ struct Running {
 
 impl Running {
     fn new() -> Self {
-        let snapshot = shop();
+        let mut snapshot = shop();
+        snapshot.deployments[1]
+            .metadata
+            .annotations
+            .insert("longhaul.dev/overlap".to_owned(), "accept".to_owned());
         let status = MoveStatus {
             subject: admit(&spec("cart", "n2", "n1"), &snapshot).ok(),
             ..MoveStatus::default().enter(Phase::Starting, "", at(100))

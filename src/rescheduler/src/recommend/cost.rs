@@ -1,12 +1,12 @@
 //! The objectives of a recommendation and their units. Performs no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 use super::RangeEstimate;
+use crate::cluster::ClusterSnapshot;
 use crate::traffic::{TrafficEdge, TrafficGraph};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
@@ -113,17 +113,28 @@ impl TrafficWeight {
 /// Converts traffic edges to the byte counts of a placement problem, and the problem's cost to a
 /// [`CostUnit`].
 #[derive(Debug, Clone)]
-pub(super) struct CostScale {
+pub(crate) struct CostScale {
     by: CostObjective,
     call_bytes: f64,
     pub(super) unit: CostUnit,
     /// Conversion factor from the problem's cost in KB·ms to the unit.
-    pub(super) factor: RangeEstimate,
-    pub(super) entries: Vec<String>,
+    factor: RangeEstimate,
+    /// The share of the cost that requests can be waiting for, given their response time.
+    pub(super) awaited_share: f64,
+    pub(crate) entries: Vec<String>,
+    /// The number of requests that enter the application.
+    pub(crate) requests: RangeEstimate,
 }
 
 impl CostScale {
-    pub(super) fn new(by: CostObjective, traffic: &TrafficGraph, entries: &[String]) -> Self {
+    /// Infers an entry if `entries` is empty, preferably one for which `is_preferred` holds.
+    pub(crate) fn new(
+        by: CostObjective,
+        snapshot: &ClusterSnapshot,
+        traffic: &TrafficGraph,
+        entries: &[String],
+        is_preferred: &dyn Fn(&str) -> bool,
+    ) -> Self {
         let (bytes, calls) = traffic
             .assigned()
             .filter_map(|(_, _, edge)| edge.bytes().zip(edge.calls))
@@ -140,14 +151,31 @@ impl CostScale {
             unit: CostUnit::KilobyteMilliseconds,
             factor: RangeEstimate::exact(1.0),
             entries: entries.to_vec(),
+            awaited_share: 1.0,
+            requests: RangeEstimate::default(),
         };
         if entries.is_empty() {
-            scale.entries.extend(scale.infer_entry(traffic));
+            let entry =
+                traffic.infer_entry(snapshot, &|edge| scale.calls(edge).expected, is_preferred);
+            scale.entries.extend(entry);
         }
+        let served = snapshot.served_workloads();
+        let has_users = traffic.has_all_arrivals()
+            && scale
+                .entries
+                .iter()
+                .any(|entry| served.contains_key(entry.as_str()));
+        // The few calls that health checks and timers cause are no sign of a load generator.
+        let least_generated = match (has_users, entries) {
+            (false, _) => 0.0,
+            (true, []) => 2.0 * traffic.window.as_secs_f64(),
+            (true, _) => f64::INFINITY,
+        };
+        scale.requests = scale.count_requests(traffic, least_generated);
         match by {
             CostObjective::Calls => {
                 scale.unit = CostUnit::PerRequest(scale.entries.join(", "));
-                let requests = scale.requests(traffic);
+                let requests = scale.requests;
                 scale.factor = RangeEstimate {
                     low: 1.0 / requests.high.max(1.0),
                     expected: 1.0 / requests.expected.max(1.0),
@@ -164,9 +192,20 @@ impl CostScale {
         scale
     }
 
+    /// Converts a cost or a gain in KB·ms to the unit.
+    pub(super) fn convert(&self, amount: RangeEstimate) -> RangeEstimate {
+        let amount = amount.times(self.factor);
+        let expected = amount.expected * self.awaited_share;
+        RangeEstimate {
+            low: amount.low.min(expected),
+            expected,
+            high: amount.high * self.awaited_share,
+        }
+    }
+
     /// Returns the number of calls on an edge. If the edge has no call count, it is estimated from
     /// the bytes.
-    pub(super) fn calls(&self, edge: &TrafficEdge) -> RangeEstimate {
+    pub(crate) fn calls(&self, edge: &TrafficEdge) -> RangeEstimate {
         if let Some((calls, low)) = edge.calls.zip(edge.least_calls()) {
             return RangeEstimate {
                 low,
@@ -186,31 +225,9 @@ impl CostScale {
         self.by == CostObjective::Calls && edge.calls.is_none()
     }
 
-    /// Infers the entry workload: the busiest one that no other workload in the namespace calls.
-    fn infer_entry(&self, traffic: &TrafficGraph) -> Option<String> {
-        let mut outgoing = BTreeMap::<&str, f64>::new();
-        let mut called = BTreeSet::new();
-        for (from, to, edge) in traffic.end_to_end().filter(|(from, to, _)| from != to) {
-            if let Some(to) = to.local() {
-                outgoing.entry(to).or_default();
-                called.extend(from.local().map(|_| to));
-            }
-            if let Some(from) = from.local() {
-                *outgoing.entry(from).or_default() += self.calls(edge).expected;
-            }
-        }
-        let entry = outgoing.into_iter().max_by(|a, b| {
-            let [a_is_root, b_is_root] =
-                [a, b].map(|(name, calls)| *calls > 0.0 && !called.contains(name));
-            a_is_root.cmp(&b_is_root).then(a.1.total_cmp(&b.1))
-        });
-        entry.map(|(name, _)| name.to_owned())
-    }
-
-    /// Returns the number of requests that enter the application. An entry workload that receives
-    /// hardly any, such as a load generator that only gets readiness probes, is assumed to generate
-    /// the requests itself.
-    fn requests(&self, traffic: &TrafficGraph) -> RangeEstimate {
+    /// Counts the requests that enter the application. An entry that receives hardly any, but makes
+    /// `least_generated` calls, is assumed to generate the requests itself.
+    fn count_requests(&self, traffic: &TrafficGraph, least_generated: f64) -> RangeEstimate {
         let arriving = self.calls(&traffic.arriving_at(&self.entries));
         let leaving = traffic
             .end_to_end()
@@ -218,7 +235,13 @@ impl CostScale {
             .map(|(_, _, edge)| self.calls(edge))
             .max_by(|a, b| a.expected.total_cmp(&b.expected))
             .unwrap_or_default();
-        let requests = if arriving.expected >= leaving.expected / 20.0 {
+        // Other sources than the agents count the kubelet's probes among the arrivals.
+        let max_calls = if traffic.has_all_arrivals() {
+            200.0
+        } else {
+            20.0
+        };
+        let requests = if leaving.expected <= least_generated.max(max_calls * arriving.expected) {
             arriving
         } else {
             leaving

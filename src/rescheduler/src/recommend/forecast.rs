@@ -95,9 +95,12 @@ pub(super) fn forecast(
 }
 
 /// Returns the cost of the current placement in KB·ms.
-pub(super) fn current_cost(problem: &Problem, links: &[WorkloadTraffic<'_>]) -> RangeEstimate {
+pub(super) fn current_cost<'a>(
+    problem: &Problem,
+    links: impl IntoIterator<Item = &'a WorkloadTraffic<'a>>,
+) -> RangeEstimate {
     let current = start(problem);
-    let costs = links.iter().map(|link| {
+    let costs = links.into_iter().map(|link| {
         link.total(|flow| {
             RangeEstimate::exact(delay(problem, &current, flow.from, flow.to, flow.weight))
         })

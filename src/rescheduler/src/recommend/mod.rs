@@ -5,14 +5,18 @@
 //! problem. The policy's moves are then checked in order against the cluster's scheduling rules,
 //! and those that break one are dropped, as are those whose worst outcome is a loss.
 
+mod affinity_patch;
 mod cost;
 mod forecast;
 mod links;
 mod move_planning;
 mod node_distances;
+mod outside_servers;
 mod placement_model;
 mod problem_export;
 mod range_estimate;
+mod resources;
+mod response_limit;
 mod risky_moves;
 #[cfg(test)]
 mod tests;
@@ -25,13 +29,17 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::trade::rescheduling_decision::decide;
 use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 
+pub use self::affinity_patch::AffinityPatch;
+pub(crate) use self::cost::CostScale;
 pub use self::cost::{CostObjective, CostUnit};
+pub(crate) use self::outside_servers::describe_unknown;
 use self::placement_model::PlacementModel;
 pub use self::range_estimate::RangeEstimate;
-use crate::cluster::{ClusterSnapshot, MoveBlocker};
-use crate::traffic::TrafficGraph;
+use crate::cluster::{ClusterSnapshot, MoveBlocker, Pod};
+use crate::moves::MoveImpact;
+use crate::traffic::{ScarceTraffic, TrafficGraph};
 
-const MAX_UNASSIGNED: f64 = 0.2;
+pub(crate) const MAX_UNASSIGNED: f64 = 0.2;
 
 /// The number of times that the policy is asked again, without the moves that proved risky.
 const RETRIES: usize = 3;
@@ -48,6 +56,22 @@ pub struct RecommendationRequest<'a> {
     pub restrictions: &'a MoveRestrictions,
 }
 
+impl RecommendationRequest<'_> {
+    fn is_barred(&self, workload: &str, node: usize) -> bool {
+        let node = &self.snapshot.nodes[node].metadata.name;
+        self.restrictions
+            .barred
+            .iter()
+            .any(|pair| pair.0 == workload && pair.1 == *node)
+    }
+
+    fn blockers(&self, pod: &Pod, replicas: &[usize]) -> Vec<MoveBlocker> {
+        let mut blockers = self.snapshot.blockers(pod, replicas);
+        blockers.retain(|blocker| !self.restrictions.is_rollout || blocker.blocks_rollout());
+        blockers
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MoveRestrictions {
     /// Workloads that must not move, each with the reason.
@@ -55,6 +79,8 @@ pub struct MoveRestrictions {
     /// Pairs of a workload and a node to which it must not move.
     pub barred: BTreeSet<(String, String)>,
     pub max_moves: Option<usize>,
+    /// True if the pods will move by their Deployments' own rollouts.
+    pub is_rollout: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -77,6 +103,7 @@ pub struct MoveDetails {
     pub total_gain: RangeEstimate,
     /// A description of the data that the move discards.
     pub local_data: Option<String>,
+    pub impact: MoveImpact,
     /// The reasons why the pod may not move yet. Only [`possible`] returns such moves.
     pub blockers: Vec<MoveBlocker>,
 }
@@ -104,6 +131,12 @@ pub struct Recommendation {
     /// The callers and callees of the edges that the moves may lengthen.
     pub lengthened: Vec<[String; 2]>,
     pub stays: Vec<UnmovedWorkload>,
+    /// The workloads at which requests enter.
+    pub entries: Vec<String>,
+    /// The observed response time, if it is known. No cost or gain then exceeds it.
+    pub response_ms: Option<f64>,
+    /// A sentence for each workload that an outside server keeps away from its peers.
+    pub unknown_delays: Vec<String>,
     /// The share of the traffic whose caller or callee is unknown.
     pub unassigned: f64,
     pub notes: Vec<String>,
@@ -120,8 +153,12 @@ impl Recommendation {
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecommendError {
-    #[error("no traffic between workloads was seen; send load, or use a longer window")]
+    #[error(
+        "no traffic between workloads was seen (probes do not count); send load, or use a longer window"
+    )]
     NoTraffic,
+    #[error(transparent)]
+    Scarce(#[from] ScarceTraffic),
     #[error(
         "the delays between the nodes are unknown; measure them (longhaul manifests measure | \
          kubectl apply -f -), pass a matrix with --matrix, or use --by zones"
@@ -152,10 +189,11 @@ pub fn recommend(
 }
 
 /// Recommends as if the operator had removed all blockers that can be removed. Returns `None`
-/// unless that takes a blocked move and gains more than `allowed`.
+/// unless that gains more than `allowed`, by moves that a blocker or its `restrictions` ruled out.
 pub fn possible(
     request: RecommendationRequest<'_>,
     allowed: &Recommendation,
+    restrictions: &MoveRestrictions,
     placer: &mut dyn Placer,
     time_up: TimeUp<'_>,
 ) -> Result<Option<Recommendation>, RecommendError> {
@@ -164,10 +202,11 @@ pub fn possible(
         return Ok(None);
     }
     let found = solve(&model, placer, time_up)?;
-    let is_blocked = found
-        .details
-        .iter()
-        .any(|detail| !detail.blockers.is_empty());
+    let is_blocked = restrictions != request.restrictions
+        || found
+            .details
+            .iter()
+            .any(|detail| !detail.blockers.is_empty());
     Ok(
         (is_blocked && found.after < allowed.after * (1.0 - move_planning::EPSILON))
             .then_some(found),

@@ -8,9 +8,12 @@ use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Evaluator, Placement, explain, start};
 
 use super::forecast::{GainForecast, current_cost};
-use super::placement_model::{FILL_PERCENT, MovableReplica, PlacementModel};
+use super::outside_servers::describe_unknown;
+use super::placement_model::{MovableReplica, PlacementModel};
+use super::resources::FILL_PERCENT;
 use super::{MoveDetails, RangeEstimate, Recommendation, RecommendedMove, UnmovedWorkload};
 use crate::cluster::{PodAssignment, SchedulingObstacle};
+use crate::moves::MoveImpact;
 use crate::traffic::TrafficEndpoint;
 
 /// Relative differences of cost below this are rounding errors.
@@ -66,7 +69,7 @@ impl PlacementModel<'_> {
             replay = self.replay(&current, &current);
         }
         let traffic = self.request.traffic;
-        let cost = current_cost(&self.problem, &self.links).times(self.scale.factor);
+        let cost = self.scale.convert(current_cost(&self.problem, &self.links));
         let gain = self.in_unit(outlook.gain, before);
         let (moves, details) = self.steps(&replay, before);
         Recommendation {
@@ -79,6 +82,19 @@ impl PlacementModel<'_> {
             details,
             lengthened: self.lengthened(&outlook),
             stays: self.stays(&replay, &outlook),
+            entries: self.scale.entries.clone(),
+            response_ms: self.response_ms,
+            unknown_delays: self
+                .free
+                .iter()
+                .filter_map(|(service, free)| {
+                    Some(format!(
+                        "{} stays, because it calls {}",
+                        free.workload,
+                        self.unknown_delay(&replay, *service)?
+                    ))
+                })
+                .collect(),
             unassigned: traffic.unassigned_share(&self.scale.entries),
             notes: self
                 .notes
@@ -94,12 +110,11 @@ impl PlacementModel<'_> {
     fn in_unit(&self, gain: RangeEstimate, before: f64) -> RangeEstimate {
         let [low, expected, high] =
             [gain.low, gain.expected, gain.high].map(|value| without_noise(value, before));
-        RangeEstimate {
+        self.scale.convert(RangeEstimate {
             low,
             expected,
             high,
-        }
-        .times(self.scale.factor)
+        })
     }
 
     fn steps(
@@ -128,7 +143,8 @@ impl PlacementModel<'_> {
             details.push(MoveDetails {
                 total_gain,
                 local_data: snapshot.local_data(pod).map(|data| data.to_string()),
-                blockers: snapshot.blockers(pod, &self.workloads[&free.workload]),
+                impact: MoveImpact::new(snapshot, pod, self.name(to), Some(self.request.traffic)),
+                blockers: self.request.blockers(pod, &self.workloads[&free.workload]),
             });
             gained = total_gain.expected;
         }
@@ -235,9 +251,13 @@ impl PlacementModel<'_> {
                     }
                     (None, Some(why)) => why.clone(),
                     (None, None) => {
-                        match snapshot.check_movable(&snapshot.pods[replicas[0]], replicas) {
-                            Ok(()) => "the workload has no traffic with other workloads".to_owned(),
-                            Err(why) => why.to_string(),
+                        match self
+                            .request
+                            .blockers(&snapshot.pods[replicas[0]], replicas)
+                            .first()
+                        {
+                            None => "the workload has no traffic with other workloads".to_owned(),
+                            Some(why) => why.to_string(),
                         }
                     }
                 };
@@ -250,6 +270,32 @@ impl PlacementModel<'_> {
             .collect()
     }
 
+    /// Describes the outside server that keeps an unmoved replica off the node of one of its peers.
+    fn unknown_delay(
+        &self,
+        replay: &SimulatedCluster<'_>,
+        service: ServiceIndex,
+    ) -> Option<String> {
+        if replay.moves.iter().any(|(moved, _)| *moved == service) {
+            return None;
+        }
+        let edges = self
+            .problem
+            .edges()
+            .iter()
+            .filter(|edge| edge.from == service || edge.to == service);
+        edges
+            .flat_map(|edge| [edge.from, edge.to])
+            .map(|peer| replay.evaluator.node(peer))
+            .filter(|host| *host < self.nodes.len() && *host != replay.evaluator.node(service))
+            .find_map(|host| {
+                let server = self
+                    .outside
+                    .unknown_from(&self.free[&service].workload, self.name(host))?;
+                Some(describe_unknown(server, self.name(host)))
+            })
+    }
+
     fn why_not_moved(
         &self,
         replay: &SimulatedCluster<'_>,
@@ -257,10 +303,13 @@ impl PlacementModel<'_> {
         service: ServiceIndex,
         free: &MovableReplica,
     ) -> String {
+        if let Some(server) = self.unknown_delay(replay, service) {
+            return format!("the workload calls {server}");
+        }
         let mut costs = Vec::new();
         replay.evaluator.traffic_row(service, None, &mut costs);
         let here = costs[replay.evaluator.node(service)];
-        let better = (0..costs.len()).filter(|host| costs[*host] < here * (1.0 - EPSILON));
+        let better = (0..self.nodes.len()).filter(|host| costs[*host] < here * (1.0 - EPSILON));
         let Some(best) = better.min_by(|a, b| costs[*a].total_cmp(&costs[*b])) else {
             return "no other node is better for this workload".to_owned();
         };
@@ -282,10 +331,8 @@ impl PlacementModel<'_> {
                     })
             }
         };
-        let gain = self
-            .scale
-            .unit
-            .amount((here - costs[best]) * self.scale.factor.expected);
+        let gain = self.scale.convert(RangeEstimate::exact(here - costs[best]));
+        let gain = self.scale.unit.amount(gain.expected);
         format!("{} would save {gain}, but {but}", self.name(best))
     }
 

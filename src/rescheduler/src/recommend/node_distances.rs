@@ -10,6 +10,7 @@ use super::{CostObjective, RecommendError, RecommendationRequest};
 /// The nodes for which delays are known.
 pub(super) struct NodeDistances {
     pub(super) nodes: Vec<usize>,
+    /// The names of the nodes, followed by those of the hosts that stand for outside servers.
     pub(super) names: Vec<NodeName>,
     pub(super) delays: Vec<Delay>,
 }
@@ -49,12 +50,34 @@ impl NodeDistances {
         })
     }
 
+    /// Adds a host for each list of delays from the nodes.
+    pub(super) fn add_outside_hosts(&mut self, columns: &[Vec<Delay>]) {
+        let nodes = self.nodes.len();
+        let hosts: Vec<usize> = (0..nodes + columns.len()).collect();
+        self.delays = pairs(&hosts)
+            .map(
+                |(from, to)| match (from.checked_sub(nodes), to.checked_sub(nodes)) {
+                    (None, None) => self.delays[from * nodes + to],
+                    (None, Some(server)) => columns[server][from],
+                    (Some(server), None) => columns[server][to],
+                    (Some(_), Some(_)) => Delay::ZERO,
+                },
+            )
+            .collect();
+        let names: Vec<NodeName> = (1..=hosts.len())
+            .filter_map(|number| format!("outside-{number}").parse().ok())
+            .filter(|name| !self.names.contains(name))
+            .take(columns.len())
+            .collect();
+        self.names.extend(names);
+    }
+
     pub(super) fn host(&self, node: usize) -> Option<NodeIndex> {
         self.nodes.binary_search(&node).ok()
     }
 
     pub(super) fn delay_ms(&self, from: NodeIndex, to: NodeIndex) -> f64 {
-        self.delays[from * self.nodes.len() + to].as_millis_f64()
+        self.delays[from * self.names.len() + to].as_millis_f64()
     }
 }
 

@@ -3,29 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_core::topology::NodeIndex;
-use longhaul_policies::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
+use longhaul_policies::placement::problem::{Draft, Resource, Service, ServiceIndex};
 use longhaul_policies::placement::{Objective, Problem};
 
 use super::cost::CostScale;
 use super::forecast::WorkloadTraffic;
 use super::links::{self, CallerCalleeTraffic};
 use super::node_distances::NodeDistances;
+use super::outside_servers::OutsideServers;
+use super::resources::{self, FILL_PERCENT, RESOURCES, is_modelled};
 use super::{CostObjective, PodMoveBlockers, RecommendError, RecommendationRequest};
 use crate::cluster::{PodAssignment, SchedulingObstacle};
-use crate::moves;
 use crate::traffic::{ReplicaTraffic, TrafficEndpoint};
-
-/// The share of a node's CPU and memory that moves may fill.
-pub(super) const FILL_PERCENT: u64 = 80;
-
-/// The resources that placement policies consider. Each entry holds the name, the divisor that
-/// converts thousandths of the Kubernetes unit to the placement problem's amounts, and the
-/// problem's unit.
-const RESOURCES: [(&str, u64, u64); 3] = [
-    ("cpu", 1, 1_000),
-    ("memory", 1_000, 1 << 30),
-    ("pods", 1, 1_000),
-];
 
 /// The replica of a workload that may move.
 #[derive(Debug, Clone)]
@@ -50,6 +39,8 @@ pub(super) struct PlacementModel<'a> {
     pub(super) notes: Vec<String>,
     pub(super) links: Vec<WorkloadTraffic<'a>>,
     pub(super) problem: Problem,
+    pub(super) outside: OutsideServers<'a>,
+    pub(super) response_ms: Option<f64>,
 }
 
 struct ModelBuilder<'a> {
@@ -58,6 +49,7 @@ struct ModelBuilder<'a> {
     layout: PodAssignment<'a>,
     workloads: BTreeMap<String, Vec<usize>>,
     sites: NodeDistances,
+    outside: OutsideServers<'a>,
     /// The node of each replica of every caller and callee.
     positions: BTreeMap<&'a TrafficEndpoint, Vec<NodeIndex>>,
     services: Vec<Service>,
@@ -79,13 +71,22 @@ impl<'a> PlacementModel<'a> {
         {
             return Err(RecommendError::NoWorkload(entry.clone()));
         }
-        let scale = CostScale::new(request.by, request.traffic, request.entries);
+        let pinned = &request.restrictions.pinned;
+        let scale = CostScale::new(
+            request.by,
+            request.snapshot,
+            request.traffic,
+            request.entries,
+            &|name| pinned.contains_key(name),
+        );
+        let mut sites = NodeDistances::new(request)?;
         let mut builder = ModelBuilder {
             blockers,
             request,
             layout: PodAssignment::new(request.snapshot),
             workloads,
-            sites: NodeDistances::new(request)?,
+            outside: OutsideServers::new(request, &scale, &mut sites),
+            sites,
             positions: BTreeMap::new(),
             services: Vec::new(),
             free: BTreeMap::new(),
@@ -93,6 +94,9 @@ impl<'a> PlacementModel<'a> {
             notes: Vec::new(),
         };
         let routes = builder.routes(&scale)?;
+        request
+            .traffic
+            .check_requests(scale.requests.expected, &scale.entries)?;
         let services = builder.add_services(&routes, &scale);
         let links = links::links(&routes, &services, request.traffic, &scale);
         let draft = Draft {
@@ -102,7 +106,7 @@ impl<'a> PlacementModel<'a> {
                     unit,
                 })
                 .into(),
-            hosts: builder.hosts(),
+            hosts: resources::hosts(&builder.sites, &builder.layout, &builder.services),
             services: builder.services,
             edges: links::edges(&links),
             delays: builder.sites.delays,
@@ -112,8 +116,10 @@ impl<'a> PlacementModel<'a> {
             },
             ..Draft::default()
         };
-        Ok(Self {
+        let mut model = Self {
             request,
+            outside: builder.outside,
+            response_ms: None,
             layout: builder.layout,
             workloads: builder.workloads,
             scale,
@@ -123,7 +129,9 @@ impl<'a> PlacementModel<'a> {
             notes: builder.notes,
             links,
             problem: Problem::new(draft)?,
-        })
+        };
+        model.limit_to_response_time();
+        Ok(model)
     }
 }
 
@@ -143,16 +151,13 @@ impl<'a> ModelBuilder<'a> {
         let mut left_out = BTreeSet::new();
         let mut without_calls = Vec::new();
         for (from, to, edge) in traffic.assigned() {
-            // The controller's own probes are not part of the application's traffic.
-            if matches!(from, TrafficEndpoint::Workload(name) if name.rsplit('/').next() == Some(moves::NAME))
-            {
-                continue;
-            }
             for peer in [from, to] {
                 if !self.positions.contains_key(peer) {
                     match self.locate(peer) {
                         Ok(hosts) => _ = self.positions.insert(peer, hosts),
                         Err(error) if peer.local().is_some() => return Err(error),
+                        // Their callers stay instead.
+                        Err(_) if matches!(peer, TrafficEndpoint::Outside(_)) => {}
                         Err(_) => _ = left_out.insert(peer.to_string()),
                     }
                 }
@@ -198,6 +203,9 @@ impl<'a> ModelBuilder<'a> {
     }
 
     fn locate(&self, peer: &TrafficEndpoint) -> Result<Vec<NodeIndex>, RecommendError> {
+        if let Some(host) = self.outside.hosts.get(peer) {
+            return Ok(vec![*host]);
+        }
         let all = &self.request.snapshot.nodes;
         let nodes: Vec<usize> = match peer {
             TrafficEndpoint::Node(name) => all
@@ -365,7 +373,7 @@ impl<'a> ModelBuilder<'a> {
             if tried.contains(host) {
                 continue;
             }
-            let blockers = snapshot.blockers(pod, replicas);
+            let blockers = self.request.blockers(pod, replicas);
             if let Some(why) = blockers.iter().find(|why| self.blockers.includes(why)) {
                 refusal = why.to_string();
                 continue;
@@ -443,6 +451,10 @@ impl<'a> ModelBuilder<'a> {
                 *host == current
                     || (!lacks_devices
                         && !self.request.is_barred(workload, node)
+                        && self
+                            .outside
+                            .unknown_from(workload, self.sites.names[*host].as_str())
+                            .is_none()
                         && constraints.check(&snapshot.nodes[node]).is_ok()
                         && self
                             .layout
@@ -450,44 +462,5 @@ impl<'a> ModelBuilder<'a> {
                             .is_ok())
             })
             .collect()
-    }
-
-    fn hosts(&self) -> Vec<Host> {
-        let mut hosts: Vec<Host> = (self.sites.nodes.iter().zip(&self.sites.names))
-            .map(|(node, name)| Host {
-                name: name.clone(),
-                // A node that is already filled beyond the limit must not count as overloaded.
-                capacity: RESOURCES
-                    .map(|(name, scale, _)| {
-                        let limit = self.layout.capacity(*node, name, FILL_PERCENT);
-                        limit.max(self.layout.load(*node, name)) / scale
-                    })
-                    .into(),
-                used: RESOURCES
-                    .map(|(name, scale, _)| self.layout.load(*node, name) / scale)
-                    .into(),
-            })
-            .collect();
-        for service in &self.services {
-            let used = service.current.map(|host| &mut hosts[host].used);
-            for (used, demand) in used.into_iter().flatten().zip(&service.demand) {
-                *used = used.saturating_sub(*demand);
-            }
-        }
-        hosts
-    }
-}
-
-fn is_modelled(resource: &str) -> bool {
-    RESOURCES.iter().any(|(name, ..)| *name == resource)
-}
-
-impl RecommendationRequest<'_> {
-    pub(super) fn is_barred(&self, workload: &str, node: usize) -> bool {
-        let node = &self.snapshot.nodes[node].metadata.name;
-        self.restrictions
-            .barred
-            .iter()
-            .any(|pair| pair.0 == workload && pair.1 == *node)
     }
 }

@@ -3,6 +3,7 @@
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Evaluator, Placement};
 
+use super::RangeEstimate;
 use super::forecast::{GainForecast, forecast};
 use super::placement_model::PlacementModel;
 
@@ -90,7 +91,10 @@ impl PlacementModel<'_> {
                 "the move could add latency to {edge}, whose call count is unknown"
             ));
         }
-        let loss = (without.gain.low - with.gain.low) * self.scale.factor.high;
+        let loss = self
+            .scale
+            .convert(RangeEstimate::exact(without.gain.low - with.gain.low))
+            .high;
         (loss > 0.0).then(|| {
             format!(
                 "the move could also raise the cost by {}, because the number of calls or the \

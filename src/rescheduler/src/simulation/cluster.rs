@@ -139,6 +139,8 @@ pub(super) struct Cluster {
     pub(super) scenario: Scenario,
     pub(super) now: u64,
     pub(super) rng: ChaCha8Rng,
+    /// A separate stream, so that noise does not change the rest of a run.
+    pub(super) noise: ChaCha8Rng,
     pub(super) cordoned: BTreeSet<&'static str>,
     pub(super) deployments: Vec<Deployment>,
     pub(super) sets: Vec<ReplicaSet>,
@@ -156,6 +158,7 @@ impl Cluster {
             scenario: scenario.clone(),
             now: 0,
             rng: ChaCha8Rng::seed_from_u64(!scenario.seed),
+            noise: ChaCha8Rng::seed_from_u64(scenario.seed << 32),
             cordoned: BTreeSet::new(),
             deployments: Vec::new(),
             sets: Vec::new(),
@@ -216,7 +219,15 @@ impl Cluster {
     }
 
     fn available(&self, set: usize) -> usize {
-        self.members(set).filter(|pod| pod.is_ready()).count()
+        let min_ready = self.deployments[self.sets[set].workload].spec.min_ready;
+        self.members(set)
+            .filter(|pod| {
+                pod.is_ready()
+                    && pod
+                        .ready_since
+                        .is_some_and(|since| since == 0 || since + min_ready <= self.now)
+            })
+            .count()
     }
 
     pub(super) fn roll_out(&mut self, workload: usize) {

@@ -82,7 +82,12 @@ pub(super) fn deployment(deployment: &Deployment) -> String {
         generation,
         status,
     } = deployment;
-    let Workload { name, replicas, .. } = spec;
+    let Workload {
+        name,
+        replicas,
+        min_ready,
+        ..
+    } = spec;
     let DeploymentStatus {
         generation: observed,
         replicas: present,
@@ -90,6 +95,10 @@ pub(super) fn deployment(deployment: &Deployment) -> String {
         available,
     } = status;
     let mut annotations = Vec::new();
+    annotations.extend(
+        spec.accepts_overlap
+            .then_some(r#""longhaul.dev/overlap":"accept""#),
+    );
     annotations.extend(
         spec.is_marked_never
             .then_some(r#""longhaul.dev/move":"never""#),
@@ -99,7 +108,7 @@ pub(super) fn deployment(deployment: &Deployment) -> String {
     );
     format!(
         r#"{{"metadata":{{"name":"{name}","uid":"{name}","generation":{generation},
-"annotations":{{{}}}}},"spec":{{"replicas":{replicas},
+"annotations":{{{}}}}},"spec":{{"replicas":{replicas},"minReadySeconds":{min_ready},
 "template":{{"spec":{{"containers":[{{"name":"main"}}]}}}}}},
 "status":{{"observedGeneration":{observed},"replicas":{present},"updatedReplicas":{updated},
 "availableReplicas":{available}}}}}"#,

@@ -191,6 +191,7 @@ impl Cluster {
             Disturbance::Cordon(node, true) => _ = self.cordoned.insert(node),
             Disturbance::Cordon(node, false) => _ = self.cordoned.remove(node),
             Disturbance::Load(factor) => self.application.load = factor,
+            Disturbance::Queries(count) => self.application.queries = count,
             Disturbance::Mode(mode) => {
                 self.rescheduler["spec"]["mode"] = json!(mode);
                 let generation = &mut self.rescheduler["metadata"]["generation"];

@@ -26,6 +26,24 @@ pub(super) enum Sensor {
     Mesh,
 }
 
+/// The work that the probe causes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProbePath {
+    /// It calls every workload as users do.
+    Full,
+    /// It calls every workload, but not the code that has the defect.
+    Shallow,
+    WithoutApi,
+    /// A network policy drops it.
+    Blocked,
+}
+
+impl ProbePath {
+    pub(super) fn reaches(self, workload: usize) -> bool {
+        self != Self::WithoutApi || workload != API
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Data {
     None,
@@ -49,6 +67,8 @@ pub(super) struct Workload {
     pub(super) data: Data,
     pub(super) budget: Budget,
     pub(super) start_time: u64,
+    pub(super) min_ready: u64,
+    pub(super) accepts_overlap: bool,
 }
 
 impl Workload {
@@ -61,6 +81,8 @@ impl Workload {
             data: Data::None,
             budget: Budget::None,
             start_time: 2,
+            min_ready: 0,
+            accepts_overlap: true,
         }
     }
 
@@ -80,6 +102,12 @@ impl Workload {
                 &[Budget::None, Budget::OneAvailable, Budget::OneUnavailable],
             ),
             start_time: pick(rng, &[1, 2, 3, 12]),
+            min_ready: if rng.random_bool(0.1) {
+                pick(rng, &[10, 320])
+            } else {
+                0
+            },
+            accepts_overlap: rng.random(),
         }
     }
 }
@@ -96,6 +124,8 @@ pub(super) enum Disturbance {
     DeleteMove,
     Cordon(&'static str, bool),
     Load(f64),
+    /// Each request of a user causes this many calls to a database outside the cluster from now on.
+    Queries(f64),
     Mode(&'static str),
     /// Budgets allow no disruption, as when they also select unready pods of other workloads.
     BudgetSpentFor(u64),
@@ -123,6 +153,13 @@ pub(super) struct Scenario {
     /// The time from a pod's readiness until its defect shows.
     pub(super) onset: u64,
     pub(super) sensor: Sensor,
+    pub(super) probe_path: ProbePath,
+    /// True if the sockets of the entry show the times and sizes of the users' responses.
+    pub(super) has_samples: bool,
+    /// True if pods of other namespaces measure the database's delay from every node.
+    pub(super) is_database_shared: bool,
+    /// The probability with which any request fails.
+    pub(super) noise: f64,
     pub(super) window: u64,
     /// The time between two steps of the rescheduler.
     pub(super) step: u64,
@@ -142,12 +179,22 @@ impl Scenario {
             defect,
             onset: 10,
             sensor: Sensor::Probe,
+            probe_path: ProbePath::Full,
+            has_samples: false,
+            is_database_shared: false,
+            noise: 0.0,
             window: 30,
             step: 1,
             endpoint_lag: 1,
             preference_loss: 0.0,
             plan: Vec::new(),
         }
+    }
+
+    /// Returns `true` if the sensor reports the slowdowns and failures of the users.
+    pub(super) fn shows_defects(&self) -> bool {
+        self.sensor == Sensor::Mesh
+            || (self.sensor == Sensor::Probe && self.probe_path == ProbePath::Full)
     }
 
     pub(super) fn with(
@@ -170,7 +217,17 @@ impl Scenario {
         if rng.random_bool(0.25) {
             workloads.push(Workload::draw("cart", rng));
         }
+        let probe_path = if rng.random_bool(0.3) {
+            pick(rng, &[ProbePath::Shallow, ProbePath::WithoutApi])
+        } else {
+            ProbePath::Full
+        };
         let mut scenario = Self {
+            probe_path,
+            // Without samples, nothing shows a defect that a shallow probe misses.
+            has_samples: probe_path == ProbePath::Shallow || rng.random(),
+            is_database_shared: rng.random(),
+            noise: pick(rng, &[0.0, 0.0, 0.0, 0.02]),
             seed,
             workloads,
             zones: ["a", "b", pick(rng, &["b", "c"])],
@@ -203,6 +260,12 @@ impl Scenario {
             0 => scenario.with("released with data None", 0, Disturbance::Scale(API, 5)),
             1 | 2 => scenario.with("move Evicting", 0, Disturbance::Cordon("n2", true)),
             3 | 4 => scenario.with("round Kept", 1, Disturbance::Rollout(API)),
+            7..10 => scenario.with("round Kept", 1, Disturbance::Rollout(0)),
+            10..13 => scenario.with(
+                pick(rng, &["start", "move Starting"]),
+                0,
+                Disturbance::Queries(pick(rng, &[0.2, 3.0])),
+            ),
             5 | 6 => scenario.with(
                 pick(rng, &["move Starting", "rollback Starting"]),
                 0,
@@ -234,7 +297,7 @@ impl Scenario {
         let node = pick(rng, &NODES);
         let disturbance = match rng.random_range(0..21) {
             0..3 => Disturbance::Scale(workload, rng.random_range(1..5)),
-            3..5 => Disturbance::Rollout(workload),
+            3..5 => Disturbance::Rollout(pick(rng, &[0, workload, workload])),
             5..7 => Disturbance::DeletePod(workload),
             7..9 => Disturbance::UnreadyFor(workload, length),
             9 => pick(

@@ -6,7 +6,7 @@ use std::panic::catch_unwind;
 
 use super::cluster::Cluster;
 use super::run::run;
-use super::scenario::{API, Data, Defect, Disturbance, HUB, Scenario, Sensor};
+use super::scenario::{API, Data, Defect, Disturbance, HUB, ProbePath, Scenario, Sensor};
 
 const VARIABLE: &str = "LONGHAUL_RESCHEDULER_SEEDS";
 const SEEDS: Range<u64> = 0..2_000;
@@ -42,6 +42,10 @@ const FACTS: &[&str] = &[
     "round Kept",
     "round NotRecovered",
     "round RolledBack",
+    "state Barred",
+    "state MovedRecently",
+    "state NeedsConsent",
+    "state OutsideServer",
     "steered to a kept placement",
     "webhook failed",
 ];
@@ -318,4 +322,74 @@ fn local_data_moves_only_with_consent() {
     scenario.workloads[API].data = Data::Protected;
     let scenario = scenario.with("start", 60, Disturbance::UserMove(API, HUB));
     check(&scenario, &[("requested", 1), ("move Refused", 1)]);
+}
+
+#[test]
+fn a_gain_survives_a_rollout_of_the_entry() {
+    let scenario = Scenario::plain(Defect::None).with("round Kept", 1, Disturbance::Rollout(0));
+    let cluster = check(&scenario, &[("steered to a kept placement", 1)]);
+    assert_eq!(cluster.count_on(0, Some(HUB)), 1);
+}
+
+#[test]
+fn an_outside_server_holds_its_caller_unless_the_move_is_known_to_pay() {
+    for (is_database_shared, queries, fact) in [
+        (false, 0.2, "state OutsideServer"),
+        (true, 3.0, "state NothingToGain"),
+        (true, 0.2, "round Kept"),
+    ] {
+        let scenario = Scenario {
+            is_database_shared,
+            ..Scenario::plain(Defect::None)
+        }
+        .with("start", 0, Disturbance::Queries(queries));
+        check(
+            &scenario,
+            &[(fact, 1), ("requested", usize::from(fact == "round Kept"))],
+        );
+    }
+}
+
+#[test]
+fn users_outvote_a_faster_probe() {
+    let longer_round_trips =
+        Scenario::plain(Defect::None).with("move Starting", 0, Disturbance::Queries(3.0));
+    let [slow, failing] = [Defect::Slow, Defect::Failing].map(|defect| Scenario {
+        probe_path: ProbePath::Shallow,
+        has_samples: true,
+        ..Scenario::plain(defect)
+    });
+    for scenario in [longer_round_trips, slow, failing] {
+        check(&scenario, &[("round RolledBack", 1), ("round Kept", 0)]);
+    }
+}
+
+#[test]
+fn a_probe_that_misses_the_moved_pod_proves_nothing() {
+    let mut scenario = Scenario {
+        probe_path: ProbePath::WithoutApi,
+        ..Scenario::plain(Defect::Failing)
+    };
+    let cluster = check(&scenario, &[("round Inconclusive", 1)]);
+    assert!(report(&cluster).contains("no probe reaches api"));
+    scenario.probe_path = ProbePath::Blocked;
+    let cluster = check(&scenario, &[("state ProbeFailing", 1), ("requested", 0)]);
+    assert!(report(&cluster).contains("cannot connect"));
+}
+
+#[test]
+fn a_single_replica_overlaps_only_as_long_as_in_its_rollout() {
+    for min_ready in [0, 400] {
+        let mut scenario = Scenario::plain(Defect::None);
+        scenario.endpoint_lag = 2;
+        let api = &mut scenario.workloads[API];
+        api.has_hook = false;
+        api.accepts_overlap = false;
+        api.min_ready = min_ready;
+        let cluster = check(&scenario, &[("drained", 0), ("round Kept", 1)]);
+        let overlap = cluster.audit.times("move Evicting")[0] - cluster.audit.times("ready")[0];
+        // The model takes long steps while nothing happens.
+        let limit = min_ready + min_ready / 10 + scenario.endpoint_lag;
+        assert!((min_ready..=limit).contains(&overlap), "{overlap}");
+    }
 }

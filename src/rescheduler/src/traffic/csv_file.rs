@@ -83,6 +83,7 @@ impl TrafficGraph {
                 &edge,
             );
         }
+        traffic.remove_probes(0);
         Ok(traffic)
     }
 }

@@ -2,6 +2,7 @@
 //! or a file.
 
 mod csv_file;
+mod entry_points;
 pub mod prometheus;
 mod promql;
 mod replica_traffic;
@@ -10,13 +11,36 @@ mod waypoint_proxies;
 mod workload_graph;
 
 pub use csv_file::HEADER;
+pub use entry_points::ScarceTraffic;
 pub use promql::{MetricSourceQueries, SOURCES, WorkloadNameMap};
 pub(crate) use replica_traffic::{ReplicaRouting, ReplicaTraffic, shares};
+pub(crate) use workload_graph::CallSamples;
 pub use workload_graph::{TrafficEdge, TrafficEndpoint, TrafficGraph};
+
+use std::time::Duration;
 
 use longhaul_core::sanitize::OneLine;
 
-use crate::api::ApiError;
+use self::prometheus::PrometheusClient;
+use crate::api::{ApiClient, ApiError};
+use crate::cluster::ClusterSnapshot;
+
+/// Returns the users' traffic in the window that ends now, from Prometheus or else from the agents.
+/// A caller that probes the namespace passes the number of probes that it sent in the window.
+pub fn observe(
+    api: &dyn ApiClient,
+    prometheus: Option<&PrometheusClient>,
+    snapshot: &ClusterSnapshot,
+    window: Duration,
+    probes: Option<usize>,
+) -> Result<TrafficGraph, TrafficError> {
+    let mut traffic = match prometheus {
+        Some(prometheus) => prometheus.observe(api, &snapshot.namespace, window)?,
+        None => sockets::observe(api, snapshot, window, probes.is_some())?,
+    };
+    traffic.remove_probes(probes.unwrap_or_default());
+    Ok(traffic)
+}
 
 /// A failure to observe traffic. Missing data is always an error, never zero traffic.
 #[derive(Debug, thiserror::Error)]

@@ -4,10 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::cluster::ClusterSnapshot;
+use crate::moves;
+use crate::probe::schedule::Slot;
+use crate::statistics::Moments;
 
 /// The prefix that distinguishes a node's name from a workload's.
 const NODE_PREFIX: &str = "node:";
+const OUTSIDE_PREFIX: &str = "outside:";
 
 /// The caller or callee of a traffic edge.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,15 +22,25 @@ pub enum TrafficEndpoint {
     Workload(String),
     /// A node's own processes, and callers whose addresses it masquerades.
     Node(String),
+    /// A server that no agent observes, by its address and port.
+    Outside(String),
     Unknown,
 }
 
 impl TrafficEndpoint {
-    pub(super) fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
+        if let Some(address) = text.strip_prefix(OUTSIDE_PREFIX) {
+            return Self::Outside(address.to_owned());
+        }
         match text.strip_prefix(NODE_PREFIX) {
             Some(node) => Self::Node(node.to_owned()),
             None => Self::Workload(text.to_owned()),
         }
+    }
+
+    /// Returns `true` for the rescheduler, whose only requests to applications are probes.
+    pub(super) fn is_prober(&self) -> bool {
+        matches!(self, Self::Workload(name) if name.rsplit('/').next() == Some(moves::NAME))
     }
 
     /// Returns the workload's name if this peer is a workload in the observed namespace.
@@ -41,7 +57,36 @@ impl fmt::Display for TrafficEndpoint {
         match self {
             Self::Workload(name) => f.write_str(name),
             Self::Node(name) => write!(f, "{NODE_PREFIX}{name}"),
+            Self::Outside(address) => write!(f, "{OUTSIDE_PREFIX}{address}"),
             Self::Unknown => f.write_str("(unknown)"),
+        }
+    }
+}
+
+/// Measurements of some of the calls, taken from their sockets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct CallSamples {
+    #[serde(skip_serializing_if = "Moments::is_empty")]
+    pub(crate) round_trip_ms: Moments,
+    /// The time that the server took, without the way to the caller.
+    #[serde(skip_serializing_if = "Moments::is_empty")]
+    pub(crate) response_ms: Moments,
+    #[serde(skip_serializing_if = "Moments::is_empty")]
+    pub(crate) response_bytes: Moments,
+}
+
+impl CallSamples {
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.round_trip_ms.add(other.round_trip_ms);
+        self.response_ms.add(other.response_ms);
+        self.response_bytes.add(other.response_bytes);
+    }
+
+    pub(super) fn without_responses(self) -> Self {
+        Self {
+            round_trip_ms: self.round_trip_ms,
+            ..Self::default()
         }
     }
 }
@@ -64,6 +109,7 @@ pub struct TrafficEdge {
     pub excess_calls: f64,
     /// True if a proxy chooses a replica for each call.
     pub is_balanced: bool,
+    pub(crate) samples: CallSamples,
 }
 
 pub(super) fn sum(a: Option<f64>, b: Option<f64>) -> Option<f64> {
@@ -84,6 +130,7 @@ impl TrafficEdge {
         self.connections = sum(self.connections, other.connections);
         self.excess_calls += other.excess_calls;
         self.is_balanced |= other.is_balanced;
+        self.samples.add(&other.samples);
     }
 
     pub(crate) fn scaled(mut self, factor: f64) -> Self {
@@ -135,6 +182,19 @@ pub struct TrafficGraph {
     pub notes: Vec<String>,
     /// True if the traffic source is known to have missed some traffic.
     pub is_incomplete: bool,
+    /// The share of the window from which the totals were extrapolated, if probes took the rest.
+    pub quiet_share: Option<f64>,
+    /// The number of probes whose resulting calls are part of the totals.
+    pub(crate) mixed_probes: f64,
+    /// The response time of a probe, as a substitute if that of the users is unknown.
+    pub(crate) probed_response_ms: Option<f64>,
+    /// The round trips in milliseconds to each outside server, from the nodes that call it.
+    pub(crate) outside_round_trips: BTreeMap<TrafficEndpoint, BTreeMap<String, Moments>>,
+    /// The number of open connections that each pod has accepted, if the source knows it.
+    pub(crate) open_connections: BTreeMap<String, usize>,
+    /// The calls per second that arrived in each slot, including probes, by workload and node. Only
+    /// an observer that probes gets them.
+    pub(crate) slot_rates: BTreeMap<[String; 2], BTreeMap<Slot, f64>>,
 }
 
 impl TrafficGraph {
@@ -147,7 +207,41 @@ impl TrafficGraph {
             relayed: BTreeMap::new(),
             notes: Vec::new(),
             is_incomplete: false,
+            quiet_share: None,
+            mixed_probes: 0.0,
+            probed_response_ms: None,
+            outside_round_trips: BTreeMap::new(),
+            open_connections: BTreeMap::new(),
+            slot_rates: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn mark_incomplete(&mut self, note: impl Into<String>) {
+        self.is_incomplete = true;
+        self.notes.push(note.into());
+    }
+
+    /// Describes the window and the source, as in `over 1m, from sockets`.
+    pub fn origin(&self) -> String {
+        let part = if self.quiet_share.is_some() {
+            " between probes"
+        } else {
+            ""
+        };
+        format!(
+            "over {}, from {}{part}",
+            crate::time::DurationWithUnit(self.window),
+            self.source
+        )
+    }
+
+    /// Returns the round trip from a node to an outside server, if a pod there has measured it.
+    pub(crate) fn outside_round_trip_ms(
+        &self,
+        node: &str,
+        server: &TrafficEndpoint,
+    ) -> Option<f64> {
+        self.outside_round_trips.get(server)?.get(node)?.mean()
     }
 
     /// Adds traffic to an edge, unless the traffic is zero or neither end is in the namespace.
@@ -232,7 +326,7 @@ impl TrafficGraph {
             let ends = [from, to].map(|peer| match &peer {
                 TrafficEndpoint::Workload(name) if workloads.contains_key(name) => peer,
                 TrafficEndpoint::Node(name) if snapshot.node(name).is_some() => peer,
-                TrafficEndpoint::Unknown => peer,
+                TrafficEndpoint::Outside(_) | TrafficEndpoint::Unknown => peer,
                 _ => {
                     missing.insert(peer.to_string());
                     TrafficEndpoint::Unknown

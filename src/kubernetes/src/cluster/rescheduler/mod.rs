@@ -2,6 +2,7 @@
 //! dedicated threads.
 
 mod blocking_client;
+mod https_client;
 mod prometheus;
 mod wakeups;
 mod webhook;
@@ -201,6 +202,7 @@ impl SharedState {
         let sources = DataSources {
             prometheus: self.prometheus.as_ref(),
             delays: &|| measured_delays(&self.api),
+            https: https_client::probe,
         };
         let mut controller =
             Controller::new(&self.api, namespace, &sources, &self.webhook, &self.metrics);

@@ -1,23 +1,14 @@
-//! The rescheduler's access to Prometheus. Its image has no `curl`, so it uses rustls.
+//! The rescheduler's access to Prometheus.
 
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
-use longhaul_rescheduler::http_client::{self, HttpError};
 use longhaul_rescheduler::traffic::MetricSourceQueries;
-use longhaul_rescheduler::traffic::prometheus::{
-    ClusterSelector, Credentials, Endpoint, HttpReply, PrometheusClient, QueryError, TIMEOUT,
-};
+use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, PrometheusClient};
 
-use super::webhook::crypto_provider;
+use super::https_client::get;
 
 #[derive(Debug, Args)]
 pub(super) struct PrometheusArgs {
@@ -71,70 +62,25 @@ impl PrometheusArgs {
     }
 }
 
-fn get(url: &str, credentials: &Credentials) -> Result<HttpReply, QueryError> {
-    let config =
-        config(credentials).map_err(|error| QueryError::Transport(format!("{error:#}")))?;
-    let connector = TlsConnector::from(Arc::new(config));
-    let response =
-        http_client::get_over(url, &credentials.headers, TIMEOUT, async |host, stream| {
-            let name = ServerName::try_from(host).map_err(io::Error::other)?;
-            connector.connect(name, stream).await
-        });
-    match response {
-        Err(HttpError::Io(error)) if is_untrusted(&error) => {
-            Err(QueryError::Untrusted(error.to_string()))
-        }
-        response => Ok(response?.into()),
-    }
-}
-
-fn is_untrusted(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-    matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
-}
-
-fn config(credentials: &Credentials) -> anyhow::Result<ClientConfig> {
-    let authorities = credentials.authorities.as_deref().context(
-        "the container image has no CA certificates; add the server's CA certificate to the \
-         Secret as `ca.crt`",
-    )?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(authorities)?);
-    let builder = ClientConfig::builder_with_provider(crypto_provider())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
-    let Some((certificate, key)) = &credentials.identity else {
-        return Ok(builder.with_no_client_auth());
-    };
-    // The parser's errors may quote the file.
-    let key = PrivateKeyDer::from_pem_file(key)
-        .ok()
-        .with_context(|| format!("cannot read a PEM key from {}", key.display()))?;
-    Ok(builder.with_client_auth_cert(certificates(certificate)?, key)?)
-}
-
-fn certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .ok()
-        .filter(|certificates| !certificates.is_empty())
-        .with_context(|| format!("cannot read PEM certificates from {}", file.display()))
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use std::fs;
+    use std::path::Path;
+    use std::sync::Arc;
     use std::time::Duration;
 
     use hyper::StatusCode;
-    use rustls::server::{ServerConfig, WebPkiClientVerifier};
     use serde_json::json;
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
+    use tokio_rustls::rustls::RootCertStore;
+    use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+    use tokio_rustls::rustls::server::{ServerConfig, WebPkiClientVerifier};
 
     use super::*;
     use crate::cluster::http_server::{TextResponse, accept, serve_connection};
+    use crate::cluster::rescheduler::webhook::crypto_provider;
     use crate::kubectl::Kubectl;
 
     const TENANT: &str = r#"a"b\c"#;

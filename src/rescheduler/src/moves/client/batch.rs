@@ -4,23 +4,17 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::external_probe::{ProbeSample, ProbeSeries};
-use super::probe_comparison::{ProbeMeasurement, times};
+use super::batch_monitor::{BatchMonitor, BatchSensors};
 use super::{Clock, MoveError, POLL_INTERVAL, follow_until, request};
 use crate::api::{ApiClient, ApiError, POD_MOVES, PODS, find, list};
 use crate::cluster::{ClusterSnapshot, Pod};
-use crate::controller::response_stats::RollbackVerdict;
 use crate::moves::rollback::{Rollback, RollbackProgress, WorkloadCheckpoint, is_steered};
 use crate::moves::{MoveSpec, MoveStatus, Phase, PodMove};
+use crate::verdict::{EXTENDED_WINDOW, Evidence, Finding, Reach, RollbackVerdict, summarise};
 
-const BASELINE_TIME: Duration = Duration::from_secs(10);
+const RECOVERY_WINDOW: Duration = Duration::from_secs(10);
 /// The time in which connections leave an evicted pod. Only bursts of failures count in it.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
-const WATCH_TIME: Duration = Duration::from_secs(30);
-
-/// A measurement continues until it has this many probes, but at most for [`MEASURE_TIMEOUT`].
-const MIN_PROBES: usize = 20;
-const MEASURE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The total time for which a rollback may be blocked, and for which it may run.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,6 +51,8 @@ impl MoveRecord {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum BatchOutcome {
     Kept,
+    /// The pods stay, as no harm was measured, but the evidence does not rule it out.
+    Inconclusive,
     /// The pods have left the harmful nodes, and the responses are as good as before.
     RolledBack,
     /// The pods have left the harmful nodes, but no recovery was observed.
@@ -91,55 +87,49 @@ pub struct MoveBatch<'a> {
     pub progress: &'a mut dyn FnMut(&str),
 }
 
-/// The probes of a batch, and the state before its moves.
-struct ProbeMonitor<'a> {
-    samples: &'a dyn ProbeSeries,
-    before: ProbeMeasurement,
-    /// The index of the first sample after the baseline.
-    first: usize,
-    checkpoints: Vec<WorkloadCheckpoint>,
-}
-
-impl ProbeMonitor<'_> {
-    fn burst(&self) -> Option<String> {
-        self.before.find_burst(&self.samples.all()[self.first..])
-    }
-}
-
 impl MoveBatch<'_> {
     /// Carries out moves in order, and stops at the first that fails.
-    pub fn run(&mut self, moves: &[MoveSpec], samples: Option<&dyn ProbeSeries>) -> BatchReport {
+    pub fn run(&mut self, moves: &[MoveSpec], sensors: Option<&BatchSensors<'_>>) -> BatchReport {
         let mut report = BatchReport::default();
-        report.error = self.try_run(moves, samples, &mut report).err();
+        report.error = self.try_run(moves, sensors, &mut report).err();
         report
     }
 
     fn try_run(
         &mut self,
         moves: &[MoveSpec],
-        samples: Option<&dyn ProbeSeries>,
+        sensors: Option<&BatchSensors<'_>>,
         report: &mut BatchReport,
     ) -> Result<(), MoveError> {
-        let mut guard = samples
-            .map(|samples| self.measure_baseline(samples))
-            .transpose()?;
-        let result = self.carry_out(moves, guard.as_mut(), &mut report.moves);
+        let mut monitor = None;
+        if let Some(sensors) = sensors {
+            (self.progress)(&format!(
+                "observing probes and users for {} s before the moves",
+                sensors.window.as_secs()
+            ));
+            let started = BatchMonitor::start(self.api, self.namespace, self.clock, sensors)?;
+            self.warn_of_gaps(&started.before, moves);
+            monitor = Some(started);
+        }
+        let result = self.carry_out(moves, monitor.as_mut(), &mut report.moves);
         // The moves before a failed one can do harm too.
         let has_moved = report
             .moves
             .iter()
             .any(|record| !matches!(record.phase, Phase::Refused | Phase::Undone));
-        if let Some(guard) = guard.filter(|_| has_moved) {
-            let mut judgement = self.judge(&guard, &report.moves)?;
-            let probes = times(&guard.samples.all()[guard.first..]);
-            let failed = probes.iter().filter(|time| time.is_none()).count();
-            if failed > 0 {
+        if let Some(monitor) = monitor.filter(|_| has_moved) {
+            let mut judgement = self.judge(&monitor, &report.moves)?;
+            let probes =
+                Evidence::from_probes(&monitor.sensors.probes, monitor.started).responses();
+            if let Some(probes) = probes.filter(|probes| probes.failed > 0.0) {
                 judgement.message = format!(
-                    "{}; {failed} of {} probes have failed since the first move",
+                    "{}; {} of {} probes have failed since the first move",
                     judgement.message,
-                    probes.len()
+                    probes.failed,
+                    probes.good + probes.failed
                 );
             }
+            monitor.announce_probes();
             // After an error a move may still be running, so it cannot be called harmless.
             if result.is_ok() || judgement.outcome != BatchOutcome::Kept {
                 report.judgement = Some(judgement);
@@ -148,65 +138,22 @@ impl MoveBatch<'_> {
         result
     }
 
-    fn measure_baseline<'a>(
-        &mut self,
-        samples: &'a dyn ProbeSeries,
-    ) -> Result<ProbeMonitor<'a>, MoveError> {
-        (self.progress)(&format!(
-            "probing response times for {} s before the moves",
-            BASELINE_TIME.as_secs()
-        ));
-        let failure = || {
-            samples.all().into_iter().find_map(|sample| match sample {
-                ProbeSample::Failed(why) | ProbeSample::Unknown(why) => Some(why),
-                ProbeSample::Answered { .. } => None,
-            })
-        };
-        match (
-            self.measure(samples, BASELINE_TIME, &|| failure().is_some()),
-            failure(),
-        ) {
-            (Some(before), None) => Ok(ProbeMonitor {
-                samples,
-                before,
-                first: samples.all().len(),
-                checkpoints: Vec::new(),
-            }),
-            (_, why) => {
-                Err(MoveError::ProbeFails(why.unwrap_or_else(|| {
-                    "too few probes were answered".to_owned()
-                })))
-            }
+    fn warn_of_gaps(&mut self, before: &Evidence, moves: &[MoveSpec]) {
+        let missed = moves
+            .iter()
+            .filter(|spec| before.reach(&spec.workload, &spec.from) == Reach::Missed)
+            .map(|spec| format!("no probe reaches {}", spec.workload));
+        for why in before.gap().map(str::to_owned).into_iter().chain(missed) {
+            (self.progress)(&format!(
+                "warning: expect an inconclusive result, because {why}"
+            ));
         }
-    }
-
-    /// Measures for `time` or longer. Returns `None` if it is stopped, or gets too few results.
-    fn measure(
-        &self,
-        samples: &dyn ProbeSeries,
-        time: Duration,
-        stop: &dyn Fn() -> bool,
-    ) -> Option<ProbeMeasurement> {
-        let start = self.clock.now();
-        let first = samples.all().len();
-        while !stop() && self.clock.now().since(start) < MEASURE_TIMEOUT {
-            let window = &samples.all()[first..];
-            let is_current = !matches!(window.last(), Some(ProbeSample::Unknown(_)));
-            if self.clock.now().since(start) >= time
-                && is_current
-                && times(window).len() >= MIN_PROBES
-            {
-                return ProbeMeasurement::new(window);
-            }
-            self.clock.sleep(POLL_INTERVAL);
-        }
-        None
     }
 
     fn carry_out(
         &mut self,
         moves: &[MoveSpec],
-        mut guard: Option<&mut ProbeMonitor<'_>>,
+        mut monitor: Option<&mut BatchMonitor<'_>>,
         records: &mut Vec<MoveRecord>,
     ) -> Result<(), MoveError> {
         let Self {
@@ -216,12 +163,12 @@ impl MoveBatch<'_> {
             ..
         } = *self;
         for spec in moves {
-            if let Some(guard) = &mut guard {
+            if let Some(monitor) = &mut monitor {
                 let snapshot = ClusterSnapshot::read(api, namespace)?;
-                match guard.burst() {
+                match monitor.burst() {
                     Some(burst) if records.is_empty() => return Err(MoveError::ProbeFails(burst)),
                     Some(_) => break,
-                    None => guard.checkpoints.push(WorkloadCheckpoint::new(
+                    None => monitor.checkpoints.push(WorkloadCheckpoint::new(
                         &snapshot,
                         &spec.workload,
                         &spec.from,
@@ -237,6 +184,9 @@ impl MoveBatch<'_> {
                 ..MoveRecord::new(spec)
             };
             let on_change = |status: &MoveStatus| {
+                if let Some((monitor, end)) = monitor.as_ref().zip(status.handover_end) {
+                    monitor.handover_end.set(Some(end));
+                }
                 record.phase = status.phase;
                 record.message.clone_from(&status.message);
                 record.seconds = clock.now().since(start).as_secs_f64();
@@ -247,7 +197,11 @@ impl MoveBatch<'_> {
                     status.message
                 ));
             };
-            let is_failing = || guard.as_ref().is_some_and(|guard| guard.burst().is_some());
+            let is_failing = || {
+                monitor
+                    .as_ref()
+                    .is_some_and(|monitor| monitor.burst().is_some())
+            };
             let status = follow_until(api, clock, namespace, &name, on_change, is_failing);
             records.push(record);
             if status?.phase != Phase::Done {
@@ -257,55 +211,79 @@ impl MoveBatch<'_> {
         Ok(())
     }
 
+    /// Observes the application after the moves, and for longer if the result is inconclusive.
+    /// Returns the verdict and the probes' mean response time.
+    fn observe(
+        &mut self,
+        monitor: &BatchMonitor<'_>,
+        done: usize,
+    ) -> Result<(Finding, Option<f64>), MoveError> {
+        let start = self.clock.now() + SETTLE_TIME;
+        let mut window = monitor.sensors.window;
+        loop {
+            if monitor.burst().is_none() {
+                (self.progress)(&format!(
+                    "observing probes and users until {} s after the moves",
+                    (SETTLE_TIME + window).as_secs()
+                ));
+            }
+            let Some(after) = monitor.measure(start, window, &|| monitor.burst().is_some()) else {
+                let burst = monitor.burst().ok_or(MoveError::NotJudged)?;
+                return Ok(((RollbackVerdict::Failing, burst), None));
+            };
+            let after = monitor.with_traffic(after, start);
+            let finding = match self.find_unready(&monitor.checkpoints)? {
+                Some(harm) => (RollbackVerdict::Failing, harm),
+                None => monitor.comparison(&after, done).judge(),
+            };
+            if finding.0 != RollbackVerdict::Inconclusive
+                || window >= EXTENDED_WINDOW
+                || monitor.before.gap().is_some()
+            {
+                let responses = after.responses().filter(|found| found.good > 0.0);
+                return Ok((finding, responses.map(|found| found.mean_ms)));
+            }
+            window = EXTENDED_WINDOW;
+        }
+    }
+
     fn judge(
         &mut self,
-        guard: &ProbeMonitor<'_>,
+        monitor: &BatchMonitor<'_>,
         moves: &[MoveRecord],
     ) -> Result<BatchEvaluation, MoveError> {
-        if guard.burst().is_none() {
-            (self.progress)(&format!(
-                "probing response times for {} s after the moves",
-                (SETTLE_TIME + WATCH_TIME).as_secs()
-            ));
-        }
-        let settled = self.clock.now() + SETTLE_TIME;
-        while self.clock.now() < settled && guard.burst().is_none() {
-            self.clock.sleep(POLL_INTERVAL);
-        }
-        let after = self.measure(guard.samples, WATCH_TIME, &|| guard.burst().is_some());
-        let comparison = after.map(|after| guard.before.compare(after));
+        let done = moves.iter().filter(|record| record.phase == Phase::Done);
+        let ((verdict, message), after_ms) = self.observe(monitor, done.count())?;
+        let before_ms = monitor
+            .before
+            .responses()
+            .map_or(0.0, |found| found.mean_ms);
         let mut judgement = BatchEvaluation {
-            outcome: BatchOutcome::Kept,
-            message: String::new(),
-            before_ms: guard.before.all.mean_ms,
-            measured_gain_ms: comparison.as_ref().and_then(|found| found.gain_ms),
+            outcome: if verdict == RollbackVerdict::Kept {
+                BatchOutcome::Kept
+            } else {
+                BatchOutcome::Inconclusive
+            },
+            message,
+            before_ms,
+            measured_gain_ms: after_ms.map(|ms| before_ms - ms),
             unreversed: Vec::new(),
         };
-        let (harm, is_outage) = match comparison {
-            None => (guard.burst().ok_or(MoveError::NotJudged)?, true),
-            Some(found) if found.verdict.is_harmful() => {
-                (found.change, found.verdict == RollbackVerdict::Failing)
-            }
-            Some(found) => match self.find_unready(&guard.checkpoints)? {
-                Some(harm) => (harm, true),
-                None => {
-                    return Ok(BatchEvaluation {
-                        message: found.change,
-                        ..judgement
-                    });
-                }
-            },
-        };
+        if !verdict.is_harmful() {
+            return Ok(judgement);
+        }
+        let harm = judgement.message.clone();
+        let is_outage = verdict == RollbackVerdict::Failing;
         (self.progress)(&format!("rolling back: {harm}"));
         let last = moves.last().map_or("", |record| &record.name);
         (judgement.outcome, judgement.message) =
-            match self.roll_back(&guard.checkpoints, last, is_outage) {
+            match self.roll_back(&monitor.checkpoints, last, is_outage) {
                 RollbackProgress::Restored { placement, .. } => {
-                    let (outcome, responses) = self.await_recovery(guard);
-                    (outcome, format!("{placement}; {responses}"))
+                    let (outcome, responses) = self.await_recovery(monitor);
+                    (outcome, format!("{harm}; now {placement}; {responses}"))
                 }
                 RollbackProgress::Moving(why) | RollbackProgress::Blocked(why) => {
-                    judgement.unreversed = guard.checkpoints.iter().rev().cloned().collect();
+                    judgement.unreversed = monitor.checkpoints.iter().rev().cloned().collect();
                     if let Ok(snapshot) = ClusterSnapshot::read(self.api, self.namespace) {
                         judgement
                             .unreversed
@@ -389,13 +367,13 @@ impl MoveBatch<'_> {
         rollback.advance(self.api, self.clock.now())
     }
 
-    fn await_recovery(&mut self, guard: &ProbeMonitor<'_>) -> (BatchOutcome, String) {
+    fn await_recovery(&mut self, monitor: &BatchMonitor<'_>) -> (BatchOutcome, String) {
         (self.progress)("probing response times after the rollback");
         let deadline = self.clock.now() + RECOVERY_TIMEOUT;
-        while let Some(after) = self.measure(guard.samples, BASELINE_TIME, &|| false) {
-            let found = guard.before.compare(after);
-            let change = format!("compared with before the moves, {}", found.change);
-            if !found.verdict.is_harmful() {
+        while let Some(after) = monitor.measure(self.clock.now(), RECOVERY_WINDOW, &|| false) {
+            let (verdict, change) = summarise(monitor.comparison(&after, 0).compare_probes());
+            let change = format!("compared with before the moves, {change}");
+            if !verdict.is_harmful() {
                 return (BatchOutcome::RolledBack, change);
             }
             if self.clock.now() >= deadline {

@@ -7,22 +7,22 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use hyper::Uri;
+use hyper::header::{AUTHORIZATION, HOST, HeaderMap};
 use nix::sys::{prctl, signal::Signal};
-use parking_lot::Mutex;
 
 use longhaul_core::sanitize::short;
 
 use crate::api::{ApiClient, ApiError, SERVICES, list, parse_name};
 use crate::cluster::Service;
-use crate::http_client::{self, HttpError, Response};
+use crate::credentials::Credentials;
+use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries, Prober, TIMEOUT};
+use crate::{curl_client, http_client};
 
-pub(super) const INTERVAL: Duration = Duration::from_millis(200);
-const TIMEOUT: Duration = Duration::from_secs(5);
+const START_INTERVAL: Duration = Duration::from_millis(50);
 const START_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A path that the API server answers itself, to every user.
@@ -30,8 +30,17 @@ const REFERENCE_PATH: &str = "/version";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
-    #[error("expected SERVICE[:PORT]/PATH, such as front:80/cart, or an http:// URL")]
+    #[error(
+        "expected [https:]SERVICE[:PORT]/PATH, such as front:80/cart, or a URL without a password"
+    )]
     Syntax,
+    #[error(
+        "the API server passes on neither certificates nor the headers Authorization and Host; \
+         probe a URL that this machine can reach"
+    )]
+    Proxied,
+    #[error("the Secret has certificates, but the URL does not use TLS; use https://")]
+    NoTls,
     #[error("the namespace has no Service `{0}` with a port")]
     NoService(String),
     #[error("`kubectl proxy` did not start: {0}")]
@@ -46,6 +55,7 @@ pub enum ProbeError {
 pub enum ProbeTarget {
     Url(String),
     Service {
+        is_tls: bool,
         name: String,
         port: Option<u16>,
         /// The path and query, starting with a slash.
@@ -57,22 +67,31 @@ impl FromStr for ProbeTarget {
     type Err = ProbeError;
 
     fn from_str(text: &str) -> Result<Self, ProbeError> {
-        if text.starts_with("http://") {
-            text.parse::<Uri>().map_err(|_| ProbeError::Syntax)?;
+        if text.starts_with("http://") || text.starts_with("https://") {
+            let uri = text.parse::<Uri>().map_err(|_| ProbeError::Syntax)?;
+            uri.authority()
+                .filter(|host| !host.as_str().contains('@'))
+                .ok_or(ProbeError::Syntax)?;
             return Ok(Self::Url(text.to_owned()));
         }
+        // The name of a Service starts with a letter, and a port does not.
+        let secure = text
+            .strip_prefix("https:")
+            .filter(|rest| rest.starts_with(char::is_alphabetic));
+        let text = secure.unwrap_or(text);
         let (service, path) = text.split_at(text.find('/').ok_or(ProbeError::Syntax)?);
         let (name, port) = match service.split_once(':') {
             Some((name, port)) => (name, Some(port.parse().map_err(|_| ProbeError::Syntax)?)),
             None => (service, None),
         };
         path.parse::<Uri>().map_err(|_| ProbeError::Syntax)?;
-        // The proxy itself answers such paths with a redirect, which would count as a success.
+        // The proxy itself answers such paths with a redirect.
         let decoded = decoded_path(path);
         if decoded.contains("//") || decoded.split('/').any(|part| part == "." || part == "..") {
             return Err(ProbeError::Syntax);
         }
         Ok(Self::Service {
+            is_tls: secure.is_some(),
             name: parse_name(name).map_err(|_| ProbeError::Syntax)?,
             port,
             path: path.to_owned(),
@@ -94,120 +113,100 @@ fn decoded_path(path: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-#[derive(Debug, Clone, PartialEq)]
-pub enum ProbeSample {
-    Answered {
-        ms: f64,
-        /// The round trip from this machine to the cluster, which `ms` includes.
-        access_ms: f64,
-    },
-    Failed(String),
-    /// The API server did not answer, which says nothing about the application.
-    Unknown(String),
+/// The settings that the probes of one command share.
+#[derive(Debug, Default)]
+pub struct ProbeOptions {
+    pub status: Option<u16>,
+    pub credentials: Credentials,
 }
 
-/// A running series of probes.
-pub trait ProbeSeries {
-    /// Returns all results so far, oldest first.
-    fn all(&self) -> Vec<ProbeSample>;
-}
-
-/// Sends probes on a thread until it is dropped.
+/// Sends probes until it is dropped.
 #[derive(Debug)]
-pub struct Prober {
-    samples: Arc<Mutex<Vec<ProbeSample>>>,
+pub struct ExternalProbe {
+    prober: Prober,
     _proxy: Option<KubectlProxy>,
 }
 
-impl Prober {
+impl ExternalProbe {
     /// Starts to probe. `kubectl` is the program with the options that choose the cluster.
     pub fn start(
         target: &ProbeTarget,
+        options: &ProbeOptions,
         api: &dyn ApiClient,
         namespace: &str,
         kubectl: Command,
     ) -> Result<Self, ProbeError> {
+        let credentials = &options.credentials;
+        let mut request = ProbeRequest {
+            status: options.status,
+            credentials: credentials.clone(),
+            ..ProbeRequest::default()
+        };
         match target.clone() {
-            ProbeTarget::Url(url) => Ok(Self::spawn(None, move || probe_url(&url))),
-            ProbeTarget::Service { name, port, path } => {
+            ProbeTarget::Url(url)
+                if url.starts_with("http://") && credentials.has_certificates() =>
+            {
+                Err(ProbeError::NoTls)
+            }
+            ProbeTarget::Url(url) => {
+                request.url.clone_from(&url);
+                Ok(Self {
+                    prober: Prober::start(url, move || request.send(curl_client::get)),
+                    _proxy: None,
+                })
+            }
+            ProbeTarget::Service {
+                is_tls,
+                name,
+                port,
+                path,
+            } => {
+                if credentials.has_certificates()
+                    || [AUTHORIZATION, HOST]
+                        .iter()
+                        .any(|name| credentials.headers.contains_key(name))
+                {
+                    return Err(ProbeError::Proxied);
+                }
                 let services = SERVICES.path(Some(namespace));
                 let port = list::<Service>(api, &services)?
                     .iter()
                     .find(|service| service.metadata.name == name)
-                    .and_then(|service| port.or(service.spec.ports.first().map(|first| first.port)))
+                    .and_then(|service| port.or(service.ports().next()))
                     .ok_or_else(|| ProbeError::NoService(name.clone()))?;
-                let path = format!("{services}/{name}:{port}/proxy{path}");
-                let proxy = KubectlProxy::start(kubectl, &path)?;
+                let scheme = if is_tls { "https:" } else { "" };
+                request.url = format!("{services}/{scheme}{name}:{port}/proxy{path}");
+                let proxy = KubectlProxy::start(kubectl, &request.url)?;
                 let socket = proxy.socket();
-                Ok(Self::spawn(Some(proxy), move || {
-                    probe_service(&socket, &path)
-                }))
+                Ok(Self {
+                    prober: Prober::start(format!("{name}:{port}{path}"), move || {
+                        probe_service(&socket, &request)
+                    }),
+                    _proxy: Some(proxy),
+                })
             }
         }
     }
 
-    fn spawn(
-        proxy: Option<KubectlProxy>,
-        probe: impl Fn() -> ProbeSample + Send + 'static,
-    ) -> Self {
-        let samples = Arc::new(Mutex::new(Vec::new()));
-        let shared = Arc::downgrade(&samples);
-        thread::spawn(move || {
-            while let Some(samples) = shared.upgrade() {
-                let start = Instant::now();
-                let sample = probe();
-                samples.lock().push(sample);
-                thread::sleep(INTERVAL.saturating_sub(start.elapsed()));
-            }
-        });
-        Self {
-            samples,
-            _proxy: proxy,
-        }
+    pub fn series(&self) -> &dyn ProbeSeries {
+        &self.prober
     }
 }
 
-impl ProbeSeries for Prober {
-    fn all(&self) -> Vec<ProbeSample> {
-        self.samples.lock().clone()
-    }
-}
-
-fn successful(result: Result<Response, HttpError>) -> Result<Response, String> {
-    let response = result.map_err(|error| error.to_string())?;
-    if response.status < 400 {
-        return Ok(response);
-    }
-    let body = String::from_utf8_lossy(&response.body);
-    Err(format!(
-        "status {} {}",
-        response.status,
-        short(body.trim(), 300)
-    ))
-}
-
-fn answered(response: &Response, access: Duration) -> ProbeSample {
-    ProbeSample::Answered {
-        ms: response.exchange_time.as_secs_f64() * 1e3,
-        access_ms: access.as_secs_f64() * 1e3,
-    }
-}
-
-fn probe_url(url: &str) -> ProbeSample {
-    successful(http_client::get(url, TIMEOUT)).map_or_else(ProbeSample::Failed, |response| {
-        answered(&response, response.connect_time)
-    })
-}
-
-fn probe_service(socket: &Path, path: &str) -> ProbeSample {
-    let response = successful(http_client::get_unix(socket, path, TIMEOUT));
+fn probe_service(socket: &Path, request: &ProbeRequest) -> ProbeSample {
+    let response =
+        http_client::get_unix(socket, &request.url, &request.credentials.headers, TIMEOUT);
+    let reference = http_client::get_unix(socket, REFERENCE_PATH, &HeaderMap::new(), TIMEOUT);
     match (
-        response,
-        successful(http_client::get_unix(socket, REFERENCE_PATH, TIMEOUT)),
+        request.check(response),
+        ProbeRequest::default().check(reference),
     ) {
-        (_, Err(why)) => ProbeSample::Unknown(why),
-        (Err(why), Ok(_)) => ProbeSample::Failed(why),
-        (Ok(response), Ok(reference)) => answered(&response, reference.exchange_time),
+        (_, Err(failure)) => ProbeSample::Unknown(failure.error().unwrap_or_default().to_owned()),
+        (Err(failure), Ok(_)) => failure,
+        (Ok(response), Ok(reference)) => ProbeSample::Answered {
+            ms: response.exchange_time.as_secs_f64() * 1e3,
+            access_ms: reference.exchange_time.as_secs_f64() * 1e3,
+        },
     }
 }
 
@@ -254,10 +253,10 @@ impl KubectlProxy {
             if start.elapsed() > START_TIMEOUT {
                 return Err(io::Error::from(io::ErrorKind::TimedOut).into());
             }
-            thread::sleep(INTERVAL);
+            thread::sleep(START_INTERVAL);
         }
         // The first request logs in and connects. The probes report a failure.
-        let _ = http_client::get_unix(&socket, REFERENCE_PATH, START_TIMEOUT);
+        let _ = http_client::get_unix(&socket, REFERENCE_PATH, &HeaderMap::new(), START_TIMEOUT);
         Ok(proxy)
     }
 

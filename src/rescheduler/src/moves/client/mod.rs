@@ -2,9 +2,9 @@
 
 mod activity;
 mod batch;
+mod batch_monitor;
 mod external_probe;
 mod preflight;
-mod probe_comparison;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 pub use self::activity::{activity, suspend};
 pub use self::batch::{BatchEvaluation, BatchOutcome, BatchReport, MoveBatch, MoveRecord};
-pub use self::external_probe::{ProbeError, ProbeSample, ProbeSeries, ProbeTarget, Prober};
+pub use self::batch_monitor::BatchSensors;
+pub use self::external_probe::{ExternalProbe, ProbeError, ProbeOptions, ProbeTarget};
 pub use self::preflight::{
     PreflightResult, RecommendationFileError, SavedRecommendation, check, is_waived_by_rollback,
 };
@@ -82,7 +83,7 @@ pub enum MoveError {
     Stalled(String),
     #[error("the PodMove {name} was deleted; {aftermath}")]
     Deleted { name: String, aftermath: String },
-    #[error("nothing was moved, because the HTTP probe already fails: {0}")]
+    #[error("nothing was moved, because a probe already fails: {0}")]
     ProbeFails(String),
     #[error(
         "the effect of the moves cannot be evaluated, because the probes no longer reach the API \

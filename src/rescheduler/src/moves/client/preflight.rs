@@ -8,9 +8,10 @@ use longhaul_core::sanitize::short;
 
 use crate::api::{InvalidName, parse_name};
 use crate::cluster::{ClusterSnapshot, MoveBlocker};
-use crate::moves::MoveSpec;
 use crate::moves::move_validation::{AdmissionError, admit};
+use crate::moves::{MoveImpact, MoveSpec};
 use crate::recommend::RecommendedMove;
+use crate::traffic::TrafficGraph;
 
 /// The executor's expected answer to a move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,21 +21,34 @@ pub struct PreflightResult {
     pub consents: Vec<&'static str>,
     /// A description of the data that the move would lose.
     pub discards: Option<String>,
+    /// The side effects of a move that is possible. A rollback is shorter, and has none listed.
+    pub impact: Option<MoveImpact>,
 }
 
 /// Checks each move in the state that the preceding ones leave.
-pub fn check(mut snapshot: ClusterSnapshot, moves: &[MoveSpec]) -> Vec<PreflightResult> {
+pub fn check(
+    mut snapshot: ClusterSnapshot,
+    traffic: Option<&TrafficGraph>,
+    moves: &[MoveSpec],
+) -> Vec<PreflightResult> {
     let mut checks = Vec::new();
     for spec in moves {
         checks.push(match admit(spec, &snapshot) {
             Ok(subject) => {
-                let mut pods = snapshot.pods.iter_mut();
-                if let Some(pod) = pods.find(|pod| {
+                let mut impact = None;
+                if let Some(index) = snapshot.pods.iter().position(|pod| {
                     pod.metadata.name == subject.pod && pod.metadata.uid == subject.pod_uid
                 }) {
-                    pod.set_node(&spec.to);
+                    impact = Some(MoveImpact::new(
+                        &snapshot,
+                        &snapshot.pods[index],
+                        &spec.to,
+                        traffic,
+                    ));
+                    snapshot.pods[index].set_node(&spec.to);
                 }
                 PreflightResult {
+                    impact: impact.filter(|_| !spec.rollback),
                     discards: subject.discards,
                     ..PreflightResult::default()
                 }
@@ -67,6 +81,7 @@ fn explain(
     let mut check = PreflightResult {
         refusal: Some(refusal.to_string()),
         consents: Vec::new(),
+        impact: None,
         discards: pod
             .and_then(|pod| snapshot.local_data(pod))
             .map(|data| data.to_string()),

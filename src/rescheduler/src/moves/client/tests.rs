@@ -3,18 +3,18 @@
 
 use parking_lot::Mutex;
 use proptest::prelude::*;
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 
-use super::probe_comparison::ProbeMeasurement;
 use super::*;
 use crate::api::{ObjectAddress, PatchKind};
 use crate::cluster::{LEAVING, STEERED_TO, TEMPLATE_HASH};
 use crate::moves::move_validation::admit;
 use crate::moves::{Phase, zone_migration};
-use crate::test_fixtures::{at, deployment, object, pod, shop};
+use crate::probe::schedule::Slot;
+use crate::probe::{ProbeSample, ProbeSeries};
+use crate::test_fixtures::{at, deployment, object, pod, shop, traffic};
 
 const MOVE_SECONDS: u64 = 10;
+const PROBES_PER_SECOND: u64 = 5;
 
 /// A move of `cart`, which starts on n2.
 fn cart(from: &str, to: &str) -> MoveSpec {
@@ -58,6 +58,8 @@ struct State {
     /// The verb that is forbidden for Reschedulers.
     forbidden: &'static str,
     samples: Vec<ProbeSample>,
+    /// True if the probes do not reach `cart`.
+    is_bypassed: bool,
 }
 
 impl State {
@@ -91,7 +93,28 @@ impl World {
             clock: self,
             progress: &mut |_| {},
         };
-        batch.run(moves, Some(self))
+        let mut users = traffic("node:n1,cart,60000,600000,600");
+        let is_bypassed = self.0.lock().is_bypassed;
+        let rates = (0..8).map(Slot).map(|slot| {
+            (
+                slot,
+                if slot.is_quiet() || is_bypassed {
+                    10.0
+                } else {
+                    20.0
+                },
+            )
+        });
+        users
+            .slot_rates
+            .insert(["cart", "n1"].map(str::to_owned), rates.collect());
+        let sensors = BatchSensors {
+            probes: vec![self],
+            traffic: &|_, _, _| Ok(users.clone()),
+            delays: None,
+            window: Duration::from_secs(30),
+        };
+        batch.run(moves, Some(&sensors))
     }
 
     fn judge(&self) -> BatchEvaluation {
@@ -119,7 +142,7 @@ impl Clock for World {
                 &json!({"metadata": {"annotations": {STEERED_TO: to}}}),
             );
         }
-        for _ in 0..time.as_millis() / external_probe::INTERVAL.as_millis() {
+        for _ in 0..time.as_secs() * PROBES_PER_SECOND {
             let sample = self.1(state);
             state.samples.push(sample);
         }
@@ -127,8 +150,13 @@ impl Clock for World {
 }
 
 impl ProbeSeries for World {
-    fn all(&self) -> Vec<ProbeSample> {
-        self.0.lock().samples.clone()
+    fn name(&self) -> &'static str {
+        "/"
+    }
+
+    fn since(&self, start: Timestamp) -> Vec<ProbeSample> {
+        let first = usize::try_from(start.since(at(0)).as_secs() * PROBES_PER_SECOND).unwrap();
+        self.0.lock().samples.iter().skip(first).cloned().collect()
     }
 }
 
@@ -228,7 +256,7 @@ fn faster_move_is_kept_with_its_gain() {
 fn harmful_moves_are_rolled_back() {
     let slower: Application = |state| answer(if state.has_moved() { 41.0 } else { 0.6 });
     let fails_late: Application = |state| {
-        if state.has_moved() && state.second > 50 {
+        if state.has_moved() && state.second > 70 {
             state.turn_unready();
             return failure();
         }
@@ -264,7 +292,7 @@ fn burst_stops_the_running_move_and_the_later_ones() {
         (1, Phase::Starting)
     );
     assert_eq!(report.judgement.unwrap().outcome, BatchOutcome::RolledBack);
-    let samples = world.all();
+    let samples = world.since(at(0));
     assert_eq!(
         samples
             .iter()
@@ -299,7 +327,7 @@ fn only_observed_outcomes_are_reported() {
     assert_eq!(world.judge().outcome, BatchOutcome::NotRecovered);
 
     let world = World::new(|state| {
-        if state.second > 35 {
+        if state.second > 55 {
             ProbeSample::Unknown(String::new())
         } else {
             answer(1.0)
@@ -312,45 +340,24 @@ fn only_observed_outcomes_are_reported() {
 }
 
 #[test]
-fn stalls_do_not_hide_a_slowdown() {
-    for seed in 0..1_000 {
-        let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let mut measure = |ms: f64, count: usize| {
-            let samples: Vec<ProbeSample> = (0..count)
-                .map(|index| {
-                    let noise = if index % 20 == 0 { 3_000 } else { 30 };
-                    answer(ms + f64::from(random.next_u32() % noise))
-                })
-                .collect();
-            ProbeMeasurement::new(&samples).unwrap()
-        };
-        assert!(
-            measure(0.6, 50)
-                .compare(measure(41.0, 150))
-                .verdict
-                .is_harmful(),
-            "{seed}"
-        );
-    }
+fn probe_that_misses_the_moved_pod_is_inconclusive() {
+    let world = World::new(|_| answer(1.0));
+    world.0.lock().is_bypassed = true;
+    let judgement = world.judge();
+    assert_eq!(judgement.outcome, BatchOutcome::Inconclusive);
+    assert!(judgement.message.contains("no probe reaches cart"));
 }
 
 #[test]
-fn changes_on_the_way_to_the_cluster_are_no_harm() {
-    let before = ProbeMeasurement::new(&[answer(0.6)]).unwrap();
-    for after in [
-        answer(1.2),
-        ProbeSample::Answered {
-            ms: 900.6,
-            access_ms: 900.0,
-        },
-    ] {
-        assert!(
-            !before
-                .compare(ProbeMeasurement::new(&[after]).unwrap())
-                .verdict
-                .is_harmful()
-        );
-    }
+fn steady_failures_neither_prevent_nor_undo_a_move() {
+    let world = World::new(|state| {
+        if state.samples.len() % 50 == 0 {
+            failure()
+        } else {
+            answer(1.0)
+        }
+    });
+    assert_eq!(world.judge().outcome, BatchOutcome::Kept);
 }
 
 #[test]
@@ -444,6 +451,7 @@ fn reschedulers_are_listed_and_suspended() {
 fn each_check_assumes_the_earlier_moves() {
     let checks = check(
         shop(),
+        None,
         &[cart("n2", "n1"), cart("n1", "n3"), cart("n2", "n1")],
     );
     let refused: Vec<bool> = checks.iter().map(|check| check.refusal.is_some()).collect();
@@ -466,7 +474,7 @@ fn unready_workload_returns_to_its_zone_only_in_a_rollback() {
 fn malformed_probe_targets_are_rejected() {
     for text in [
         "front",
-        "https://front/",
+        "https://user:secret@front/",
         "front:x/",
         "/a",
         "a/b c",
@@ -483,10 +491,12 @@ proptest! {
     fn probe_target_keeps_its_parts(
         name in "[a-z]{1,9}",
         port: u16,
+        is_tls: bool,
         path in "(/[a-z%,]{1,5}){1,3}(\\?[a-z=/.]*)?",
     ) {
-        let parsed = format!("{name}:{port}{path}").parse().ok();
-        prop_assert_eq!(parsed, Some(ProbeTarget::Service { name, port: Some(port), path }));
+        let scheme = if is_tls { "https:" } else { "" };
+        let parsed = format!("{scheme}{name}:{port}{path}").parse().ok();
+        prop_assert_eq!(parsed, Some(ProbeTarget::Service { is_tls, name, port: Some(port), path }));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod predictions;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,6 +1,7 @@
 //! The history of a run, and the invariants that it must satisfy.
 
 mod pods;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -47,6 +48,8 @@ pub(super) struct Audit {
     kept: BTreeSet<String>,
     drained: BTreeSet<String>,
     has_clean_baseline: bool,
+    /// The users' experience in the window before the current round.
+    users_before: users::Experience,
     harmful: Option<HarmfulMove>,
     /// The number of consecutive undisturbed steps in which the controller ignored an outage.
     ignored_steps: u64,
@@ -133,7 +136,7 @@ impl Cluster {
                     .last(30)
                     .iter()
                     .all(|second| second.failure_share > 0.9)
-                    && self.scenario.sensor != Sensor::None =>
+                    && self.scenario.shows_defects() =>
             {
                 NODES[1..].iter().all(|node| self.cordoned.contains(node))
             }
@@ -230,7 +233,7 @@ impl Cluster {
         if verdict != *condition(old, "LastRoundKept") || (has_ended && reason == outcome) {
             self.record(&format!("round {outcome}"), &verdict["message"]);
             if outcome == "Kept" {
-                self.audit.kept.extend(self.audit.moved.clone());
+                self.check_kept();
             }
         }
         if has_round && old["round"].is_null() {
@@ -239,6 +242,7 @@ impl Cluster {
                 && window
                     .iter()
                     .all(|second| !second.is_harmed && second.failure_share <= 0.0);
+            self.audit.users_before = users::Experience::new(window);
             self.audit.moved.clear();
         }
         if has_ended {
@@ -256,7 +260,7 @@ impl Cluster {
     }
 
     fn check_end_of_round(&mut self, outcome: &str, was_rollback: bool) {
-        let has_times = self.scenario.sensor != Sensor::None;
+        let has_times = self.scenario.shows_defects();
         if was_rollback {
             self.require(
                 self.harmful_pod().is_none(),
@@ -334,7 +338,8 @@ impl Cluster {
             .any(|found| is_open(found));
         let is_unready = !is_moving && !pod.is_ready();
         let limit = match self.scenario.sensor {
-            Sensor::Probe if is_outage && !is_unready => 3,
+            // Two slots for probes, as the first may be cut short or hold a handover.
+            Sensor::Probe if is_outage && !is_unready && self.scenario.shows_defects() => 14,
             Sensor::Mesh if is_outage => 12 + self.scenario.window.min(60) / 4,
             _ if is_unready => 10 + self.scenario.step,
             _ => {
@@ -401,7 +406,7 @@ impl Cluster {
         let is_degraded = condition(self.status(), "Degraded")["status"] == "True";
         if recent.iter().all(|second| second.failure_share <= 0.0) {
             self.require(!is_degraded, "a healthy application is not `Degraded`");
-        } else if self.scenario.sensor != Sensor::None
+        } else if self.scenario.shows_defects()
             && recent.iter().all(|second| second.failure_share > 0.9)
         {
             let is_steering = self.status()["kept"]

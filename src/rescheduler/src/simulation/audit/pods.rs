@@ -73,9 +73,15 @@ impl Cluster {
 
     pub(crate) fn check_eviction(&mut self, index: usize) {
         let pod = &self.pods[index];
+        let spec = &self.deployments[pod.workload].spec;
+        let is_brief = !spec.accepts_overlap
+            && self.moves.values().any(|found| {
+                let subject = &found["status"]["subject"];
+                subject["pod"] == pod.name && subject["replicas"] == 1
+            });
         let is_idle = !pod.is_routed && self.now - pod.last_routed >= REQUEST_TIME;
         self.require(
-            is_idle || self.deployments[pod.workload].spec.has_hook,
+            is_idle || spec.has_hook || is_brief,
             "a pod without a hook is evicted only after its last request",
         );
         self.check_removal(index);

@@ -1,12 +1,9 @@
 //! Reads traffic from the HTTP API of Prometheus.
 
 mod cluster_filter;
-mod credentials;
-mod curl_client;
 mod endpoint;
 
 pub use cluster_filter::{ClusterError, ClusterSelector, InvalidCluster};
-pub use credentials::{Credentials, CredentialsError, parse_headers};
 pub use endpoint::{Endpoint, InvalidEndpoint};
 
 use std::collections::BTreeMap;
@@ -23,20 +20,17 @@ use self::cluster_filter::ClusterFilter;
 use super::promql::{MetricSourceQueries, QueryScope, Sample, WorkloadNameMap};
 use super::{TrafficError, TrafficGraph};
 use crate::api::{ApiClient, ApiError, SERVICES};
-use crate::http_client::{self, HttpError};
+use crate::credentials::{Credentials, CredentialsError};
+use crate::curl_client;
+use crate::http_client::{self, HttpError, HttpsClient};
 use crate::time::DurationWithUnit;
 
 /// Time limit of one query.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A query that failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
-    #[error("cannot run curl, which is needed for HTTPS and passwords: {0}")]
-    NoCurl(std::io::Error),
-    /// The HTTPS client failed. Holds its message.
-    #[error("{0}")]
-    Transport(String),
     #[error(
         "{0}; check the host name, and add the server's CA certificate as `ca.crt` to \
          {CREDENTIALS}"
@@ -100,7 +94,7 @@ fn explain(status: u16, message: &str) -> String {
 
 /// The status and the body of an HTTP response.
 #[derive(Debug)]
-pub struct HttpReply {
+struct HttpReply {
     status: u16,
     body: Vec<u8>,
 }
@@ -133,6 +127,9 @@ struct QueryResponse {
     error: Option<String>,
     #[serde(default)]
     warnings: Vec<String>,
+    /// True if `VictoriaMetrics` could not reach one of its storage nodes.
+    #[serde(default, rename = "isPartial")]
+    is_partial: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -174,6 +171,9 @@ fn samples(
         return Err(QueryError::Refused(short(&message, 300)));
     };
     warnings.extend(answer.warnings.iter().map(|text| credentials.redact(text)));
+    if answer.is_partial {
+        warnings.push("the response is partial, as some of the storage did not answer".to_owned());
+    }
     data.result
         .into_iter()
         .map(|VectorElement { metric, value }| {
@@ -199,7 +199,7 @@ pub struct PrometheusClient {
     pub credentials: Option<PathBuf>,
     pub cluster: Option<ClusterSelector>,
     /// Fetches a URL that has TLS or a password.
-    pub https: fn(&str, &Credentials) -> Result<HttpReply, QueryError>,
+    pub https: HttpsClient,
 }
 
 impl PrometheusClient {
@@ -237,14 +237,17 @@ impl PrometheusClient {
         let target = format!("/api/v1/query?query={}", percent_encoded(query));
         match &self.endpoint {
             Endpoint::Url(url) if self.endpoint.has_tls() || self.endpoint.has_password() => {
-                (self.https)(&format!("{url}{target}"), credentials)
+                match (self.https)(&format!("{url}{target}"), credentials, TIMEOUT) {
+                    Err(HttpError::Untrusted(cause)) => Err(QueryError::Untrusted(cause)),
+                    response => Ok(response?.into()),
+                }
             }
-            Endpoint::Url(url) => Ok(http_client::get_with(
-                &format!("{url}{target}"),
-                &credentials.headers,
-                TIMEOUT,
-            )?
-            .into()),
+            Endpoint::Url(url) => {
+                Ok(
+                    http_client::get(&format!("{url}{target}"), &credentials.headers, TIMEOUT)?
+                        .into(),
+                )
+            }
             Endpoint::Service {
                 namespace,
                 name,
@@ -295,11 +298,9 @@ impl PrometheusClient {
                 traffic.notes.extend(clusters.check_accepted()?);
                 // Thanos and remote reads report partial results as warnings.
                 if let Some(warning) = warnings.first() {
-                    traffic.is_incomplete = true;
-                    traffic
-                        .notes
-                        .push(format!("Prometheus warns: {}", short(warning, 300)));
+                    traffic.mark_incomplete(format!("Prometheus warns: {}", short(warning, 300)));
                 }
+                traffic.remove_probes(0);
                 return Ok(traffic);
             }
         }

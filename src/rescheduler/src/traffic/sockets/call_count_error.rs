@@ -4,7 +4,7 @@
 //! segments in each direction, depending on timing. Socket counters do not show the protocol, so it
 //! is taken from the Services or, failing that, from the size of the segments.
 
-use super::traffic_history::FlowTotals;
+use super::report::FlowTotals;
 use crate::cluster::{ClusterSnapshot, Pod};
 
 const MAX_SEGMENTS_PER_CALL: u64 = 3;
@@ -15,18 +15,26 @@ const MIN_REQUEST_BYTES: u64 = 40;
 /// A mean size below this in both directions suggests control frames among small messages.
 const SMALL_BYTES: u64 = 140;
 
-/// Returns the largest number of counted calls that may not be calls.
-pub(super) fn excess(flow: &FlowTotals, snapshot: &ClusterSnapshot, server: Option<&Pod>) -> u64 {
-    let amounts = flow.amounts;
+pub(super) fn is_http2(
+    flow: &FlowTotals,
+    snapshot: &ClusterSnapshot,
+    server: Option<&Pod>,
+) -> bool {
+    let amounts = &flow.amounts;
     let calls = amounts.calls.max(1);
-    let is_http2 = server
+    server
         .and_then(|pod| declares_http2(snapshot, pod, flow.port))
         .unwrap_or(
             amounts.request / calls < MIN_REQUEST_BYTES
                 || amounts.request.max(amounts.response) / calls < SMALL_BYTES,
-        );
+        )
+}
+
+/// Returns the largest number of counted calls that may not be calls.
+pub(super) fn excess(flow: &FlowTotals, snapshot: &ClusterSnapshot, server: Option<&Pod>) -> u64 {
+    let amounts = &flow.amounts;
     let mut certain = amounts.calls.saturating_sub(amounts.uncertain_calls);
-    if is_http2 {
+    if is_http2(flow, snapshot, server) {
         certain /= MAX_SEGMENTS_PER_CALL;
     }
     amounts

@@ -1,18 +1,22 @@
-//! Queries the agents of all nodes, and maps the reported addresses to workloads.
+//! Queries the agents of all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use serde::de::DeserializeOwned;
 
 use longhaul_core::formats;
 
-use super::traffic_history::TrafficReport;
-use super::{NAME, PORT, agent_discovery, call_count_error};
-use crate::api::{ApiClient, ApiError, PODS, decode};
+use super::address_book::{AddressBook, NodeReports};
+use super::assembly::assemble;
+use super::report::{SlotReport, TrafficReport};
+use super::{PORT, agent_discovery};
+use crate::api::{ApiClient, ApiError, PODS, SERVICES, decode, list, start};
 use crate::cluster::{ClusterSnapshot, Pod};
-use crate::time::DurationWithUnit;
-use crate::traffic::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
+use crate::probe::schedule::{GUARD, Slot};
+use crate::time::Timestamp;
+use crate::traffic::{TrafficEndpoint, TrafficError, TrafficGraph};
 
 /// The maximum number of concurrent requests to agents.
 const CONCURRENCY: usize = 16;
@@ -24,15 +28,22 @@ enum AgentError {
     NotReady,
     #[error("the node's traffic agent responded in the unsupported format {0}")]
     Format(String),
+    #[error(
+        "the clocks of the node and of the sender of the probes differ by {:.1} s or more, so \
+         probes would count as users; synchronise both", .0.as_secs_f64()
+    )]
+    Clock(Duration),
     #[error(transparent)]
     Api(#[from] ApiError),
 }
 
-/// Returns the traffic of the snapshot's namespace in the window that ends now.
-pub fn observe(
+/// Returns the traffic of the snapshot's namespace in the window that ends now. `is_probing` tells
+/// the agents, and through them all later readers, that the caller probes the namespace.
+pub(crate) fn observe(
     api: &dyn ApiClient,
     snapshot: &ClusterSnapshot,
     window: Duration,
+    is_probing: bool,
 ) -> Result<TrafficGraph, TrafficError> {
     let agents = agent_discovery::find(&snapshot.pods)?;
     let own: Vec<&Pod> = snapshot
@@ -43,59 +54,128 @@ pub fn observe(
     if own.is_empty() {
         return Err(TrafficError::NoPods(snapshot.namespace.clone()));
     }
-    let mut reports = BTreeMap::new();
+    let own_nodes: BTreeSet<&str> = own.iter().filter_map(|pod| pod.node()).collect();
+    let mut reports = NodeReports::new();
+    let mut slots = BTreeMap::new();
+    let mut errors = BTreeMap::new();
     for batch in agents.chunks(CONCURRENCY) {
         thread::scope(|scope| {
             let requests: Vec<_> = batch
                 .iter()
                 .filter_map(|agent| {
+                    let node = agent.node()?;
+                    let probed = (is_probing && own_nodes.contains(node))
+                        .then_some(snapshot.namespace.as_str());
                     Some((
-                        agent.node()?,
-                        scope.spawn(|| fetch_report(api, agent, window)),
+                        node,
+                        start(api, scope, move || fetch(api, agent, window, probed)),
                     ))
                 })
                 .collect();
-            for (node, request) in requests {
-                let report = request
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-                reports.insert(node, report);
+            for (node, wait) in requests {
+                match wait() {
+                    Ok((report, node_slots)) => {
+                        reports.insert(node, report);
+                        slots.extend(node_slots.map(|found| (node, found)));
+                    }
+                    Err(error) => _ = errors.insert(node, error),
+                }
             }
         });
     }
     for pod in &own {
-        check_observed(pod, &reports)?;
+        check_observed(pod, &reports, &errors)?;
     }
-    let own_nodes = own.iter().filter_map(|pod| pod.node()).collect();
-    Ok(assemble(snapshot, &reports, &own_nodes, window))
+    let mut book = AddressBook::new(snapshot, &reports);
+    let mut traffic = assemble(&book, &reports, &own_nodes, window);
+    // An unknown address may be that of a Service in another namespace.
+    if traffic
+        .edges
+        .keys()
+        .any(|(_, to)| matches!(to, TrafficEndpoint::Outside(_)))
+    {
+        match list(api, &SERVICES.path(None)) {
+            Err(ApiError::Forbidden(_)) => traffic.notes.push(
+                "Services of other namespaces count as outside servers, as listing them is forbidden".to_owned(),
+            ),
+            services => {
+                book.add_services(&services?);
+                traffic = assemble(&book, &reports, &own_nodes, window);
+            }
+        }
+    }
+    for (node, cause) in errors {
+        traffic
+            .notes
+            .push(format!("calls to pods on {node} are missing: {cause}"));
+    }
+    for pod in own {
+        if let Some((node, report)) = pod.node().and_then(|node| slots.get_key_value(node)) {
+            let rates = traffic
+                .slot_rates
+                .entry([pod.workload().1, node].map(str::to_owned))
+                .or_default();
+            for (slot, servers) in &report.slots {
+                let rate: f64 = pod
+                    .addresses()
+                    .filter_map(|address| servers.get(&address))
+                    .sum();
+                *rates.entry(Slot(*slot)).or_default() += rate;
+            }
+        }
+    }
+    Ok(traffic)
 }
 
-fn fetch_report(
+fn fetch(
     api: &dyn ApiClient,
     agent: &Pod,
     window: Duration,
-) -> Result<TrafficReport, AgentError> {
+    probed: Option<&str>,
+) -> Result<(TrafficReport, Option<SlotReport>), AgentError> {
     if !agent.is_ready() {
         return Err(AgentError::NotReady);
     }
-    let pod = PODS.at(&agent.metadata).path();
-    let path = format!("{pod}:{PORT}/proxy/flows?seconds={}", window.as_secs());
-    let report: TrafficReport = api.get(&path).and_then(|bytes| decode(&path, &bytes))?;
+    let seconds = window.as_secs();
+    let mut report: TrafficReport = get(api, agent, &format!("flows?seconds={seconds}"))?;
     if report.format != formats::SOCKETS {
         return Err(AgentError::Format(report.format));
     }
-    Ok(report)
+    let Some(namespace) = probed.filter(|_| report.quiet_milliseconds.is_some()) else {
+        return Ok((report, None));
+    };
+    report.probed.push(namespace.to_owned());
+    let sent = Timestamp(SystemTime::now());
+    let slots: SlotReport = get(
+        api,
+        agent,
+        &format!("slots?seconds={seconds}&probed={namespace}"),
+    )?;
+    let offset = sent
+        .since(slots.clock)
+        .max(slots.clock.since(Timestamp(SystemTime::now())));
+    if offset > GUARD {
+        return Err(AgentError::Clock(offset));
+    }
+    Ok((report, Some(slots)))
 }
 
-type AgentReports<'a> = BTreeMap<&'a str, Result<TrafficReport, AgentError>>;
+fn get<T: DeserializeOwned>(api: &dyn ApiClient, agent: &Pod, query: &str) -> Result<T, ApiError> {
+    let path = format!("{}:{PORT}/proxy/{query}", PODS.at(&agent.metadata).path());
+    decode(&path, &api.get(&path)?)
+}
 
 /// Checks that an agent observes the pod's sockets, so that an empty report means no traffic.
-fn check_observed(pod: &Pod, reports: &AgentReports<'_>) -> Result<(), TrafficError> {
+fn check_observed(
+    pod: &Pod,
+    reports: &NodeReports<'_>,
+    errors: &BTreeMap<&str, AgentError>,
+) -> Result<(), TrafficError> {
     let node = pod.node().unwrap_or_default();
-    let cause = match reports.get(node) {
-        None => "the node has no traffic agent".to_owned(),
-        Some(Err(cause)) => cause.to_string(),
-        Some(Ok(report))
+    let cause = match (reports.get(node), errors.get(node)) {
+        (None, None) => "the node has no traffic agent".to_owned(),
+        (None, Some(cause)) => cause.to_string(),
+        (Some(report), _)
             if pod.spec.host_network
                 || pod
                     .addresses()
@@ -103,7 +183,7 @@ fn check_observed(pod: &Pod, reports: &AgentReports<'_>) -> Result<(), TrafficEr
         {
             return Ok(());
         }
-        Some(Ok(_)) => format!(
+        (Some(_), _) => format!(
             "the node's traffic agent cannot find the network namespace of the pod {} in \
              /run/netns",
             pod.metadata.name
@@ -113,200 +193,4 @@ fn check_observed(pod: &Pod, reports: &AgentReports<'_>) -> Result<(), TrafficEr
         node: node.to_owned(),
         cause,
     })
-}
-
-/// Maps IP addresses to the workloads and nodes that own them. A running pod takes precedence over
-/// a finished one with the same address.
-fn peers(snapshot: &ClusterSnapshot) -> BTreeMap<IpAddr, TrafficEndpoint> {
-    let mut pods: Vec<&Pod> = snapshot
-        .pods
-        .iter()
-        .filter(|pod| !pod.spec.host_network)
-        .collect();
-    pods.sort_by_key(|pod| !pod.has_finished());
-    let nodes = snapshot.nodes.iter().flat_map(|node| {
-        node.addresses()
-            .map(|address| (address, TrafficEndpoint::Node(node.metadata.name.clone())))
-    });
-    let pods = pods.into_iter().flat_map(|pod| {
-        pod.addresses().map(|address| {
-            (
-                address,
-                TrafficEndpoint::Workload(snapshot.workload_of(pod)),
-            )
-        })
-    });
-    nodes.chain(pods).collect()
-}
-
-/// Returns the addresses from which the kubelets probe, with their nodes. Some networks, such as
-/// Cilium, use one that the Node does not list. It calls the agent of that node alone, once per
-/// connection.
-fn kubelets<'a>(
-    reports: &AgentReports<'a>,
-    pods: &BTreeMap<IpAddr, &Pod>,
-) -> BTreeMap<IpAddr, &'a str> {
-    let mut callers = BTreeMap::<IpAddr, Vec<&str>>::new();
-    for (node, report) in reports {
-        for flow in report.iter().flat_map(|report| &report.flows) {
-            let is_agent = pods
-                .get(&flow.server)
-                .is_some_and(|pod| pod.workload() == ("DaemonSet", NAME));
-            if is_agent && flow.amounts.connections > flow.amounts.calls / 2 {
-                callers.entry(flow.caller).or_default().push(node);
-            }
-        }
-    }
-    callers
-        .into_iter()
-        .filter(|(_, nodes)| nodes.len() == 1)
-        .map(|(address, nodes)| (address, nodes[0]))
-        .collect()
-}
-
-fn assemble(
-    snapshot: &ClusterSnapshot,
-    reports: &AgentReports<'_>,
-    own_nodes: &BTreeSet<&str>,
-    requested: Duration,
-) -> TrafficGraph {
-    let mut peers = peers(snapshot);
-    let pods: BTreeMap<IpAddr, &Pod> = snapshot
-        .pods
-        .iter()
-        .filter(|pod| !pod.has_finished() && !pod.spec.host_network)
-        .flat_map(|pod| pod.addresses().map(move |address| (address, pod)))
-        .collect();
-    for (address, node) in kubelets(reports, &pods) {
-        peers
-            .entry(address)
-            .or_insert_with(|| TrafficEndpoint::Node(node.to_owned()));
-    }
-    // Agents that started at different times cover different windows. Totals are scaled down to
-    // the shortest one that concerns the namespace.
-    let windows = own_nodes
-        .iter()
-        .filter_map(|node| reports.get(node)?.as_ref().ok());
-    let window = windows
-        .map(TrafficReport::window)
-        .min()
-        .unwrap_or(requested);
-    let window = Duration::from_secs(window.as_secs().max(1));
-    let mut traffic = TrafficGraph::new("sockets", window);
-    for (node, report) in reports {
-        let report = match report {
-            Ok(report) => report,
-            Err(cause) => {
-                traffic
-                    .notes
-                    .push(format!("calls to pods on {node} are missing: {cause}"));
-                continue;
-            }
-        };
-        if report.gaps > 0 {
-            traffic.is_incomplete = true;
-            traffic.notes.push(format!(
-                "the traffic agent on {node} missed some connections"
-            ));
-        }
-        // Do not scale for the small differences between agents that started together, which would
-        // shrink a burst.
-        let scale = if report.window() > window + window / 10 + Duration::from_secs(10) {
-            window.as_secs_f64() / report.window().as_secs_f64()
-        } else {
-            1.0
-        };
-        // Older agents report the connections from a pod to its own sidecar.
-        for flow in report
-            .flows
-            .iter()
-            .filter(|flow| !flow.server.is_loopback())
-        {
-            let server = pods.get(&flow.server).copied();
-            let amounts = flow.amounts;
-            let [request, response, calls, connections] = [
-                amounts.request,
-                amounts.response,
-                amounts.calls,
-                amounts.connections,
-            ]
-            .map(|amount| Some(amount as f64 * scale));
-            let edge = TrafficEdge {
-                request,
-                response,
-                calls,
-                connections,
-                excess_calls: call_count_error::excess(flow, snapshot, server) as f64 * scale,
-                ..TrafficEdge::default()
-            };
-            let [from, to] = [flow.caller, flow.server].map(|address| {
-                peers
-                    .get(&address)
-                    .cloned()
-                    .unwrap_or(TrafficEndpoint::Unknown)
-            });
-            // Kubelet probes follow a pod to any node, so moving the pod cannot shorten their path.
-            // They come from the node or from a link-local address, and make one call per
-            // connection.
-            let is_local = from == TrafficEndpoint::Node((*node).to_owned())
-                || matches!(flow.caller, IpAddr::V4(caller) if caller.is_link_local());
-            let probes = server.map_or(0, |pod| pod.probe_connections(report.window()));
-            if !is_local || amounts.connections.max(amounts.calls / 2) > probes {
-                let names = [flow.caller, flow.server]
-                    .map(|address| pods.get(&address).map_or("", |pod| &pod.metadata.name));
-                traffic.add_pair(from, to, names, &edge);
-            }
-        }
-    }
-    if window < Duration::from_secs(requested.as_secs()) {
-        traffic.notes.push(format!(
-            "the traffic agents have data for only {} of the {} requested",
-            DurationWithUnit(window),
-            DurationWithUnit(requested)
-        ));
-    }
-    traffic
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::test_fixtures::{cluster, object};
-
-    #[test]
-    fn records_pairs_and_omits_sidecars_and_probes_from_unlisted_addresses() {
-        let mut snapshot = cluster(&["a"]);
-        for (name, address) in [
-            ("front", "10.0.0.2"),
-            ("cart", "10.0.0.3"),
-            (NAME, "10.0.0.4"),
-        ] {
-            let mut patch = json!({"status": {"podIPs": [{"ip": address}]}});
-            if name == NAME {
-                let owner = json!({"kind": "DaemonSet", "name": NAME, "controller": true});
-                patch["metadata"] = json!({"namespace": NAME, "ownerReferences": [owner]});
-            }
-            snapshot.deploy(name, &["n1"], &patch);
-        }
-        let flows = [
-            ("10.0.0.2", "10.0.0.3"),
-            ("10.0.0.2", "127.0.0.1"),
-            ("10.0.0.177", "10.0.0.3"),
-            ("10.0.0.177", "10.0.0.4"),
-            ("10.0.0.99", "10.0.0.2"),
-        ]
-        .map(|(caller, server)| {
-            json!({
-                "caller": caller, "server": server, "request": 900, "response": 900,
-                "calls": 6, "uncertainCalls": 0, "connections": 6,
-            })
-        });
-        let report = json!({"format": "", "milliseconds": 60_000, "observed": [], "gaps": 0});
-        let reports = [("n1", Ok(object(report, &json!({"flows": flows}))))].into();
-        let traffic = assemble(&snapshot, &reports, &["n1"].into(), Duration::from_secs(60));
-        let pairs: Vec<_> = traffic.pairs.values().flat_map(BTreeMap::keys).collect();
-        assert_eq!(pairs, [&["front-h-0", "cart-h-0"], &["", "front-h-0"]]);
-    }
 }

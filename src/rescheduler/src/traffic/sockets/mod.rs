@@ -1,19 +1,25 @@
-//! Measures traffic without a service mesh, from the `tcp_info` of the sockets that pods have
-//! accepted.
+//! Measures traffic without a service mesh, from the `tcp_info` of the pods' sockets.
 //!
 //! Only the server's socket identifies both pods, because the client's socket has the address of
-//! the Service. An agent on each node dumps the sockets of every pod periodically, and listens for
-//! close events to catch the sockets that dumps would miss.
+//! the Service. The client's socket therefore counts only if no agent sees the server. An agent on
+//! each node dumps the sockets of every pod at the end of each slot of the probes' schedule, and
+//! listens for close events to catch the sockets that dumps would miss. Connection tracking could
+//! not count calls.
 
+mod address_book;
 mod agent_discovery;
+mod assembly;
 mod call_count_error;
 mod collect_reports;
+mod kubelet_probes;
+mod report;
 mod sock_diag;
 mod socket_tracker;
 mod traffic_agent;
 mod traffic_history;
 
-pub use collect_reports::observe;
+pub(super) use assembly::SOURCE;
+pub(super) use collect_reports::observe;
 pub use traffic_agent::TrafficAgent;
 
 /// The name of the traffic agents' pods.

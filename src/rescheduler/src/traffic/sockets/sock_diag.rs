@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::AsRawFd;
+use std::time::Duration;
 
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_SOCK_DIAG};
 use nix::errno::Errno;
@@ -13,6 +14,7 @@ use nix::sys::time::{TimeVal, TimeValLike};
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const NLMSG_ERROR: u16 = 2;
 const NLMSG_DONE: u16 = 3;
+const NLM_F_REQUEST: u16 = 1;
 /// `NLM_F_REQUEST | NLM_F_DUMP`.
 const DUMP_FLAGS: u16 = 0x301;
 const INET_DIAG_INFO: u16 = 2;
@@ -51,15 +53,32 @@ pub(super) struct SocketCounters {
     pub(super) segments_out: u32,
 }
 
+/// The times that the kernel keeps for a TCP socket.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct SocketTimes {
+    /// The time since data was last sent. It advances in the kernel's ticks of up to 10 ms.
+    pub(super) since_sent: Duration,
+    pub(super) since_received: Duration,
+    /// The shortest recent round trip. The smoothed one would include delayed acknowledgements.
+    pub(super) round_trip: Option<Duration>,
+}
+
+/// An address family and a `struct inet_diag_sockid`, by which the kernel finds one socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SocketId(pub(super) u8, pub(super) [u8; 48]);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TcpSocket {
+    pub(super) id: SocketId,
     /// The kernel's unique ID of the socket, which is the same in `sock_diag` dumps and close
     /// events.
     pub(super) cookie: u64,
     pub(super) local: IpAddr,
     pub(super) port: u16,
     pub(super) peer: IpAddr,
+    pub(super) peer_port: u16,
     pub(super) is_listening: bool,
+    pub(super) times: SocketTimes,
     pub(super) counters: SocketCounters,
 }
 
@@ -87,6 +106,18 @@ fn parse_counters(info: &[u8], state: u8) -> Option<SocketCounters> {
     })
 }
 
+fn parse_times(info: &[u8]) -> Option<SocketTimes> {
+    let [sent, received, round_trip] =
+        [44, 52, 148].map(|offset| field(info, offset).map(u32::from_ne_bytes));
+    Some(SocketTimes {
+        since_sent: Duration::from_millis(sent?.into()),
+        since_received: Duration::from_millis(received?.into()),
+        round_trip: round_trip
+            .filter(|micros| *micros != u32::MAX)
+            .map(|micros| Duration::from_micros(micros.into())),
+    })
+}
+
 /// Parses a `struct inet_diag_msg` with its attributes. Returns `None` if it has no counters.
 fn parse_socket(message: &[u8]) -> Option<TcpSocket> {
     let [family, state] = field(message, 0)?;
@@ -109,6 +140,9 @@ fn parse_socket(message: &[u8]) -> Option<TcpSocket> {
         local: local?,
         port: u16::from_be_bytes(field(message, 4)?),
         peer: peer?,
+        peer_port: u16::from_be_bytes(field(message, 6)?),
+        id: SocketId(family, field(message, 4)?),
+        times: parse_times(info)?,
         is_listening: state == TCP_LISTEN,
         counters: parse_counters(info, state)?,
     })
@@ -165,7 +199,8 @@ impl SockDiagHandle {
         let socket = self.requests.as_raw_fd();
         // IPv4 callers of a dual-stack listener are in the IPv6 dump.
         for family in [AF_INET, AF_INET6] {
-            send(socket, &request(family, states), MsgFlags::empty())?;
+            let request = request(DUMP_FLAGS, states, &SocketId(family, [0; 48]));
+            send(socket, &request, MsgFlags::empty())?;
             loop {
                 let length = match recv(socket, &mut buffer, MsgFlags::empty()) {
                     Err(Errno::EINTR) => continue,
@@ -187,6 +222,22 @@ impl SockDiagHandle {
         Ok(sockets)
     }
 
+    /// Returns the state of one socket, unless it is closed. Unlike a dump, this does not walk the
+    /// kernel's table of all sockets.
+    pub(super) fn find(&self, id: &SocketId) -> io::Result<Option<TcpSocket>> {
+        let socket = self.requests.as_raw_fd();
+        send(socket, &request(NLM_F_REQUEST, OPEN, id), MsgFlags::empty())?;
+        let mut buffer = [0; 2_048];
+        let length = recv(socket, &mut buffer, MsgFlags::empty())?;
+        let mut found = Vec::new();
+        match parse_datagram(&buffer[..length], &mut found) {
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {
+                Ok(None)
+            }
+            result => result.map(|_| found.pop()),
+        }
+    }
+
     /// Appends the sockets that were closed since the last call. Returns `true` if events were
     /// lost.
     pub(super) fn read_closed(&self, sockets: &mut Vec<TcpSocket>) -> io::Result<bool> {
@@ -203,19 +254,17 @@ impl SockDiagHandle {
     }
 }
 
-fn request(family: u8, states: u32) -> Vec<u8> {
-    let length = 16 + REQUEST_BYTES;
-    let mut bytes = [
-        &length.to_ne_bytes()[..],
+fn request(flags: u16, states: u32, SocketId(family, id): &SocketId) -> Vec<u8> {
+    [
+        &(16 + REQUEST_BYTES).to_ne_bytes()[..],
         &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
-        &DUMP_FLAGS.to_ne_bytes(),
+        &flags.to_ne_bytes(),
         &[0; 8],
-        &[family, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0],
+        &[*family, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0],
         &states.to_ne_bytes(),
+        id,
     ]
-    .concat();
-    bytes.resize(length as usize, 0);
-    bytes
+    .concat()
 }
 
 #[cfg(test)]
@@ -254,6 +303,18 @@ mod tests {
             segments_out: 10,
         };
         assert_eq!(accepted.counters, expected);
+
+        client.write_all(&[0]).unwrap();
+        server.read_exact(&mut [0]).unwrap();
+        std::thread::sleep(Duration::from_millis(60));
+        server.write_all(&[0]).unwrap();
+        client.read_exact(&mut [0]).unwrap();
+        let diag = SockDiagHandle::open().unwrap();
+        let found = diag.find(&accepted.id).unwrap().unwrap();
+        assert_eq!(found.peer_port, client.local_addr().unwrap().port());
+        let times = found.times;
+        assert!(times.since_received >= times.since_sent + Duration::from_millis(40));
+        assert!(times.round_trip.is_some());
     }
 
     proptest! {

@@ -1,10 +1,21 @@
-//! Converts the cumulative counters of one pod's sockets into traffic increments per caller.
-//! Performs no I/O.
+//! Converts the cumulative counters of one pod's sockets into increments of its flows. Performs no
+//! I/O.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
-use super::sock_diag::{SocketCounters, TcpSocket};
-use super::traffic_history::{TrafficByServerAndCaller, TrafficTotals};
+use super::report::TrafficTotals;
+use super::sock_diag::{SocketCounters, SocketId, TcpSocket};
+use super::traffic_history::{FlowKey, FlowTable};
+use crate::statistics::Moments;
+use crate::traffic::CallSamples;
+
+/// The number of a pod's sockets that are also read between dumps, for more response times.
+const SAMPLED_SOCKETS: usize = 4;
+
+/// The wait after which a caller that closes without a response is taken to have timed out.
+const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The mean payload size at or above which TCP segments count as full-sized. A call then spans
 /// several segments in both directions, so counting segments overestimates the calls.
@@ -18,15 +29,54 @@ struct TrackedSocket {
     segments_out: u64,
     /// Sequence number of the last `sock_diag` dump that listed the socket.
     dump: u64,
+    /// The value of `segments_in` at the last sample of a response.
+    sampled_at: u64,
+    /// The calls since the last dump.
+    recent_calls: u64,
+}
+
+impl TrackedSocket {
+    /// Returns the time from the end of the last request to the end of its response, once for each
+    /// request.
+    fn take_response_time(
+        &mut self,
+        socket: &TcpSocket,
+        is_answered: bool,
+        is_closed: bool,
+    ) -> Option<Duration> {
+        let times = socket.times;
+        if self.sampled_at == self.segments_in {
+            return None;
+        }
+        if is_closed && self.segments_in > self.segments_out {
+            let is_waiting = self.segments_out == 0 || times.since_sent > times.since_received;
+            return Some(times.since_received).filter(|wait| is_waiting && *wait >= MIN_TIMEOUT);
+        }
+        // TLS ends a connection with data that is no response.
+        if !is_answered || (is_closed && self.segments_in > 1) {
+            return None;
+        }
+        let time = times.since_received.checked_sub(times.since_sent)?;
+        // A request that arrived in the same tick as the previous response is still open.
+        if time.is_zero() && self.segments_in > self.segments_out {
+            return None;
+        }
+        self.sampled_at = self.segments_in;
+        Some(time)
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct SocketTracker {
     /// Every port that the pod has listened on.
     ports: BTreeSet<u16>,
-    /// The open sockets that the pod has accepted, by socket cookie.
+    /// The open sockets, by socket cookie.
     entries: HashMap<u64, TrackedSocket>,
     dumps: u64,
+    /// The number of accepted sockets in the last dump.
+    pub(super) open_connections: usize,
+    /// The accepted sockets with the most calls before the last dump.
+    pub(super) busiest: Vec<SocketId>,
 }
 
 impl SocketTracker {
@@ -40,39 +90,43 @@ impl SocketTracker {
     }
 
     /// Processes a `sock_diag` dump of all open sockets, and adds their new traffic to `flows`.
-    pub(super) fn record_dump(
-        &mut self,
-        sockets: &[TcpSocket],
-        flows: &mut TrafficByServerAndCaller,
-    ) {
+    pub(super) fn record_dump(&mut self, sockets: &[TcpSocket], flows: &mut FlowTable) {
         self.dumps += 1;
         self.add_listeners(sockets);
+        let mut accepted = Vec::new();
         for socket in sockets {
-            self.record(socket, flows);
+            self.record(socket, false, flows);
+            if self.listens_on(socket.port)
+                && let Some(entry) = self.entries.get_mut(&socket.cookie)
+            {
+                accepted.push((std::mem::take(&mut entry.recent_calls), socket));
+            }
         }
+        self.open_connections = accepted.len();
+        accepted.retain(|(calls, _)| *calls > 0);
+        accepted.sort_unstable_by_key(|(calls, _)| Reverse(*calls));
+        accepted.truncate(SAMPLED_SOCKETS);
+        self.busiest = accepted.iter().map(|(_, socket)| socket.id).collect();
         // The close event of a socket may arrive after the first dump that lacks the socket, or may
         // be lost.
         self.entries.retain(|_, entry| self.dumps - entry.dump < 3);
     }
 
-    pub(super) fn record_closed(
-        &mut self,
-        socket: &TcpSocket,
-        flows: &mut TrafficByServerAndCaller,
-    ) {
-        self.record(socket, flows);
+    pub(super) fn record_closed(&mut self, socket: &TcpSocket, flows: &mut FlowTable) {
+        self.record(socket, true, flows);
         self.entries.remove(&socket.cookie);
     }
 
-    fn record(&mut self, socket: &TcpSocket, flows: &mut TrafficByServerAndCaller) {
+    pub(super) fn record(&mut self, socket: &TcpSocket, is_closed: bool, flows: &mut FlowTable) {
         // A connection that is redirected to the pod's own sidecar has a local loopback address.
         let is_internal = socket.local.is_loopback()
             || socket.peer.is_loopback()
             || socket.peer.is_unspecified()
             || socket.peer == socket.local;
-        if socket.is_listening || is_internal || !self.listens_on(socket.port) {
+        if socket.is_listening || is_internal {
             return;
         }
+        let is_outgoing = !self.listens_on(socket.port);
         let is_new = !self.entries.contains_key(&socket.cookie);
         let entry = self.entries.entry(socket.cookie).or_default();
         let before = entry.counters;
@@ -85,19 +139,47 @@ impl SocketTracker {
         entry.counters = after;
         entry.dump = self.dumps;
 
-        let request = after.bytes_in.saturating_sub(before.bytes_in);
-        let response = after.bytes_out.saturating_sub(before.bytes_out);
+        let received = after.bytes_in.saturating_sub(before.bytes_in);
+        let sent = after.bytes_out.saturating_sub(before.bytes_out);
         let calls = entry.segments_in.min(entry.segments_out) - calls_before;
-        let is_bulk = request >= segments_in * FULL_SEGMENT_BYTES
-            && response >= segments_out * FULL_SEGMENT_BYTES;
+        entry.recent_calls += calls;
+        let is_bulk = received >= segments_in * FULL_SEGMENT_BYTES
+            && sent >= segments_out * FULL_SEGMENT_BYTES;
+        let mut samples = CallSamples::default();
+        if let Some(time) = socket.times.round_trip {
+            samples.round_trip_ms = Moments::repeated(time.as_secs_f64() * 1e3, calls as f64);
+        }
+        let (server, caller, request, response) = if is_outgoing {
+            (
+                (socket.peer, socket.peer_port),
+                socket.local,
+                sent,
+                received,
+            )
+        } else {
+            let time = entry.take_response_time(socket, sent > 0, is_closed);
+            samples.response_ms = time.iter().map(|time| time.as_secs_f64() * 1e3).collect();
+            if sent > 0 && (calls > 0 || time.is_some()) {
+                samples.response_bytes = Moments::repeated(sent as f64 / calls.max(1) as f64, 1.0);
+            }
+            ((socket.local, socket.port), socket.peer, received, sent)
+        };
         let amounts = TrafficTotals {
             request,
             response,
             calls,
             uncertain_calls: if is_bulk { calls } else { 0 },
             connections: is_new.into(),
+            samples,
         };
-        flows.add((socket.local, socket.port).into(), socket.peer, amounts);
+        flows.add(
+            FlowKey {
+                is_outgoing,
+                server: server.into(),
+                caller,
+            },
+            &amounts,
+        );
     }
 }
 
@@ -110,6 +192,7 @@ fn increment(before: u32, after: u32) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::traffic::sockets::sock_diag::SocketTimes;
 
     const SERVER: [u8; 4] = [10, 0, 0, 1];
     const CLIENT: [u8; 4] = [10, 0, 0, 2];
@@ -121,6 +204,13 @@ mod tests {
             port,
             peer: CLIENT.into(),
             is_listening: cookie == 0,
+            id: SocketId(0, [0; 48]),
+            peer_port: 5432,
+            times: SocketTimes {
+                since_sent: Duration::from_millis(100),
+                since_received: Duration::from_millis(140),
+                round_trip: Some(Duration::from_millis(7)),
+            },
             counters: SocketCounters {
                 bytes_in: u64::from(calls) * 200,
                 bytes_out: u64::from(calls) * 5_000,
@@ -133,7 +223,7 @@ mod tests {
     #[test]
     fn call_seen_in_both_dump_and_close_event_is_counted_once() {
         let mut ledger = SocketTracker::default();
-        let mut flows = TrafficByServerAndCaller::default();
+        let mut flows = FlowTable::default();
         let outgoing = socket(9, 40_000, 1_000);
         ledger.record_dump(&[socket(1, 80, 10), socket(0, 80, 0), outgoing], &mut flows);
         ledger.record_dump(&[socket(1, 80, 30)], &mut flows);
@@ -141,17 +231,20 @@ mod tests {
         ledger.record_closed(&socket(1, 80, 35), &mut flows);
         ledger.record_closed(&socket(2, 80, 1), &mut flows);
         ledger.record_closed(&outgoing, &mut flows);
-        let expected = TrafficTotals {
-            request: 36 * 200,
-            response: 36 * 5_000,
-            calls: 36,
-            uncertain_calls: 0,
-            connections: 2,
+        let [(_, accepted), (key, outgoing)] = Vec::from_iter(flows.amounts)[..] else {
+            panic!("expected two flows");
         };
-        assert_eq!(
-            flows.get((SERVER, 80).into(), CLIENT.into()),
-            Some(expected)
-        );
+        let counts = [
+            accepted.request,
+            accepted.response,
+            accepted.calls,
+            accepted.connections,
+        ];
+        assert_eq!(counts, [36 * 200, 36 * 5_000, 36, 2]);
+        assert_eq!(accepted.samples.response_ms, Moments::repeated(40.0, 3.0));
+        assert_eq!(key.server, (CLIENT, 5432).into());
+        assert_eq!([outgoing.calls, outgoing.request], [1_000, 5_000_000]);
+        assert_eq!(outgoing.samples.round_trip_ms.mean(), Some(7.0));
         assert!(ledger.entries.is_empty());
     }
 

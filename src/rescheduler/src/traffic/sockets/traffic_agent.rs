@@ -8,20 +8,22 @@ use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns};
 
 use longhaul_core::units::{Moment, Span};
 
+use super::report::SlotReport;
 use super::sock_diag::{LISTENING, OPEN, SockDiagHandle, TcpSocket};
 use super::socket_tracker::SocketTracker;
-use super::traffic_history::{TrafficByServerAndCaller, TrafficHistory};
+use super::traffic_history::{ClockReading, FlowTable, TrafficHistory};
+use crate::probe::schedule::Slot;
+use crate::time::Timestamp;
 
-/// The time between `sock_diag` dumps of all sockets. It bounds the error at the start of an
-/// observation window.
-const DUMP_INTERVAL: Span = Span::from_secs(10);
+/// The longest time between two ticks.
+const TICK: Duration = Duration::from_millis(250);
 
 /// The time between scans for new pods and new listening sockets.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,7 +34,7 @@ const FRESH_FOR: Duration = Duration::from_millis(200);
 struct PodNetwork {
     file: PathBuf,
     diag: SockDiagHandle,
-    ledger: SocketTracker,
+    tracker: SocketTracker,
     addresses: Vec<IpAddr>,
     /// Closed sockets whose local port was not known to be a listening port. Most are the pod's own
     /// outgoing connections.
@@ -40,12 +42,12 @@ struct PodNetwork {
 }
 
 impl PodNetwork {
-    fn read_closed(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
+    fn read_closed(&mut self, flows: &mut FlowTable) -> io::Result<()> {
         let mut closed = Vec::new();
         flows.gaps += u64::from(self.diag.read_closed(&mut closed)?);
         for socket in closed {
-            if self.ledger.listens_on(socket.port) {
-                self.ledger.record_closed(&socket, flows);
+            if self.tracker.listens_on(socket.port) {
+                self.tracker.record_closed(&socket, flows);
             } else {
                 self.undecided.push(socket);
             }
@@ -53,18 +55,28 @@ impl PodNetwork {
         Ok(())
     }
 
-    fn decide(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
-        if !self.undecided.is_empty() {
-            self.ledger.add_listeners(&self.diag.dump(LISTENING)?);
-            for socket in std::mem::take(&mut self.undecided) {
-                self.ledger.record_closed(&socket, flows);
+    fn sample(&mut self, flows: &mut FlowTable) -> io::Result<()> {
+        for id in std::mem::take(&mut self.tracker.busiest) {
+            if let Some(socket) = self.diag.find(&id)? {
+                self.tracker.record(&socket, false, flows);
+                self.tracker.busiest.push(id);
             }
         }
         Ok(())
     }
 
-    fn dump(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
-        self.ledger.record_dump(&self.diag.dump(OPEN)?, flows);
+    fn decide(&mut self, flows: &mut FlowTable) -> io::Result<()> {
+        if !self.undecided.is_empty() {
+            self.tracker.add_listeners(&self.diag.dump(LISTENING)?);
+            for socket in std::mem::take(&mut self.undecided) {
+                self.tracker.record_closed(&socket, flows);
+            }
+        }
+        Ok(())
+    }
+
+    fn dump(&mut self, flows: &mut FlowTable) -> io::Result<()> {
+        self.tracker.record_dump(&self.diag.dump(OPEN)?, flows);
         self.read_closed(flows)?;
         self.decide(flows)
     }
@@ -102,6 +114,13 @@ fn addresses() -> io::Result<Vec<IpAddr>> {
         .collect())
 }
 
+fn read_clocks(start: Instant) -> ClockReading {
+    ClockReading {
+        elapsed: Moment::from_nanos(u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX)),
+        wall: Timestamp(SystemTime::now()),
+    }
+}
+
 pub struct TrafficAgent {
     /// The directory in which the container runtime bind-mounts network namespaces.
     folder: PathBuf,
@@ -114,16 +133,13 @@ pub struct TrafficAgent {
 }
 
 impl TrafficAgent {
-    /// The interval at which [`Self::tick`] must be called.
-    pub const TICK: Duration = Duration::from_millis(250);
-
     /// Starts counting traffic. Traffic that open connections carried earlier is excluded.
     pub fn start(folder: &Path) -> io::Result<Self> {
         let start = Instant::now();
         let mut observer = Self {
             folder: folder.to_owned(),
             networks: BTreeMap::new(),
-            history: TrafficHistory::new(Moment::from_nanos(0)),
+            history: TrafficHistory::new(read_clocks(start)),
             start,
             last_scan: start,
             last_dump: start,
@@ -134,21 +150,34 @@ impl TrafficAgent {
         Ok(observer)
     }
 
-    fn now(&self) -> Moment {
-        Moment::from_nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    fn now(&self) -> ClockReading {
+        read_clocks(self.start)
     }
 
-    pub fn tick(&mut self) -> io::Result<()> {
-        self.for_each(PodNetwork::read_closed);
+    /// Reads the counters that are due, and returns the time until the next tick.
+    pub fn tick(&mut self) -> io::Result<Duration> {
+        if Slot::at(self.now().wall) == self.history.slot() {
+            self.for_each(PodNetwork::read_closed);
+            self.for_each(PodNetwork::sample);
+        } else {
+            self.dump();
+            self.history.close_interval(self.now());
+        }
         if self.last_scan.elapsed() >= SCAN_INTERVAL {
             self.for_each(PodNetwork::decide);
             self.scan()?;
         }
-        if self.history.open_for(self.now()) >= DUMP_INTERVAL {
-            self.dump();
-            self.history.close_interval(self.now());
-        }
-        Ok(())
+        Ok(TICK.min(self.history.slot().end().since(self.now().wall)))
+    }
+
+    /// Notes that a namespace is being probed, and returns the calls in each slot, as JSON.
+    pub fn report_slots(&mut self, window: Span, namespace: &str) -> io::Result<String> {
+        let now = self.now();
+        self.history.mark_probed(namespace, now.elapsed);
+        Ok(serde_json::to_string(&SlotReport {
+            clock: now.wall,
+            slots: self.history.slots(now.elapsed, window),
+        })?)
     }
 
     /// Returns the traffic of the window that ends now, as JSON.
@@ -157,16 +186,16 @@ impl TrafficAgent {
             self.scan()?;
             self.dump();
         }
-        let observed = self
-            .networks
-            .values()
-            .flat_map(|network| network.addresses.clone())
-            .collect();
-        Ok(serde_json::to_string(&self.history.report(
-            self.now(),
-            window,
-            observed,
-        ))?)
+        let mut report = self.history.report(self.now(), window);
+        for network in self.networks.values() {
+            for address in &network.addresses {
+                report.observed.push(*address);
+                report
+                    .open
+                    .insert(*address, network.tracker.open_connections);
+            }
+        }
+        Ok(serde_json::to_string(&report)?)
     }
 
     fn dump(&mut self) {
@@ -174,10 +203,7 @@ impl TrafficAgent {
         self.last_dump = Instant::now();
     }
 
-    fn for_each(
-        &mut self,
-        work: fn(&mut PodNetwork, &mut TrafficByServerAndCaller) -> io::Result<()>,
-    ) {
+    fn for_each(&mut self, work: fn(&mut PodNetwork, &mut FlowTable) -> io::Result<()>) {
         for network in self.networks.values_mut() {
             if let Err(error) = work(network, &mut self.history.open) {
                 tracing::warn!(%error, file = %network.file.display(), "cannot read TCP counters");
@@ -207,7 +233,7 @@ impl TrafficAgent {
                 let network = PodNetwork {
                     file,
                     diag,
-                    ledger: SocketTracker::default(),
+                    tracker: SocketTracker::default(),
                     addresses: Vec::new(),
                     undecided: Vec::new(),
                 };

@@ -2,104 +2,56 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
 
 use longhaul_core::formats;
 use longhaul_core::units::{Moment, Span};
 
-/// How long traffic is kept, which is the longest observation window that an agent can report.
+use super::report::{FlowTotals, TrafficReport, TrafficTotals};
+use crate::probe::schedule::{GUARD, Slot};
+use crate::time::Timestamp;
+
+/// The time for which traffic is kept, which is the longest window that an agent can report.
 const RETENTION: Span = Span::from_secs(3_600);
 
-/// Maximum number of (server, caller) address pairs per time interval. Further callers are counted
-/// under `0.0.0.0`.
-const MAX_PAIRS: usize = 4_096;
+/// The age at which slots are merged to save memory, and the length of the merged intervals.
+const MERGE_AGE: Span = Span::from_secs(310);
+const MERGED_LENGTH: Span = Span::from_secs(70);
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct TrafficTotals {
-    pub(super) request: u64,
-    pub(super) response: u64,
-    pub(super) calls: u64,
-    /// The number of calls that may be overestimated. Calls are inferred from TCP segment counts,
-    /// which is unreliable if both directions carry full-sized segments.
-    pub(super) uncertain_calls: u64,
-    pub(super) connections: u64,
+/// Maximum number of flows per interval. In further ones, the remote address is `0.0.0.0`.
+const MAX_FLOWS: usize = 4_096;
+
+/// The time for which a namespace counts as probed after a prober has named it.
+const PROBED_FOR: Span = Span::from_secs(600);
+const MAX_PROBED: usize = 1_024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FlowKey {
+    /// True if the flow was counted at the caller's socket.
+    pub(super) is_outgoing: bool,
+    pub(super) server: SocketAddr,
+    pub(super) caller: IpAddr,
 }
 
-impl TrafficTotals {
-    fn combine(self, other: Self, operation: impl Fn(u64, u64) -> u64) -> Self {
-        Self {
-            request: operation(self.request, other.request),
-            response: operation(self.response, other.response),
-            calls: operation(self.calls, other.calls),
-            uncertain_calls: operation(self.uncertain_calls, other.uncertain_calls),
-            connections: operation(self.connections, other.connections),
-        }
-    }
-
-    /// Returns the amounts scaled by `part / whole` and rounded.
-    fn scaled(self, part: Span, whole: Span) -> Self {
-        let whole = u128::from(whole.as_nanos().max(1));
-        self.combine(self, |amount, _| {
-            let scaled = (u128::from(amount) * u128::from(part.as_nanos()) + whole / 2) / whole;
-            u64::try_from(scaled).unwrap_or(amount)
-        })
-    }
-}
-
-/// Traffic totals by server and caller address.
 #[derive(Debug, Clone, Default)]
-pub(super) struct TrafficByServerAndCaller {
-    amounts: BTreeMap<(SocketAddr, IpAddr), TrafficTotals>,
+pub(super) struct FlowTable {
+    pub(super) amounts: BTreeMap<FlowKey, TrafficTotals>,
     /// The number of times that some traffic could not be counted.
     pub(super) gaps: u64,
 }
 
-impl TrafficByServerAndCaller {
-    pub(super) fn add(&mut self, server: SocketAddr, mut caller: IpAddr, amounts: TrafficTotals) {
-        if amounts == TrafficTotals::default() {
+impl FlowTable {
+    pub(super) fn add(&mut self, mut key: FlowKey, amounts: &TrafficTotals) {
+        if *amounts == TrafficTotals::default() {
             return;
         }
-        if self.amounts.len() >= MAX_PAIRS && self.get(server, caller).is_none() {
-            caller = Ipv4Addr::UNSPECIFIED.into();
+        if self.amounts.len() >= MAX_FLOWS && !self.amounts.contains_key(&key) {
+            if key.is_outgoing {
+                key.server = (Ipv4Addr::UNSPECIFIED, 0).into();
+            } else {
+                key.caller = Ipv4Addr::UNSPECIFIED.into();
+            }
         }
-        let total = self.amounts.entry((server, caller)).or_default();
-        *total = total.combine(amounts, u64::saturating_add);
-    }
-
-    pub(super) fn get(&self, server: SocketAddr, caller: IpAddr) -> Option<TrafficTotals> {
-        self.amounts.get(&(server, caller)).copied()
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct FlowTotals {
-    pub(super) server: IpAddr,
-    /// The server's port. Agents of release 0.3 do not report it.
-    pub(super) port: Option<u16>,
-    pub(super) caller: IpAddr,
-    #[serde(flatten)]
-    pub(super) amounts: TrafficTotals,
-}
-
-/// The traffic report that an agent returns.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct TrafficReport {
-    pub(super) format: String,
-    /// The period that the report covers. It is shorter than requested if the agent started
-    /// recently.
-    pub(super) milliseconds: u64,
-    /// The addresses of the pods that the agent observes.
-    pub(super) observed: Vec<IpAddr>,
-    pub(super) gaps: u64,
-    pub(super) flows: Vec<FlowTotals>,
-}
-
-impl TrafficReport {
-    pub(super) fn window(&self) -> Duration {
-        Duration::from_millis(self.milliseconds)
+        self.amounts.entry(key).or_default().add(amounts);
     }
 }
 
@@ -107,130 +59,254 @@ impl TrafficReport {
 struct TrafficInterval {
     start: Moment,
     end: Moment,
-    flows: TrafficByServerAndCaller,
+    /// The time covered. A merged interval has gaps, which that of the other kind of slot covers.
+    length: Span,
+    /// True if no probe can have been sent in the interval.
+    is_quiet: bool,
+    /// The slot, if the interval covers exactly one.
+    slot: Option<Slot>,
+    flows: Vec<(FlowKey, TrafficTotals)>,
+    gaps: u64,
+}
+
+impl TrafficInterval {
+    fn merge(&mut self, later: &Self) {
+        let mut table = FlowTable::default();
+        for (key, amounts) in self.flows.iter().chain(&later.flows) {
+            table.add(*key, amounts);
+        }
+        self.flows = Vec::from_iter(table.amounts);
+        self.end = later.end;
+        self.length = self.length + later.length;
+        self.gaps += later.gaps;
+    }
+
+    /// Returns the share of the interval that lies in the window that ends at `now`.
+    fn share(&self, now: Moment, window: Span) -> f64 {
+        if now.since(self.start) <= window {
+            return 1.0;
+        }
+        let inside = window.saturating_sub(now.since(self.end));
+        inside.as_nanos() as f64 / self.end.since(self.start).as_nanos().max(1) as f64
+    }
+}
+
+/// A reading of the monotonic clock, which measures lengths, and of the wall clock, which decides
+/// the slot.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ClockReading {
+    pub(super) elapsed: Moment,
+    pub(super) wall: Timestamp,
 }
 
 #[derive(Debug)]
 pub(super) struct TrafficHistory {
-    intervals: VecDeque<TrafficInterval>,
-    /// The start time of the current interval.
-    start: Moment,
-    pub(super) open: TrafficByServerAndCaller,
+    merged: VecDeque<TrafficInterval>,
+    recent: VecDeque<TrafficInterval>,
+    /// The start of the current interval.
+    start: ClockReading,
+    pub(super) open: FlowTable,
+    /// The time at which a prober last named each namespace.
+    probed: BTreeMap<String, Moment>,
 }
 
 impl TrafficHistory {
-    pub(super) fn new(now: Moment) -> Self {
+    pub(super) fn new(now: ClockReading) -> Self {
         Self {
-            intervals: VecDeque::new(),
+            merged: VecDeque::new(),
+            recent: VecDeque::new(),
             start: now,
-            open: TrafficByServerAndCaller::default(),
+            open: FlowTable::default(),
+            probed: BTreeMap::new(),
         }
     }
 
-    pub(super) fn open_for(&self, now: Moment) -> Span {
-        now.since(self.start)
+    pub(super) fn slot(&self) -> Slot {
+        Slot::at(self.start.wall)
     }
 
-    pub(super) fn close_interval(&mut self, now: Moment) {
-        self.intervals.push_back(TrafficInterval {
-            start: std::mem::replace(&mut self.start, now),
-            end: now,
-            flows: std::mem::take(&mut self.open),
-        });
-        self.intervals
+    fn current(&self, now: ClockReading) -> TrafficInterval {
+        let slot = self.slot();
+        let is_in_time = (self.start.wall..=slot.end() + GUARD).contains(&now.wall);
+        TrafficInterval {
+            start: self.start.elapsed,
+            end: now.elapsed,
+            length: now.elapsed.since(self.start.elapsed),
+            is_quiet: is_in_time && slot.is_quiet(),
+            slot: (is_in_time && self.start.wall <= slot.start() + GUARD).then_some(slot),
+            flows: Vec::from_iter(self.open.amounts.clone()),
+            gaps: self.open.gaps,
+        }
+    }
+
+    pub(super) fn close_interval(&mut self, now: ClockReading) {
+        self.recent.push_back(self.current(now));
+        self.start = now;
+        self.open = FlowTable::default();
+        let now = now.elapsed;
+        let old = self
+            .recent
+            .partition_point(|interval| now.since(interval.end) > MERGE_AGE);
+        for interval in self.recent.drain(..old) {
+            match self
+                .merged
+                .iter_mut()
+                .rfind(|last| last.is_quiet == interval.is_quiet)
+            {
+                Some(last) if interval.end.since(last.start) <= MERGED_LENGTH => {
+                    last.merge(&interval);
+                }
+                _ => self.merged.push_back(interval),
+            }
+        }
+        self.merged
             .retain(|interval| now.since(interval.end) < RETENTION);
+        self.probed
+            .retain(|_, at| now.since(*at) < RETENTION + PROBED_FOR);
     }
 
-    /// Sums the traffic of the window that ends at `now`. The interval that contains the window's
+    pub(super) fn mark_probed(&mut self, namespace: &str, now: Moment) {
+        if self.probed.len() < MAX_PROBED || self.probed.contains_key(namespace) {
+            self.probed.insert(namespace.to_owned(), now);
+        }
+    }
+
+    /// Sums the traffic of the window that ends at `now`. An interval that contains the window's
     /// start is counted proportionally.
-    pub(super) fn report(&self, now: Moment, window: Span, observed: Vec<IpAddr>) -> TrafficReport {
-        let closed = self
-            .intervals
-            .iter()
-            .rev()
-            .map(|interval| (interval.end.since(interval.start), &interval.flows));
-        let mut totals = BTreeMap::<(SocketAddr, IpAddr), TrafficTotals>::new();
-        let mut covered = Span::ZERO;
-        let mut gaps = 0;
-        for (length, flows) in std::iter::once((self.open_for(now), &self.open)).chain(closed) {
-            if covered >= window {
-                break;
-            }
-            let part = length.min(window.saturating_sub(covered));
-            covered = covered + part;
-            gaps += flows.gaps;
-            for (pair, amounts) in &flows.amounts {
-                let total = totals.entry(*pair).or_default();
-                *total = total.combine(amounts.scaled(part, length), u64::saturating_add);
-            }
-        }
-        let flows = totals
-            .into_iter()
-            .map(|((server, caller), amounts)| FlowTotals {
-                server: server.ip(),
-                port: Some(server.port()),
-                caller,
-                amounts,
-            });
-        TrafficReport {
+    pub(super) fn report(&self, now: ClockReading, window: Span) -> TrafficReport {
+        let current = self.current(now);
+        let now = now.elapsed;
+        let mut report = TrafficReport {
             format: formats::SOCKETS.to_owned(),
-            milliseconds: covered.as_nanos() / 1_000_000,
-            observed,
-            gaps,
-            flows: flows.collect(),
+            ..TrafficReport::default()
+        };
+        let mut totals = BTreeMap::<FlowKey, [TrafficTotals; 2]>::new();
+        let mut quiet_time = std::time::Duration::ZERO;
+        for interval in self.merged.iter().chain(&self.recent).chain([&current]) {
+            let share = interval.share(now, window);
+            if share <= 0.0 {
+                continue;
+            }
+            let covered = now.since(interval.start).min(window);
+            report.milliseconds = report.milliseconds.max(covered.as_nanos() / 1_000_000);
+            report.gaps += interval.gaps;
+            if interval.is_quiet {
+                quiet_time += interval.length.as_duration().mul_f64(share);
+            }
+            for (key, amounts) in &interval.flows {
+                let [all, quiet] = totals.entry(*key).or_default();
+                let part = amounts.part(share);
+                all.add(&part);
+                if interval.is_quiet {
+                    quiet.add(&part);
+                }
+            }
         }
+        report.quiet_milliseconds = quiet_time.as_millis().try_into().ok();
+        for (key, [amounts, quiet]) in totals {
+            let flows = if key.is_outgoing {
+                &mut report.outgoing
+            } else {
+                &mut report.flows
+            };
+            flows.push(FlowTotals {
+                server: key.server.ip(),
+                port: Some(key.server.port()),
+                caller: key.caller,
+                amounts,
+                quiet,
+            });
+        }
+        let probed = self
+            .probed
+            .iter()
+            .filter(|(_, at)| now.since(**at) < window + PROBED_FOR);
+        report.probed = probed.map(|(name, _)| name.clone()).collect();
+        report
+    }
+
+    /// Returns the calls per second that each address received in the recent slots of a window.
+    pub(super) fn slots(&self, now: Moment, window: Span) -> BTreeMap<u64, BTreeMap<IpAddr, f64>> {
+        let inside = self
+            .recent
+            .iter()
+            .filter(|interval| now.since(interval.start) <= window);
+        inside
+            .filter_map(|interval| {
+                let seconds = interval.length.as_duration().as_secs_f64();
+                let mut rates = BTreeMap::new();
+                for (key, amounts) in interval.flows.iter().filter(|(key, _)| !key.is_outgoing) {
+                    *rates.entry(key.server.ip()).or_default() += amounts.calls as f64 / seconds;
+                }
+                Some((interval.slot?.0, rates))
+            })
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::time::{Duration, UNIX_EPOCH};
+
     use super::*;
 
-    const CALLS: TrafficTotals = TrafficTotals {
-        request: 0,
-        response: 0,
-        calls: 100,
-        uncertain_calls: 0,
-        connections: 0,
-    };
+    fn add(flows: &mut FlowTable, caller: u32, calls: u64) {
+        let key = FlowKey {
+            is_outgoing: false,
+            server: ([10, 0, 0, 1], 80).into(),
+            caller: Ipv4Addr::from(caller).into(),
+        };
+        flows.add(
+            key,
+            &TrafficTotals {
+                calls,
+                ..TrafficTotals::default()
+            },
+        );
+    }
 
-    #[test]
-    fn report_is_exact_for_constant_traffic_rate() {
-        let address = IpAddr::from([10, 0, 0, 1]);
-        let mut history = TrafficHistory::new(Moment::from_millis(0));
-        let mut now = Moment::from_millis(0);
-        for _ in 0..6 {
-            now += Span::from_secs(10);
-            history.open.add((address, 80).into(), address, CALLS);
-            history.close_interval(now);
-        }
-        for (asked, covered) in [(25, 25), (60, 60), (300, 60)] {
-            let report = history.report(now, Span::from_secs(asked), Vec::new());
-            assert_eq!(report.window().as_secs(), covered);
-            assert_eq!(report.flows[0].amounts.calls, covered * 10);
+    fn at(second: u64) -> ClockReading {
+        ClockReading {
+            elapsed: Moment::from_nanos(second * 1_000_000_000),
+            wall: Timestamp(UNIX_EPOCH + Duration::from_secs(second)),
         }
     }
 
     #[test]
-    fn callers_beyond_the_limit_are_counted_together() {
-        let mut flows = TrafficByServerAndCaller::default();
-        for caller in 1..=5_000_u32 {
-            flows.add(
-                ([10, 0, 0, 1], 80).into(),
-                Ipv4Addr::from(caller).into(),
-                CALLS,
-            );
+    fn quiet_totals_hold_no_probes_even_after_a_stall() {
+        let mut history = TrafficHistory::new(at(0));
+        for second in 1..=1_400 {
+            add(&mut history.open, 1, 10);
+            if (second - 1) % 7 < 3 {
+                add(&mut history.open, 2, 10);
+            }
+            if second % 7 == 3 || (second % 7 == 0 && second != 700) {
+                history.close_interval(at(second));
+            }
         }
-        assert_eq!(flows.amounts.len(), MAX_PAIRS + 1);
-        assert_eq!(
-            flows
-                .amounts
-                .values()
-                .map(|amounts| amounts.calls)
-                .sum::<u64>(),
-            500_000
-        );
+        for (asked, covered) in [(25, 25), (300, 300), (3_000, 1_400)] {
+            let report = history.report(at(1_400), Span::from_secs(asked));
+            assert_eq!(report.window().as_secs(), covered);
+            let [users, probes] = report.flows[..] else {
+                panic!("{report:?}")
+            };
+            assert_eq!(users.amounts.calls, covered * 10);
+            assert_eq!(Some(users.quiet.calls * 100), report.quiet_milliseconds);
+            assert!(users.quiet.calls > covered * 5 && probes.quiet.calls == 0);
+        }
+        assert!(history.merged.len() + history.recent.len() < 130);
+    }
+
+    #[test]
+    fn callers_beyond_the_limit_are_counted_together() {
+        let mut flows = FlowTable::default();
+        for caller in 1..=5_000 {
+            add(&mut flows, caller, 100);
+        }
+        assert_eq!(flows.amounts.len(), MAX_FLOWS + 1);
+        let calls: u64 = flows.amounts.values().map(|amounts| amounts.calls).sum();
+        assert_eq!(calls, 500_000);
     }
 
     #[test]

@@ -1,25 +1,41 @@
-//! Reads credentials from a directory that is laid out like a mounted Kubernetes Secret.
+//! Reads credentials from a Kubernetes Secret, or from a directory with the same files.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use serde_json::Value;
+
+use longhaul_core::sanitize::excerpt;
+
+use crate::api::{ApiClient, ApiError, SECRETS, find};
+
+const KEYS: [&str; 7] = [
+    "headers", "token", "username", "password", "ca.crt", "tls.crt", "tls.key",
+];
 
 /// The size limit of a Secret.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Shorter values, such as the tenant `1`, occur in any message by chance.
 const MIN_SECRET_BYTES: usize = 4;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Credentials {
-    /// Request headers. They are marked as sensitive, so `Debug` omits their values.
     pub headers: HeaderMap,
-    /// PEM file with the authorities of the server's certificate.
-    pub authorities: Option<PathBuf>,
-    /// PEM files with the client's certificate and its key.
-    pub identity: Option<(PathBuf, PathBuf)>,
+    /// The authorities of the server's certificate, as PEM.
+    pub authorities: Option<String>,
+    /// The client's certificate and its key, as PEM.
+    pub identity: Option<(String, String)>,
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials").finish_non_exhaustive()
+    }
 }
 
 /// Unusable credentials. No message repeats the content of a file.
@@ -39,16 +55,55 @@ pub enum CredentialsError {
     Header(usize),
     #[error("provide only one of `token`, `username` and the `Authorization` header")]
     Ambiguous,
+    #[error("the namespace has no such Secret")]
+    NoSecret,
+    #[error("unknown key `{}`; expected one of: {}", excerpt(.0), KEYS.join(", "))]
+    UnknownKey(String),
+    #[error(transparent)]
+    Api(#[from] ApiError),
 }
 
 impl Credentials {
-    pub(super) fn read(directory: &Path) -> Result<Self, CredentialsError> {
+    pub(crate) fn read(directory: &Path) -> Result<Self, CredentialsError> {
         fs::read_dir(directory).map_err(CredentialsError::Directory)?;
-        let mut headers = parse_headers(&read(directory, "headers")?.unwrap_or_default())?;
-        if let Some(token) = read(directory, "token")? {
+        let mut files = BTreeMap::new();
+        for name in KEYS {
+            files.extend(read(directory, name)?.map(|text| (name, text)));
+        }
+        Self::parse(files)
+    }
+
+    pub fn from_secret(
+        api: &dyn ApiClient,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Self, CredentialsError> {
+        let secret: Value =
+            find(api, SECRETS.named(Some(namespace), name))?.ok_or(CredentialsError::NoSecret)?;
+        let mut files = BTreeMap::new();
+        for (key, value) in secret["data"].as_object().into_iter().flatten() {
+            let name = KEYS
+                .into_iter()
+                .find(|name| name == key)
+                .ok_or_else(|| CredentialsError::UnknownKey(key.clone()))?;
+            let text = value
+                .as_str()
+                .and_then(|encoded| String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok())
+                .ok_or_else(|| CredentialsError::Read(name, io::ErrorKind::InvalidData.into()))?;
+            files.insert(name, text);
+        }
+        Self::parse(files)
+    }
+
+    fn parse(mut files: BTreeMap<&str, String>) -> Result<Self, CredentialsError> {
+        for text in files.values_mut() {
+            text.truncate(text.trim_end_matches(['\r', '\n']).len());
+        }
+        let mut headers = parse_headers(&files.remove("headers").unwrap_or_default())?;
+        if let Some(token) = files.remove("token") {
             authorize(&mut headers, "Bearer", token.trim())?;
         }
-        match (read(directory, "username")?, read(directory, "password")?) {
+        match (files.remove("username"), files.remove("password")) {
             (Some(name), Some(password)) => {
                 let pair = BASE64_STANDARD.encode(format!("{name}:{password}"));
                 authorize(&mut headers, "Basic", &pair)?;
@@ -56,14 +111,14 @@ impl Credentials {
             (None, None) => {}
             _ => return Err(CredentialsError::Incomplete("username", "password")),
         }
-        let identity = match (find(directory, "tls.crt"), find(directory, "tls.key")) {
+        let identity = match (files.remove("tls.crt"), files.remove("tls.key")) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
             _ => return Err(CredentialsError::Incomplete("tls.crt", "tls.key")),
         };
         let credentials = Self {
             headers,
-            authorities: find(directory, "ca.crt"),
+            authorities: files.remove("ca.crt"),
             identity,
         };
         if credentials.headers.is_empty() && !credentials.has_certificates() {
@@ -72,12 +127,12 @@ impl Credentials {
         Ok(credentials)
     }
 
-    pub(super) fn has_certificates(&self) -> bool {
+    pub(crate) fn has_certificates(&self) -> bool {
         self.authorities.is_some() || self.identity.is_some()
     }
 
     /// Removes the values of the headers from a server's message, which may repeat the request.
-    pub(super) fn redact(&self, message: &str) -> String {
+    pub(crate) fn redact(&self, message: &str) -> String {
         self.headers
             .values()
             .filter_map(|value| value.to_str().ok())
@@ -87,11 +142,7 @@ impl Credentials {
     }
 }
 
-fn find(directory: &Path, name: &str) -> Option<PathBuf> {
-    Some(directory.join(name)).filter(|path| path.exists())
-}
-
-/// Returns the text of a file without its final line break, or `None` if it does not exist.
+/// Returns the text of a file, or `None` if it does not exist.
 fn read(directory: &Path, name: &'static str) -> Result<Option<String>, CredentialsError> {
     let text = File::open(directory.join(name))
         .and_then(|file| io::read_to_string(file.take(MAX_FILE_BYTES + 1)));
@@ -100,7 +151,7 @@ fn read(directory: &Path, name: &'static str) -> Result<Option<String>, Credenti
             name,
             io::ErrorKind::FileTooLarge.into(),
         )),
-        Ok(text) => Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned())),
+        Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(CredentialsError::Read(name, error)),
     }

@@ -1,5 +1,4 @@
-//! Response time statistics, and the decision to keep or roll back a round of moves. Performs no
-//! I/O.
+//! Statistics of responses, and the comparison of two windows of them. Performs no I/O.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,10 +6,21 @@ use longhaul_core::units::Span;
 use longhaul_policies::placement::trade::rescheduling_trigger::Seen;
 
 use super::serde_percentage;
+use crate::statistics::log_likelihood_ratio;
 use crate::traffic::TrafficEdge;
 
-/// The quantile of the normal distribution for a two-sided 95 % interval.
-const Z_95: f64 = 1.96;
+/// The standard score from which a deterioration counts as harm. A round has several such tests,
+/// which together may undo at most 1 % of harmless rounds.
+const HARM_SCORE: f64 = 3.3;
+
+/// The standard score from which a deterioration rules out `Kept`.
+pub(super) const DOUBT_SCORE: f64 = 2.0;
+
+/// The smallest slowdown that can be distinguished from changes on the way to the application.
+pub(super) const RESOLUTION_MS: f64 = 1.0;
+
+/// The number of sampled response times from which their mean is used.
+pub(super) const MIN_SAMPLES: f64 = 5.0;
 
 /// If load or network delays rise by more than this factor, responses may slow down in proportion.
 const CONFOUNDING_RISE: f64 = 1.25;
@@ -19,11 +29,11 @@ const CONFOUNDING_RISE: f64 = 1.25;
 const MIN_DELAY_RISE_MS: f64 = 0.5;
 
 /// A burst has at least this many failures, and a share that exceeds the tolerated one by
-/// [`BURST_EXCESS`] and by [`BURST_DEVIATIONS`] standard deviations. The test is repeated every
-/// second, so each one must rarely fail by chance.
+/// [`BURST_EXCESS`] with a log-likelihood ratio of [`BURST_EVIDENCE`]. The test is repeated after
+/// every probe, so each one must rarely fail by chance.
 const BURST_FAILURES: f64 = 3.0;
 const BURST_EXCESS: f64 = 0.1;
-const BURST_DEVIATIONS: f64 = 5.0;
+const BURST_EVIDENCE: f64 = 10.5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -63,7 +73,43 @@ impl ResponseStats {
         })
     }
 
-    fn failure_share(self) -> f64 {
+    /// Like [`Self::from_edge`], but also accepts the times sampled from sockets, which cannot tell
+    /// a failure from a success.
+    pub(crate) fn from_any_times(edge: &TrafficEdge) -> Option<Self> {
+        let times = edge.samples.response_ms;
+        let sampled = times
+            .mean()
+            .filter(|_| times.count >= MIN_SAMPLES)
+            .map(|mean_ms| Self {
+                good: times.count,
+                failed: 0.0,
+                mean_ms,
+                deviation_ms: times.variance().sqrt(),
+            });
+        Self::from_edge(edge).or(sampled)
+    }
+
+    /// Combines the results of several probes. Each has the same weight in the mean, however often
+    /// it was sent.
+    pub(crate) fn combine(parts: &[Self]) -> Option<Self> {
+        let answered = parts.iter().filter(|part| part.good > 0.0).count().max(1) as f64;
+        (!parts.is_empty()).then(|| Self {
+            good: parts.iter().map(|part| part.good).sum(),
+            failed: parts.iter().map(|part| part.failed).sum(),
+            mean_ms: parts.iter().map(|part| part.mean_ms / answered).sum(),
+            deviation_ms: parts.iter().map(|part| part.deviation_ms / answered).sum(),
+        })
+    }
+
+    /// Returns the standard score of the difference between two shares of failures, by the G-test.
+    fn failure_score(self, other: Self) -> f64 {
+        let failed = self.failed + other.failed;
+        let share = failed / (failed + self.good + other.good);
+        let ratios = [self, other].map(|side| log_likelihood_ratio(side.failed, side.good, share));
+        (2.0 * (ratios[0] + ratios[1])).max(0.0).sqrt()
+    }
+
+    pub(crate) fn failure_share(self) -> f64 {
         self.failed / (self.good + self.failed)
     }
 
@@ -74,10 +120,12 @@ impl ResponseStats {
 
     /// Returns `true` if so many more requests fail than `before` that a full window is not needed.
     pub(crate) fn is_burst(self, before: Self, limits: RollbackThresholds) -> bool {
-        let tolerated = (before.failure_share() + limits.errors).min(1.0);
-        let deviation = (tolerated * (1.0 - tolerated) / (self.good + self.failed)).sqrt();
+        // A short baseline may have missed rare failures.
+        let usual = (before.failed + 2.0) / (before.good + before.failed + 2.0);
+        let tolerated = usual + limits.errors;
         self.failed >= BURST_FAILURES
-            && self.failure_share() - tolerated > BURST_EXCESS.max(BURST_DEVIATIONS * deviation)
+            && self.failure_share() - tolerated > BURST_EXCESS
+            && log_likelihood_ratio(self.failed, self.good, tolerated) > BURST_EVIDENCE
     }
 
     pub(crate) fn describe_failures(self) -> String {
@@ -88,7 +136,7 @@ impl ResponseStats {
         )
     }
 
-    fn variance_of_mean(self) -> f64 {
+    pub(crate) fn variance_of_mean(self) -> f64 {
         self.deviation_ms.powi(2) / self.good.max(1.0)
     }
 
@@ -144,10 +192,11 @@ impl Default for RollbackThresholds {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The result of a comparison, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RollbackVerdict {
     Kept,
-    /// Responses slowed down, but no more than the load or the delays rose.
+    /// No harm was shown, but neither was its absence.
     Inconclusive,
     Slower,
     /// More requests fail. Nothing excuses that.
@@ -160,8 +209,7 @@ impl RollbackVerdict {
     }
 }
 
-/// Decides whether to keep a round of moves by comparing the measurements before and after it. Also
-/// returns a description of the difference.
+/// Compares the responses before and after a round of moves, and describes the difference.
 pub(crate) fn judge(
     before: MeasurementWindow,
     after: MeasurementWindow,
@@ -170,28 +218,40 @@ pub(crate) fn judge(
     let old = before.responses;
     let new = after.responses;
     let rise = new.mean_ms - old.mean_ms;
-    let is_slower = old.good > 0.0
-        && rise > limits.worse * old.mean_ms
-        && rise > Z_95 * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
+    let is_slower = old.good > 0.0 && rise > RESOLUTION_MS.max(limits.worse * old.mean_ms);
+    let is_certain = rise > HARM_SCORE * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
     let fails_more = new.failure_share() - old.failure_share() > limits.errors;
     let failures = format!(
         "from {:.1} to {:.1} %",
         100.0 * old.failure_share(),
         100.0 * new.failure_share()
     );
-    let change = if new.good > 0.0 {
-        format!(
-            "the mean response time went from {:.1} to {:.1} ms, and the failure rate {failures}",
-            old.mean_ms, new.mean_ms
-        )
+    let times = format!(
+        "the mean response time went from {:.1} to {:.1} ms",
+        old.mean_ms, new.mean_ms
+    );
+    let change = if old.failed + new.failed <= 0.0 {
+        times
+    } else if new.good > 0.0 {
+        format!("{times}, and the failure rate {failures}")
     } else {
         format!("the failure rate went {failures}")
     };
     let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + limits.worse));
-    if fails_more {
+    let failure_score = if fails_more {
+        new.failure_score(old)
+    } else {
+        0.0
+    };
+    if failure_score > HARM_SCORE {
         (RollbackVerdict::Failing, change)
-    } else if !is_slower {
+    } else if !is_slower && failure_score <= DOUBT_SCORE && old.good.min(new.good) > 0.0 {
         (RollbackVerdict::Kept, change)
+    } else if !(is_slower && is_certain) {
+        (
+            RollbackVerdict::Inconclusive,
+            format!("{change}, which may be chance"),
+        )
     } else if before.load > 0.0 && after.load > slowdown * before.load {
         (
             RollbackVerdict::Inconclusive,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, de};
 
 /// Reads `10%` as 0.1.
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let text = String::deserialize(deserializer)?;
     text.strip_suffix('%')
         .and_then(|number| number.parse::<f64>().ok())

@@ -1,0 +1,146 @@
+//! The checks and the result of `longhaul move` as text.
+
+use std::io::Write;
+
+use longhaul_rescheduler::moves::client::{BatchOutcome, BatchReport, MoveRecord, PreflightResult};
+use longhaul_rescheduler::moves::{Phase, client};
+
+use super::move_command::{MoveArgs, MovePlan, done};
+use super::recommendation_output::{COLUMNS, consent_command};
+use crate::cli::terminal::hanging;
+
+pub(super) fn print_impact(
+    prefix: &str,
+    check: &PreflightResult,
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    match &check.impact {
+        Some(impact) => writeln!(out, "{}", hanging(prefix, &impact.to_string(), 2, COLUMNS)),
+        None => Ok(()),
+    }
+}
+
+impl MoveArgs {
+    /// Prints the results of checks, and returns them as a report of moves that did not start.
+    pub(super) fn print_checks(
+        &self,
+        plan: &MovePlan,
+        checks: &[PreflightResult],
+        out: &mut dyn Write,
+    ) -> std::io::Result<BatchReport> {
+        let mut report = BatchReport::default();
+        for (spec, check) in plan.moves.iter().zip(checks) {
+            let mut record = MoveRecord::new(spec);
+            if let Some(refusal) = &check.refusal {
+                record.phase = Phase::Refused;
+                record.message.clone_from(refusal);
+                writeln!(out, "{spec}: Refused: {refusal}")?;
+            } else {
+                writeln!(out, "{spec}: possible")?;
+                print_impact("  ", check, out)?;
+            }
+            if let Some(data) = check
+                .discards
+                .as_ref()
+                .filter(|data| !record.message.contains(*data))
+            {
+                writeln!(out, "  It would discard {data}.")?;
+            }
+            if !check.consents.is_empty() {
+                let flags = self.namespace.as_kubectl_flags(&plan.namespace);
+                let command = consent_command(&flags, &spec.workload, &check.consents.join(" "));
+                writeln!(out, "  To accept that: {command}")?;
+            }
+            report.moves.push(record);
+        }
+        writeln!(out, "Nothing was moved.")?;
+        if self.recommendation.is_some()
+            && checks
+                .iter()
+                .any(|check| check.refusal.is_some() && check.consents.is_empty())
+        {
+            writeln!(
+                out,
+                "The recommendation is stale; save a new one with `longhaul place --kube --json`."
+            )?;
+        }
+        Ok(report)
+    }
+
+    /// Prints the verdict, and the commands that the user may need next.
+    pub(super) fn print_report(
+        &self,
+        plan: &MovePlan,
+        report: &BatchReport,
+        out: &mut dyn Write,
+    ) -> std::io::Result<()> {
+        let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
+        if let Some(judgement) = &report.judgement {
+            writeln!(out)?;
+            if let Some(measured) = judgement.measured_gain_ms {
+                let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
+                    Some([low, high])
+                        if high - low >= 0.1 && done(report).count() == plan.moves.len() =>
+                    {
+                        format!(", {low:.1} to {high:.1} ms predicted")
+                    }
+                    _ => format!(", {gain:.1} ms predicted"),
+                });
+                writeln!(
+                    out,
+                    "gain: {measured:.1} ms measured by the probes{}",
+                    predicted.unwrap_or_default()
+                )?;
+            }
+            writeln!(out, "{:?}: {}", judgement.outcome, judgement.message)?;
+            if !judgement.unreversed.is_empty() {
+                writeln!(out, "\nTo finish the rollback:")?;
+            }
+            for step in &judgement.unreversed {
+                writeln!(
+                    out,
+                    "  {command} {} {} {} --rollback",
+                    step.workload, step.to, step.from
+                )?;
+            }
+            match judgement.outcome {
+                BatchOutcome::Kept => {}
+                BatchOutcome::Inconclusive => writeln!(
+                    out,
+                    "The pods stay on their new nodes; check the application yourself."
+                )?,
+                _ => return Ok(()),
+            }
+        }
+        if let [only] = report.moves.as_slice()
+            && self.workload.is_some()
+            && !self.rollback
+            && only.phase == Phase::Refused
+            && client::is_waived_by_rollback(&only.message)
+        {
+            writeln!(
+                out,
+                "\nIf you are undoing a harmful move, skip this check with:"
+            )?;
+            writeln!(
+                out,
+                "  {command} {} {} {} --rollback",
+                only.workload, only.from, only.to
+            )?;
+        }
+        if done(report).next().is_some() {
+            writeln!(
+                out,
+                "\nThe moves last until the next rollout. To move back:"
+            )?;
+        }
+        for step in done(report).rev() {
+            writeln!(
+                out,
+                "  {command} {} {} {}",
+                step.workload, step.to, step.from
+            )?;
+        }
+        Ok(())
+    }
+}

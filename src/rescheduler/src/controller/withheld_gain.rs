@@ -1,0 +1,177 @@
+//! The limits on a round of moves, and the gain that they withhold. Performs no I/O.
+
+use std::time::Duration;
+
+use super::round_planner::{RoundPlanner, WaitReason, describe};
+use crate::recommend::{MoveRestrictions, Recommendation};
+use crate::time::Timestamp;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+const BARRED_FOR: Duration = Duration::from_secs(86_400);
+
+fn until(end: Timestamp) -> String {
+    format!("until {}", humantime::format_rfc3339_seconds(end.0))
+}
+
+fn withheld(limit: &str, found: &Recommendation) -> String {
+    format!(
+        "a gain of {} is withheld ({}): {limit}",
+        found.unit.range(found.gain),
+        describe(&found.moves)
+    )
+}
+
+impl RoundPlanner<'_> {
+    /// Returns the restrictions that do not depend on earlier moves or on the budget.
+    pub(super) fn lasting_restrictions(&self, entries: &[String]) -> MoveRestrictions {
+        let pinned = self
+            .spec
+            .pinned
+            .iter()
+            .map(|name| (name, "the workload is pinned"));
+        let entries = entries
+            .iter()
+            .map(|name| (name, "the workload is the entry point"));
+        MoveRestrictions {
+            pinned: pinned
+                .chain(entries)
+                .map(|(name, why)| (name.clone(), why.to_owned()))
+                .collect(),
+            ..MoveRestrictions::default()
+        }
+    }
+
+    /// Removes expired records of earlier moves, and returns the restrictions on the next round.
+    pub(super) fn restrictions(&mut self, entries: &[String]) -> MoveRestrictions {
+        let mut restrictions = self.lasting_restrictions(entries);
+        let now = self.now;
+        let limits = self.spec.budget;
+        let budget = &mut self.status.budget;
+        budget
+            .spent
+            .retain(|record| now.since(record.at) < HOUR.max(limits.same_pod_after.0));
+        budget
+            .barred
+            .retain(|record| now.since(record.at) < BARRED_FOR);
+        let spent = budget
+            .spent
+            .iter()
+            .filter(|record| now.since(record.at) < HOUR);
+        budget.left = limits.per_hour.saturating_sub(spent.count());
+        for record in budget
+            .spent
+            .iter()
+            .filter(|record| now.since(record.at) < limits.same_pod_after.0)
+        {
+            restrictions
+                .pinned
+                .entry(record.workload.clone())
+                .or_insert_with(|| "the workload was moved recently".to_owned());
+        }
+        restrictions.barred = budget
+            .barred
+            .iter()
+            .map(|record| (record.workload.clone(), record.to.clone()))
+            .collect();
+        restrictions.max_moves = Some(match budget.left {
+            0 => limits.per_round,
+            left => left.min(limits.per_round),
+        });
+        restrictions
+    }
+
+    /// Checks the cool-down and the hourly budget.
+    pub(super) fn check_pace(&self, found: &Recommendation) -> Result<(), WaitReason> {
+        let end = self
+            .status
+            .last_round_ended
+            .map(|at| at + self.spec.trigger.cool_down.0);
+        if let Some(end) = end.filter(|end| *end > self.now) {
+            return Err((
+                "CoolingDown",
+                withheld(&format!("trigger.coolDown lasts {}", until(end)), found),
+            ));
+        }
+        match self.hourly_limit(found.moves.len()) {
+            Some((reason, limit)) => Err((reason, withheld(&limit, found))),
+            None => Ok(()),
+        }
+    }
+
+    fn hourly_limit(&self, moves: usize) -> Option<WaitReason> {
+        let left = self.status.budget.left;
+        let per_hour = self.spec.budget.per_hour;
+        // The record whose expiry first raises `left`.
+        let oldest = (per_hour.saturating_sub(left))
+            .checked_sub(1)
+            .and_then(|age| self.status.budget.spent.iter().rev().nth(age));
+        let end = oldest.map_or("until it is raised".to_owned(), |record| {
+            until(record.at + HOUR)
+        });
+        (moves > left).then(|| {
+            (
+                "BudgetSpent",
+                format!("budget.perHour allows {left} more moves {end}"),
+            )
+        })
+    }
+
+    /// Names the limits that rule out `unlimited`, a recommendation that ignores them.
+    pub(super) fn explain_withheld(&self, unlimited: &Recommendation) -> Option<WaitReason> {
+        let budget = &self.status.budget;
+        let mut limits = Vec::new();
+        let mut blocked = Vec::new();
+        for (step, details) in unlimited.moves.iter().zip(&unlimited.details) {
+            let name = &step.workload;
+            let barred = budget
+                .barred
+                .iter()
+                .rfind(|record| record.workload == *name && record.to == step.to);
+            limits.extend(barred.map(|record| {
+                (
+                    "Barred",
+                    format!(
+                        "a rollback bars {name} from {} {}",
+                        step.to,
+                        until(record.at + BARRED_FOR)
+                    ),
+                )
+            }));
+            let moved = budget.spent.iter().rfind(|record| record.workload == *name);
+            let end = moved
+                .map(|record| record.at + self.spec.budget.same_pod_after.0)
+                .filter(|end| *end > self.now);
+            limits.extend(end.map(|end| {
+                (
+                    "MovedRecently",
+                    format!("budget.samePodAfter holds {name} {}", until(end)),
+                )
+            }));
+            blocked.extend(
+                details
+                    .blockers
+                    .iter()
+                    .map(|blocker| match blocker.consent() {
+                        Some(annotation) => (
+                            "NeedsConsent",
+                            format!(
+                                "{name} stays until it is annotated with {annotation}, as {blocker}"
+                            ),
+                        ),
+                        None => ("Blocked", format!("{name} stays while {blocker}")),
+                    }),
+            );
+        }
+        limits.extend(blocked);
+        let per_round = self.spec.budget.per_round;
+        if limits.is_empty() && unlimited.moves.len() > per_round {
+            limits.push((
+                "RoundTooSmall",
+                format!("the moves pay only together, and budget.perRound is {per_round}"),
+            ));
+        }
+        limits.extend(self.hourly_limit(unlimited.moves.len().min(per_round)));
+        let (reasons, texts): (Vec<_>, Vec<_>) = limits.into_iter().unzip();
+        Some((*reasons.first()?, withheld(&texts.join("; "), unlimited)))
+    }
+}

@@ -1,0 +1,225 @@
+//! Writes a recommendation as a Kustomize component with preferred affinities. Performs no I/O.
+//!
+//! A gain needs both ends of an edge to stay, so every Deployment with traffic gets a patch. The
+//! patches name nodes: they restart all pods at once, and affinities between those would be drawn to
+//! the old pods.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use serde_json::{Value, json};
+
+use super::Recommendation;
+use crate::cluster::{ClusterSnapshot, Deployment, MoveBlocker};
+use crate::traffic::{TrafficEndpoint, TrafficGraph};
+use crate::workload_locations::WorkloadLocations;
+
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const HOSTNAME: &str = "kubernetes.io/hostname";
+
+/// The annotation that lists the terms which a patch has added, so that the next one replaces them.
+const ADDED_TERMS: &str = "longhaul.dev/affinity-terms";
+
+#[derive(Debug, Default)]
+pub struct AffinityPatch {
+    /// The names and contents of the files.
+    pub files: Vec<(String, String)>,
+    /// The nodes that each patched Deployment prefers.
+    pub nodes: BTreeMap<String, Vec<String>>,
+    pub warnings: Vec<String>,
+}
+
+impl AffinityPatch {
+    pub fn new(snapshot: &ClusterSnapshot, traffic: &TrafficGraph, found: &Recommendation) -> Self {
+        let mut locations = WorkloadLocations::new(snapshot, traffic, None);
+        for step in &found.moves {
+            locations.apply(step);
+        }
+        let mut peers = BTreeMap::<&TrafficEndpoint, BTreeSet<&TrafficEndpoint>>::new();
+        for (from, to, _) in traffic.assigned().filter(|(from, to, _)| from != to) {
+            peers.entry(from).or_default().insert(to);
+            peers.entry(to).or_default().insert(from);
+        }
+        let mut patch = Self::default();
+        let workloads = snapshot.workloads();
+        for (peer, name) in peers.keys().filter_map(|peer| Some((*peer, peer.local()?))) {
+            let nodes: Vec<String> = locations
+                .nodes(peer)
+                .into_keys()
+                .map(str::to_owned)
+                .collect();
+            let is_moved = found.moves.iter().any(|step| step.workload == name);
+            if snapshot.deployment(name).is_none()
+                || (!is_moved && nodes.len() == snapshot.nodes.len())
+            {
+                continue;
+            }
+            let replicas = &workloads[name];
+            if let Some(why) = exclusion(snapshot, replicas, !is_moved && nodes.len() == 1) {
+                patch.warnings.push(format!(
+                    "{name} is not patched, so its next rollout may place it elsewhere: {why}"
+                ));
+                continue;
+            }
+            let discarded = snapshot
+                .local_data(&snapshot.pods[replicas[0]])
+                .filter(|_| !is_moved);
+            patch
+                .warnings
+                .extend(discarded.map(|data| format!("restarting {name} discards {data}")));
+            patch.nodes.insert(name.to_owned(), nodes);
+        }
+        let served = snapshot.served_workloads();
+        let mut list = String::new();
+        for deployment in &snapshot.deployments {
+            let name = &deployment.metadata.name;
+            let Some(nodes) = patch.nodes.get(name) else {
+                continue;
+            };
+            // The scheduler applies these terms in both directions, so they hold unpatched peers.
+            let pod_terms: Vec<Value> = peers[&TrafficEndpoint::Workload(name.clone())].iter()
+                .filter(|peer| locations.nodes(peer).into_iter().map(|(node, count)| (node, count == 1)).eq(nodes.iter().map(|node| (node.as_str(), true))))
+                .filter_map(|peer| served.get(peer.local().filter(|name| !patch.nodes.contains_key(*name))?))
+                .map(|service| {
+                    let selector = json!({"matchLabels": service.spec.selector});
+                    json!({"weight": 50, "podAffinityTerm": {"topologyKey": HOSTNAME, "labelSelector": selector}})
+                })
+                .collect();
+            if ["nodeAffinity", "podAffinity", "podAntiAffinity"]
+                .iter()
+                .any(|kind| !own_terms(deployment, kind).is_empty())
+            {
+                patch.warnings.push(format!(
+                    "{name} keeps its own preferred affinities, which compete with the new ones"
+                ));
+            }
+            let file = format!("{name}-affinity.yaml");
+            let _ = writeln!(
+                list,
+                "  - path: {file}\n    target: {{kind: Deployment, name: {}}}",
+                json!(name)
+            );
+            patch.files.push((
+                file,
+                render(deployment, &node_terms(snapshot, nodes), &pod_terms),
+            ));
+        }
+        let header = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:";
+        patch
+            .files
+            .push(("kustomization.yaml".to_owned(), format!("{header}\n{list}")));
+        patch
+    }
+}
+
+/// Returns the reason why a Deployment must not be patched, which restarts its pods.
+fn exclusion(
+    snapshot: &ClusterSnapshot,
+    replicas: &[usize],
+    stays_on_one_node: bool,
+) -> Option<String> {
+    if stays_on_one_node && replicas.len() > 1 {
+        return Some("a preference would keep its replicas from spreading".to_owned());
+    }
+    let blockers = snapshot.blockers(&snapshot.pods[replicas[0]], replicas);
+    blockers.into_iter().find_map(|blocker| match &blocker {
+        MoveBlocker::LocalData(data) => Some(format!(
+            "a restart would lose {data}; to accept that, annotate it with {}",
+            blocker.consent()?
+        )),
+        MoveBlocker::Marked(_) | MoveBlocker::Changing => Some(blocker.to_string()),
+        _ => None,
+    })
+}
+
+/// Returns terms that prefer `nodes`, and their zones in case those are full or replaced.
+fn node_terms(snapshot: &ClusterSnapshot, nodes: &[String]) -> Vec<Value> {
+    let mut terms = Vec::new();
+    for (key, weight) in [(HOSTNAME, 100), ("topology.kubernetes.io/zone", 30)] {
+        let values: Option<BTreeSet<&str>> = nodes
+            .iter()
+            .map(|name| snapshot.node(name)?.metadata.label(key))
+            .collect();
+        if let Some(values) = values {
+            let requirement = json!({"key": key, "operator": "In", "values": values});
+            terms
+                .push(json!({"weight": weight, "preference": {"matchExpressions": [requirement]}}));
+        } else if key == HOSTNAME {
+            terms.extend(nodes.iter().map(|name| {
+                let requirement =
+                    json!({"key": "metadata.name", "operator": "In", "values": [name]});
+                json!({"weight": weight, "preference": {"matchFields": [requirement]}})
+            }));
+        }
+    }
+    terms
+}
+
+fn preferred_terms<'a>(deployment: &'a Deployment, kind: &str) -> &'a [Value] {
+    deployment.spec.template["spec"]["affinity"][kind][PREFERRED]
+        .as_array()
+        .map_or(&[], Vec::as_slice)
+}
+
+/// Returns the preferred terms of a Deployment that no earlier patch has added.
+fn own_terms<'a>(deployment: &'a Deployment, kind: &str) -> Vec<&'a Value> {
+    let added: Vec<Value> = deployment
+        .metadata
+        .annotation(ADDED_TERMS)
+        .and_then(|text| longhaul_core::json::from_str(text).ok())
+        .unwrap_or_default();
+    let mut terms: Vec<&Value> = preferred_terms(deployment, kind).iter().collect();
+    for term in &added {
+        if let Some(index) = terms.iter().rposition(|found| *found == term) {
+            terms.remove(index);
+        }
+    }
+    terms
+}
+
+/// Returns a strategic merge patch. It replaces a list of terms as a whole, and so repeats the
+/// Deployment's own.
+fn render(deployment: &Deployment, node_terms: &[Value], pod_terms: &[Value]) -> String {
+    let added = json!([node_terms, pod_terms].concat()).to_string();
+    let mut patch = json!({
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": deployment.metadata.name, "annotations": {ADDED_TERMS: added}},
+    });
+    for (kind, new) in [("nodeAffinity", node_terms), ("podAffinity", pod_terms)] {
+        let mut terms = own_terms(deployment, kind);
+        if !new.is_empty() || terms.len() < preferred_terms(deployment, kind).len() {
+            terms.extend(new);
+            patch["spec"]["template"]["spec"]["affinity"][kind][PREFERRED] = json!(terms);
+        }
+    }
+    yaml_lines(&patch).join("\n") + "\n"
+}
+
+/// Formats a value in YAML's block style. Scalars and lists of strings are written as JSON.
+fn yaml_lines(value: &Value) -> Vec<String> {
+    let mut lines = Vec::new();
+    for item in value.as_array().into_iter().flatten() {
+        let prefixes = std::iter::once("- ").chain(std::iter::repeat("  "));
+        lines.extend(
+            prefixes
+                .zip(yaml_lines(item))
+                .map(|(prefix, line)| format!("{prefix}{line}")),
+        );
+    }
+    for (key, field) in value.as_object().into_iter().flatten() {
+        // The keys of labels are arbitrary, and may need quotes.
+        let nested = if key == "matchLabels" {
+            Vec::new()
+        } else {
+            yaml_lines(field)
+        };
+        lines.push(if nested.is_empty() {
+            format!("{key}: {field}")
+        } else {
+            format!("{key}:")
+        });
+        lines.extend(nested.iter().map(|line| format!("  {line}")));
+    }
+    lines
+}
