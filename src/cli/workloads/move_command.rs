@@ -18,7 +18,7 @@ use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
 
-use super::move_output::print_impact;
+use super::move_output::{print_drain_advice, print_impact};
 use super::move_probes::MoveProbeArgs;
 use super::place::PlacementAdvice;
 use super::{ObjectiveArgs, Options, TrafficSourceArgs};
@@ -322,6 +322,7 @@ impl MoveArgs {
                 writeln!(out, "{spec} discards {data}; a rollback cannot restore it")?;
             }
         }
+        print_drain_advice(checks, out)?;
         out.flush()?;
         let prometheus = self.namespace.prometheus()?;
         let probes = self.probes.start(kubectl, &plan.namespace)?;

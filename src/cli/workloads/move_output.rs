@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use longhaul_rescheduler::moves::client::{BatchOutcome, BatchReport, MoveRecord, PreflightResult};
-use longhaul_rescheduler::moves::{Phase, client};
+use longhaul_rescheduler::moves::{MoveImpact, Phase, client};
 
 use super::move_command::{MoveArgs, MovePlan, done};
 use super::recommendation_output::{COLUMNS, consent_command};
@@ -18,6 +18,25 @@ pub(super) fn print_impact(
         Some(impact) => writeln!(out, "{}", hanging(prefix, &impact.to_string(), 2, COLUMNS)),
         None => Ok(()),
     }
+}
+
+/// Prints once how to avoid the failed requests that the impacts announce.
+pub(super) fn print_drain_advice(
+    checks: &[PreflightResult],
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    if checks
+        .iter()
+        .filter_map(|check| check.impact.as_ref())
+        .any(MoveImpact::lacks_overlap)
+    {
+        writeln!(
+            out,
+            "To lose no requests, add a preStop hook, or allow draining with {}.",
+            MoveImpact::OVERLAP
+        )?;
+    }
+    Ok(())
 }
 
 impl MoveArgs {
@@ -53,6 +72,7 @@ impl MoveArgs {
             }
             report.moves.push(record);
         }
+        print_drain_advice(checks, out)?;
         writeln!(out, "Nothing was moved.")?;
         if self.recommendation.is_some()
             && checks
@@ -77,7 +97,14 @@ impl MoveArgs {
         let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
         if let Some(judgement) = &report.judgement {
             writeln!(out)?;
-            if let Some(measured) = judgement.measured_gain_ms {
+            let stays = matches!(
+                judgement.outcome,
+                BatchOutcome::Kept | BatchOutcome::Inconclusive
+            );
+            if let Some(measured) = judgement
+                .measured_gain_ms
+                .filter(|gain| stays || *gain < 0.0)
+            {
                 let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
                     Some([low, high])
                         if high - low >= 0.1 && done(report).count() == plan.moves.len() =>
@@ -92,7 +119,12 @@ impl MoveArgs {
                     predicted.unwrap_or_default()
                 )?;
             }
-            writeln!(out, "{:?}: {}", judgement.outcome, judgement.message)?;
+            writeln!(
+                out,
+                "{:?}: {}",
+                judgement.outcome,
+                judgement.message.replace("; ", ";\n  ")
+            )?;
             if !judgement.unreversed.is_empty() {
                 writeln!(out, "\nTo finish the rollback:")?;
             }

@@ -130,7 +130,7 @@ impl PlacementAdvice {
                 .collect();
             warnings.push(format!(
                 "the moves may add latency to {}. Requests that depend mainly on these calls may \
-                 get slower. `move --probe SERVICE/PATH` detects this and rolls back.",
+                 get slower. `move --probe SERVICE/PATH` rolls back if the entry's users do, and reports other callers.",
                 edges.join(", ")
             ));
         }

@@ -82,7 +82,7 @@ fn store(text: &str, files: &mut Vec<File>) -> io::Result<String> {
 }
 
 fn config(url: &str, credentials: &Credentials, files: &mut Vec<File>) -> io::Result<String> {
-    let mut config = option("url", url);
+    let mut config = named_url(url, credentials).unwrap_or_else(|| option("url", url));
     // A proxy from the environment cannot reach a port that `kubectl port-forward` has opened.
     if let Ok(uri) = url.parse::<Uri>()
         && matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"))
@@ -101,6 +101,17 @@ fn config(url: &str, credentials: &Credentials, files: &mut Vec<File>) -> io::Re
         config += &option("key", &store(key, files)?);
     }
     Ok(config)
+}
+
+/// Returns the options that connect to `url`, but check the certificate against the `Host` header.
+fn named_url(url: &str, credentials: &Credentials) -> Option<String> {
+    let name = credentials.headers.get("host")?.to_str().ok()?;
+    let uri: Uri = url.parse().ok().filter(|_| url.starts_with("https://"))?;
+    let target = format!("::{}:{}", uri.host()?, uri.port_u16().unwrap_or(443));
+    Some(
+        option("url", &format!("https://{name}{}", uri.path_and_query()?))
+            + &option("connect-to", &target),
+    )
 }
 
 fn option(name: &str, value: &str) -> String {

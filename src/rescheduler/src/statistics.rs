@@ -26,6 +26,29 @@ impl Moments {
         self.squares += other.squares;
     }
 
+    /// Returns the summary of `count` values with the same distribution, or of zeros if it is empty.
+    pub(crate) fn with_count(self, count: f64) -> Self {
+        let factor = if self.is_empty() {
+            0.0
+        } else {
+            count / self.count
+        };
+        Self {
+            count,
+            sum: self.sum * factor,
+            squares: self.squares * factor,
+        }
+    }
+
+    /// Returns the summary after `offset` is added to each value.
+    pub(crate) fn shifted(self, offset: f64) -> Self {
+        Self {
+            count: self.count,
+            sum: self.sum + self.count * offset,
+            squares: self.squares + offset * (2.0 * self.sum + self.count * offset),
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.count <= 0.0
     }
@@ -72,6 +95,14 @@ pub(crate) fn log_likelihood_ratio(failed: f64, good: f64, probability: f64) -> 
         .filter(|(count, _)| *count > 0.0)
         .map(|(count, share)| count * (count / (failed + good) / share).ln())
         .sum()
+}
+
+/// Returns the standard score of the difference between two shares, by the G-test. Each side gives
+/// the numbers of cases with and without a property.
+pub(crate) fn share_score(sides: [[f64; 2]; 2]) -> f64 {
+    let share = (sides[0][0] + sides[1][0]) / sides.as_flattened().iter().sum::<f64>();
+    let ratios = sides.map(|[with, without]| log_likelihood_ratio(with, without, share));
+    (2.0 * (ratios[0] + ratios[1])).max(0.0).sqrt()
 }
 
 #[cfg(test)]

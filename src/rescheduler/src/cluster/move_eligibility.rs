@@ -90,9 +90,7 @@ pub enum MoveBlocker {
          {0}"
     )]
     Undrainable(DrainBlocker),
-    #[error(
-        "a move would run two copies of the only replica, whereas its rollout does not"
-    )]
+    #[error("a move would run two copies of the only replica, whereas its rollout does not")]
     Overlap,
     #[error("a move would lose {0}")]
     LocalData(LocalData),

@@ -194,7 +194,7 @@ impl<'a> RoundPlanner<'a> {
             (None, Some(_)) => ("EntryFailing", "all requests to the entry point fail"),
             (None, None) => (
                 "NoResponseTimes",
-                "response times are unknown; set entry.probe, or use a service mesh that reports \
+                "response times are unknown; set a working probe in entry.probes, or use a service mesh that reports \
                  response times",
             ),
         };

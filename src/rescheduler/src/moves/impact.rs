@@ -97,13 +97,7 @@ impl fmt::Display for MoveImpact {
             }
         }
         if self.may_lose_requests {
-            f.write_str(" As in its rollout, requests may fail while the old pod exits.")?;
-        }
-        if self.lacks_overlap() {
-            write!(
-                f,
-                " A preStop hook prevents that, and so does draining, which needs the annotation {OVERLAP}."
-            )?;
+            f.write_str(" As in its rollout, requests may fail.")?;
         }
         if let Some(server) = &self.unknown_delay {
             write!(f, " It calls {server}.")?;

@@ -89,12 +89,18 @@ impl ProbeRequest {
                     short(&self.credentials.redact(&target), 100)
                 )
             }
-            (None, None) => short(
-                &self
-                    .credentials
-                    .redact(String::from_utf8_lossy(&response.body).trim()),
-                200,
-            ),
+            (None, None) => {
+                let body = String::from_utf8_lossy(&response.body);
+                // The API server's proxy reports a failed connection as a `Status` object.
+                let object: serde_json::Value =
+                    longhaul_core::json::from_str(&body).unwrap_or_default();
+                short(
+                    &self
+                        .credentials
+                        .redact(object["message"].as_str().unwrap_or(body.trim())),
+                    200,
+                )
+            }
         };
         let why = format!("status {status} {detail}");
         Err(if status < 500 {

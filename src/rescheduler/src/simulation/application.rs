@@ -166,10 +166,8 @@ impl Cluster {
             } else if self.scenario.has_samples {
                 let samples = &mut edge.samples;
                 samples.response_ms = Moments::repeated(second.mean_ms, 8.0);
-                samples.response_bytes = Moments::repeated(PAGE_BYTES, 8.0 * (1.0 - failures));
-                samples
-                    .response_bytes
-                    .add(Moments::repeated(ERROR_BYTES, 8.0 * failures));
+                samples.add_responses(PAGE_BYTES, 8.0 * (1.0 - failures));
+                samples.add_responses(ERROR_BYTES, 8.0 * failures);
             }
             total.add(&edge);
         }

@@ -74,13 +74,29 @@ pub(crate) struct CallSamples {
     pub(crate) response_ms: Moments,
     #[serde(skip_serializing_if = "Moments::is_empty")]
     pub(crate) response_bytes: Moments,
+    /// The numbers of those responses below each of [`Self::SHORT_BYTES`].
+    pub(crate) short_responses: [f64; 4],
 }
 
 impl CallSamples {
+    /// Sizes that separate typical error responses from pages.
+    pub(crate) const SHORT_BYTES: [f64; 4] = [128.0, 256.0, 512.0, 1_024.0];
+
+    pub(crate) fn add_responses(&mut self, bytes: f64, count: f64) {
+        self.response_bytes.add(Moments::repeated(bytes, count));
+        for (short, limit) in self.short_responses.iter_mut().zip(Self::SHORT_BYTES) {
+            if bytes < limit {
+                *short += count;
+            }
+        }
+    }
     pub(crate) fn add(&mut self, other: &Self) {
         self.round_trip_ms.add(other.round_trip_ms);
         self.response_ms.add(other.response_ms);
         self.response_bytes.add(other.response_bytes);
+        for (short, more) in self.short_responses.iter_mut().zip(other.short_responses) {
+            *short += more;
+        }
     }
 
     pub(super) fn without_responses(self) -> Self {

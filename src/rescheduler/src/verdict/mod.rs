@@ -6,6 +6,7 @@
 
 mod evidence;
 mod probe_measurement;
+mod response_sizes;
 mod response_stats;
 pub(crate) mod serde_percentage;
 #[cfg(test)]
@@ -130,13 +131,40 @@ impl RoundComparison<'_> {
         match self.after.reach(workload, to) {
             Reach::Reached => None,
             Reach::Missed => Some(format!(
-                "no probe reaches {workload} on {to} (add one whose path calls it)"
+                "no probe reaches {workload} on {to} (add one whose path calls it, unless connections stay with other replicas)"
             )),
+            Reach::Unclear if self.has_probe_followed(moved) => None,
             Reach::Unclear => Some(format!(
-                "the traffic does not show whether a probe reaches {workload} on {to}"
+                "the traffic does not show whether a probe reaches {workload} on {to} (use a longer window, or make one move at a time)"
             )),
         }
     }
+
+    /// Returns `true` if the only move made a probe faster by most of the distance moved. This shows
+    /// that the probe reaches the pod even if the users' calls are too many to count those of probes.
+    fn has_probe_followed(&self, moved: &WorkloadCheckpoint) -> bool {
+        let distance = self
+            .delays
+            .filter(|_| self.moves.len() == 1)
+            .and_then(|delays| round_trip_ms(delays, [&moved.from, &moved.to]));
+        self.before.probes.iter().any(|(name, before)| {
+            self.after
+                .probes
+                .get(name)
+                .zip(distance)
+                .is_some_and(|(after, ms)| {
+                    let [old, new] = [before, after]
+                        .map(|probe| MeasurementWindow::from_responses(probe.capped));
+                    before.capped.mean_ms - after.capped.mean_ms > ms / 2.0
+                        && judge(new, old, self.limits).0 == RollbackVerdict::Slower
+                })
+        })
+    }
+}
+
+fn round_trip_ms(delays: &DelayMatrix, nodes: [&String; 2]) -> Option<f64> {
+    let [from, to] = nodes.map(|node| delays.names().iter().position(|name| name.as_str() == node));
+    Some(delays.round_trip(from?, to?).as_millis_f64())
 }
 
 /// Returns the worst verdict. Its description starts with the reasons for it.

@@ -6,12 +6,15 @@ use longhaul_core::units::Span;
 use longhaul_policies::placement::trade::rescheduling_trigger::Seen;
 
 use super::serde_percentage;
-use crate::statistics::log_likelihood_ratio;
+use crate::statistics::{Moments, log_likelihood_ratio, share_score};
 use crate::traffic::TrafficEdge;
 
 /// The standard score from which a deterioration counts as harm. A round has several such tests,
 /// which together may undo at most 1 % of harmless rounds.
 const HARM_SCORE: f64 = 3.3;
+
+/// The score that suffices if the mean has doubled. Requests that hang also inflate the variance.
+const DOUBLING_SCORE: f64 = 2.5;
 
 /// The standard score from which a deterioration rules out `Kept`.
 pub(super) const DOUBT_SCORE: f64 = 2.0;
@@ -76,8 +79,11 @@ impl ResponseStats {
     /// Like [`Self::from_edge`], but also accepts the times sampled from sockets, which cannot tell
     /// a failure from a success.
     pub(crate) fn from_any_times(edge: &TrafficEdge) -> Option<Self> {
-        let times = edge.samples.response_ms;
-        let sampled = times
+        Self::from_edge(edge).or(Self::from_times(edge.samples.response_ms))
+    }
+
+    pub(super) fn from_times(times: Moments) -> Option<Self> {
+        times
             .mean()
             .filter(|_| times.count >= MIN_SAMPLES)
             .map(|mean_ms| Self {
@@ -85,8 +91,7 @@ impl ResponseStats {
                 failed: 0.0,
                 mean_ms,
                 deviation_ms: times.variance().sqrt(),
-            });
-        Self::from_edge(edge).or(sampled)
+            })
     }
 
     /// Combines the results of several probes. Each has the same weight in the mean, however often
@@ -99,14 +104,6 @@ impl ResponseStats {
             mean_ms: parts.iter().map(|part| part.mean_ms / answered).sum(),
             deviation_ms: parts.iter().map(|part| part.deviation_ms / answered).sum(),
         })
-    }
-
-    /// Returns the standard score of the difference between two shares of failures, by the G-test.
-    fn failure_score(self, other: Self) -> f64 {
-        let failed = self.failed + other.failed;
-        let share = failed / (failed + self.good + other.good);
-        let ratios = [self, other].map(|side| log_likelihood_ratio(side.failed, side.good, share));
-        (2.0 * (ratios[0] + ratios[1])).max(0.0).sqrt()
     }
 
     pub(crate) fn failure_share(self) -> f64 {
@@ -219,7 +216,12 @@ pub(crate) fn judge(
     let new = after.responses;
     let rise = new.mean_ms - old.mean_ms;
     let is_slower = old.good > 0.0 && rise > RESOLUTION_MS.max(limits.worse * old.mean_ms);
-    let is_certain = rise > HARM_SCORE * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
+    let score = if rise > old.mean_ms {
+        DOUBLING_SCORE
+    } else {
+        HARM_SCORE
+    };
+    let is_certain = rise > score * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
     let fails_more = new.failure_share() - old.failure_share() > limits.errors;
     let failures = format!(
         "from {:.1} to {:.1} %",
@@ -239,7 +241,7 @@ pub(crate) fn judge(
     };
     let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + limits.worse));
     let failure_score = if fails_more {
-        new.failure_score(old)
+        share_score([old, new].map(|side| [side.failed, side.good]))
     } else {
         0.0
     };

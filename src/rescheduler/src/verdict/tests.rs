@@ -141,3 +141,35 @@ fn longer_round_trips_are_harmful_without_any_probe() {
         "{why}"
     );
 }
+
+#[test]
+fn slower_calls_count_where_the_entry_shows_nothing() {
+    for (caller, expected) in [
+        ("front", RollbackVerdict::Slower),
+        ("node:n3", RollbackVerdict::Inconclusive),
+    ] {
+        let [before, after] = [1.0, 200.0].map(|ms| {
+            let mut edges = traffic(&format!("node:n1,front,,,60\n{caller},cart,,,60"));
+            for (_, edge) in edges
+                .edges
+                .iter_mut()
+                .filter(|((_, to), _)| to.local() == Some("cart"))
+            {
+                edge.samples.response_ms = crate::statistics::Moments::repeated(ms, 20.0);
+            }
+            let mut evidence = Evidence::default();
+            evidence.add_traffic(&shop(), &edges, &["front".to_owned()]);
+            evidence
+        });
+        let delays = delays(3, |_, _| 20_000);
+        let (verdict, why) = RoundComparison {
+            delays: Some(&delays),
+            ..comparison(&before, &after)
+        }
+        .judge();
+        assert!(
+            verdict == expected && why.contains(&format!("the calls of {caller}")),
+            "{why}"
+        );
+    }
+}

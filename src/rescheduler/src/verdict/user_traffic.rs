@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_matrix::DelayMatrix;
 
-use super::response_stats::{DOUBT_SCORE, MIN_SAMPLES, RESOLUTION_MS};
-use super::{Finding, ResponseStats, RollbackVerdict, RoundComparison};
+use super::response_stats::RESOLUTION_MS;
+use super::{Finding, ResponseStats, RollbackVerdict, RoundComparison, response_sizes};
 use crate::cluster::ClusterSnapshot;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::recommend::CostScale;
 use crate::statistics::Moments;
-use crate::traffic::{TrafficEndpoint, TrafficGraph};
+use crate::traffic::{CallSamples, TrafficEndpoint, TrafficGraph};
 use crate::workload_locations::WorkloadLocations;
 
 /// The number of paths that a `Rescheduler`'s status stores.
@@ -20,10 +20,6 @@ const MAX_STORED_PATHS: usize = 300;
 
 /// Relative changes below this are within the error of counting.
 const NEGLIGIBLE: f64 = 0.02;
-
-/// The relative fall in the size of responses, and its standard score, that indicate error pages.
-const ERROR_SHRINKAGE: f64 = 0.25;
-const ERROR_SCORE: f64 = 4.0;
 
 /// The factor by which requests, or the responses on an edge, may fall without raising doubt.
 const MAX_FALL: f64 = 3.0;
@@ -46,6 +42,9 @@ struct CallPath {
     /// The round trip as the sockets measured it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     measured_ms: Option<f64>,
+    /// The times that the callee took to respond.
+    #[serde(default, skip_serializing_if = "Moments::is_empty")]
+    response_ms: Moments,
 }
 
 impl CallPath {
@@ -56,14 +55,9 @@ impl CallPath {
     }
 
     fn round_trip_ms(&self, delays: Option<&DelayMatrix>) -> Option<f64> {
-        let known = delays.and_then(|delays| {
-            let [from, to] = self
-                .nodes
-                .each_ref()
-                .map(|node| delays.names().iter().position(|name| name.as_str() == node));
-            Some(delays.round_trip(from?, to?).as_millis_f64())
-        });
-        known.or(self.measured_ms)
+        delays
+            .and_then(|delays| super::round_trip_ms(delays, self.nodes.each_ref()))
+            .or(self.measured_ms)
     }
 
     /// Returns the path that these calls would take without the moves.
@@ -97,7 +91,7 @@ pub(super) struct UserTraffic {
     responses: Option<ResponseStats>,
     /// True if `responses` comes from a mesh, and so includes failures.
     pub(super) has_failures: bool,
-    response_bytes: Moments,
+    samples: CallSamples,
 }
 
 impl UserTraffic {
@@ -124,6 +118,7 @@ impl UserTraffic {
                     least_round_trips: (calls.low + handshakes) / requests,
                     response_bytes: part.response.unwrap_or_default() / requests,
                     measured_ms: part.samples.round_trip_ms.mean(),
+                    response_ms: part.samples.response_ms,
                 });
             }
         }
@@ -137,7 +132,7 @@ impl UserTraffic {
             is_truncated: false,
             responses: ResponseStats::from_any_times(&arriving),
             has_failures: ResponseStats::from_edge(&arriving).is_some(),
-            response_bytes: arriving.samples.response_bytes,
+            samples: arriving.samples,
         }
     }
 
@@ -184,14 +179,67 @@ impl UserTraffic {
         } else {
             let remark = "the users' own response times could not be sampled";
             findings.push((RollbackVerdict::Kept, remark.to_owned()));
+            // Without the callees' times, a longer way to them may be the price of a shorter one beyond.
+            let is_timed = |entry: &&String| {
+                self.paths
+                    .iter()
+                    .chain(&after.paths)
+                    .all(|path| path.ends[0] != **entry || !path.response_ms.is_empty())
+            };
+            findings.extend(
+                self.entries
+                    .iter()
+                    .filter(is_timed)
+                    .filter_map(|entry| self.compare_waits(after, entry, round)),
+            );
         }
-        findings.extend(self.compare_sizes(after));
+        // The gain of most users may have been chosen at the cost of these, so the pods stay.
+        for caller in self.other_clients() {
+            let loss = self
+                .compare_waits(after, caller, round)
+                .filter(|(verdict, _)| verdict.is_harmful());
+            findings.extend(loss.map(|(_, why)| (RollbackVerdict::Inconclusive, why)));
+        }
+        findings.extend(response_sizes::compare(&self.samples, &after.samples));
         if self.requests.min(after.requests) >= MIN_CALLS {
             findings.extend(self.compare_round_trips(after, round));
             let doubts = self.missing_responses(after, round.moves).into_iter();
             findings.extend(doubts.map(|why| (RollbackVerdict::Inconclusive, why)));
         }
         findings
+    }
+
+    /// Returns the callers whose requests start outside the application and bypass its entries.
+    fn other_clients(&self) -> BTreeSet<&str> {
+        let called: BTreeSet<_> = self.paths.iter().map(|path| &path.ends[1]).collect();
+        let bypassing = self.paths.iter().filter(|path| {
+            !called.contains(&path.ends[0])
+                && !path.ends.iter().any(|end| self.entries.contains(end))
+        });
+        bypassing.map(|path| path.ends[0].as_str()).collect()
+    }
+
+    /// Compares the times that `caller` waits for a call: the round trip, and the callee's time if
+    /// that was sampled. Each path has the weight of its calls.
+    fn compare_waits(
+        &self,
+        after: &Self,
+        caller: &str,
+        round: &RoundComparison<'_>,
+    ) -> Option<Finding> {
+        let [old, new] = [self, after].map(|side| {
+            let mut waits = Moments::default();
+            for (path, ms) in side
+                .timed_paths(round)
+                .filter(|(path, _)| path.ends[0] == caller)
+            {
+                let calls = path.least_round_trips * side.requests;
+                waits.add(path.response_ms.with_count(calls).shifted(ms));
+            }
+            ResponseStats::from_times(waits)
+        });
+        let (verdict, change) = round.compare_responses(old?, new?);
+        Some((verdict, format!("for the calls of {caller}, {change}")))
     }
 
     /// Returns the paths whose round trip is known, with that time. The way from unknown callers
@@ -242,8 +290,13 @@ impl UserTraffic {
         }
         let worse = round.limits.worse;
         let sampling_error = 3.0 / self.requests.min(after.requests).sqrt();
+        let is_exact = self
+            .paths
+            .iter()
+            .all(|path| path.round_trips - path.least_round_trips < NEGLIGIBLE);
+        let bound = if is_exact { "" } else { "the upper bound of " };
         let change = format!(
-            "round trips per request to {} went from {old:.1} to {new:.1} ms",
+            "{bound}round trips per request to {} went from {old:.1} to {new:.1} ms",
             self.entries.join(", ")
         );
         let has_times = self.responses.and(after.responses).is_some();
@@ -274,32 +327,6 @@ impl UserTraffic {
                 (RollbackVerdict::Kept, change)
             },
         )
-    }
-
-    /// Looks for error pages, since sockets show the size of a response but not its status.
-    fn compare_sizes(&self, after: &Self) -> Option<Finding> {
-        let before = self.response_bytes;
-        let after = after.response_bytes;
-        let old = before.mean().filter(|_| before.count >= MIN_SAMPLES)?;
-        let new = after.mean().filter(|_| after.count >= MIN_SAMPLES)?;
-        let shrinkage = 1.0 - new / old;
-        let score = after.rise_score(before).abs();
-        let was_constant = before.variance().sqrt() < NEGLIGIBLE * old;
-        let verdict = if shrinkage > ERROR_SHRINKAGE && score > ERROR_SCORE {
-            RollbackVerdict::Failing
-        } else if shrinkage > ERROR_SHRINKAGE
-            || (shrinkage.abs() > 2.0 * NEGLIGIBLE && (was_constant || score > DOUBT_SCORE))
-        {
-            RollbackVerdict::Inconclusive
-        } else {
-            return None;
-        };
-        Some((
-            verdict,
-            format!(
-                "the users' responses went from {old:.0} to {new:.0} bytes, which suggests errors"
-            ),
-        ))
     }
 
     /// Describes the responses that have nearly stopped, as they do when calls fail or hang.

@@ -160,7 +160,7 @@ impl SocketTracker {
             let time = entry.take_response_time(socket, sent > 0, is_closed);
             samples.response_ms = time.iter().map(|time| time.as_secs_f64() * 1e3).collect();
             if sent > 0 && (calls > 0 || time.is_some()) {
-                samples.response_bytes = Moments::repeated(sent as f64 / calls.max(1) as f64, 1.0);
+                samples.add_responses(sent as f64 / calls.max(1) as f64, 1.0);
             }
             ((socket.local, socket.port), socket.peer, received, sent)
         };
