@@ -12,6 +12,9 @@ const ERROR_SCORE: f64 = 4.0;
 /// The score from which more short responses rule out `Kept`. It allows for four comparisons.
 const SHORT_SCORE: f64 = 2.4;
 
+/// The score from which short responses are errors, if there were almost none before.
+const APPEARANCE_SCORE: f64 = 2.7;
+
 /// Relative changes below this are within the variation of headers.
 const NEGLIGIBLE: f64 = 0.02;
 
@@ -60,7 +63,7 @@ fn compare_short(before: &CallSamples, after: &CallSamples, class: usize) -> Opt
     {
         return None;
     }
-    let verdict = if old < NEGLIGIBLE && score > ERROR_SCORE {
+    let verdict = if old < NEGLIGIBLE && score > APPEARANCE_SCORE {
         RollbackVerdict::Failing
     } else {
         RollbackVerdict::Inconclusive
@@ -68,7 +71,7 @@ fn compare_short(before: &CallSamples, after: &CallSamples, class: usize) -> Opt
     Some((
         verdict,
         format!(
-            "the users' responses of under {limit} bytes went from {:.0} to {:.0} %",
+            "the users' sampled responses of under {limit} bytes went from {:.0} to {:.0} %",
             100.0 * old,
             100.0 * new
         ),

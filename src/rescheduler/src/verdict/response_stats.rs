@@ -16,6 +16,12 @@ const HARM_SCORE: f64 = 3.3;
 /// The score that suffices if the mean has doubled. Requests that hang also inflate the variance.
 const DOUBLING_SCORE: f64 = 2.5;
 
+/// The rise in the share of failures, and their number, for which a lower score suffices. A short
+/// baseline could otherwise never show such harm, and rare failures cannot imitate it.
+const SEVERE_RISE: f64 = 0.2;
+const SEVERE_FAILURES: f64 = 10.0;
+const SEVERE_SCORE: f64 = 1.65;
+
 /// The standard score from which a deterioration rules out `Kept`.
 pub(super) const DOUBT_SCORE: f64 = 2.0;
 
@@ -245,7 +251,9 @@ pub(crate) fn judge(
     } else {
         0.0
     };
-    if failure_score > HARM_SCORE {
+    let is_severe =
+        new.failure_share() - old.failure_share() > SEVERE_RISE && new.failed >= SEVERE_FAILURES;
+    if failure_score > if is_severe { SEVERE_SCORE } else { HARM_SCORE } {
         (RollbackVerdict::Failing, change)
     } else if !is_slower && failure_score <= DOUBT_SCORE && old.good.min(new.good) > 0.0 {
         (RollbackVerdict::Kept, change)

@@ -31,6 +31,8 @@ struct TrackedSocket {
     dump: u64,
     /// The value of `segments_in` at the last sample of a response.
     sampled_at: u64,
+    /// The calls and sent bytes whose mean size has not been sampled, as a response was outstanding.
+    unsampled: [u64; 2],
     /// The calls since the last dump.
     recent_calls: u64,
 }
@@ -48,9 +50,8 @@ impl TrackedSocket {
         if self.sampled_at == self.segments_in {
             return None;
         }
-        if is_closed && self.segments_in > self.segments_out {
-            let is_waiting = self.segments_out == 0 || times.since_sent > times.since_received;
-            return Some(times.since_received).filter(|wait| is_waiting && *wait >= MIN_TIMEOUT);
+        if is_closed && (self.segments_out == 0 || times.since_sent > times.since_received) {
+            return Some(times.since_received).filter(|wait| *wait >= MIN_TIMEOUT);
         }
         // TLS ends a connection with data that is no response.
         if !is_answered || (is_closed && self.segments_in > 1) {
@@ -159,8 +160,11 @@ impl SocketTracker {
         } else {
             let time = entry.take_response_time(socket, sent > 0, is_closed);
             samples.response_ms = time.iter().map(|time| time.as_secs_f64() * 1e3).collect();
-            if sent > 0 && (calls > 0 || time.is_some()) {
-                samples.add_responses(sent as f64 / calls.max(1) as f64, 1.0);
+            entry.unsampled = [entry.unsampled[0] + calls, entry.unsampled[1] + sent];
+            let is_answered = socket.times.since_sent <= socket.times.since_received;
+            if is_answered && !entry.unsampled.contains(&0) {
+                let [calls, bytes] = std::mem::take(&mut entry.unsampled);
+                samples.add_responses(bytes as f64 / calls as f64, 1.0);
             }
             ((socket.local, socket.port), socket.peer, received, sent)
         };
@@ -246,6 +250,25 @@ mod tests {
         assert_eq!([outgoing.calls, outgoing.request], [1_000, 5_000_000]);
         assert_eq!(outgoing.samples.round_trip_ms.mean(), Some(7.0));
         assert!(ledger.entries.is_empty());
+    }
+
+    #[test]
+    fn outstanding_request_distorts_no_size_and_counts_when_abandoned() {
+        let mut tracker = SocketTracker::default();
+        let mut flows = FlowTable::default();
+        let waiting = |answered| {
+            let mut socket = socket(1, 80, answered);
+            socket.counters.segments_in += 1;
+            socket.times.since_sent = Duration::from_secs(4);
+            socket.times.since_received = Duration::from_secs(3);
+            socket
+        };
+        tracker.record_dump(&[socket(0, 80, 0), waiting(1)], &mut flows);
+        tracker.record_dump(&[socket(1, 80, 3)], &mut flows);
+        tracker.record_closed(&waiting(3), &mut flows);
+        let samples = Vec::from_iter(flows.amounts)[0].1.samples;
+        assert_eq!(samples.response_bytes, Moments::repeated(5_000.0, 1.0));
+        assert_eq!(samples.response_ms, Moments::from_iter([40.0, 3_000.0]));
     }
 
     #[test]
