@@ -24,16 +24,17 @@ use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::ci::{
     ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LabUnderTest,
-    remove_earlier,
+    lost_environment, remove_earlier,
 };
 use longhaul_testbed::containers::compose::NO_REGION;
-use longhaul_testbed::containers::{ComposeCli, ComposeFiles};
+use longhaul_testbed::containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_testbed::lab::temporary_name;
 use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
 use longhaul_testbed::verification::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
-const COMPOSE_OPTIONS: [&str; 11] = [
+const COMPOSE_OPTIONS: [&str; 12] = [
+    "no_compose",
     "compose",
     "project",
     "profile",
@@ -67,6 +68,9 @@ pub(super) struct CiArgs {
     /// Compose file; may be given several times [default: the files that Compose finds]
     #[arg(long, value_name = "FILE")]
     compose: Vec<PathBuf>,
+    /// Start no project, as the test starts all containers [default: if there is no Compose file]
+    #[arg(long, conflicts_with_all = ["compose", "profile", "build"])]
+    no_compose: bool,
     /// Name of the Compose project [default: the name that Compose uses]
     #[arg(long, value_name = "NAME")]
     project: Option<String>,
@@ -95,7 +99,7 @@ pub(super) struct CiArgs {
     /// no delay
     #[arg(long, value_name = "REGION")]
     host_region: Option<String>,
-    /// Region for services that have no `longhaul.region` label
+    /// Region for services, and containers that the test starts, without a `longhaul.region` label
     #[arg(long, value_name = "REGION")]
     default_region: Option<String>,
     #[command(flatten)]
@@ -108,6 +112,9 @@ pub(super) struct CiArgs {
     /// applies
     #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
     tolerance: ToleranceArg,
+    /// Fail if a partition or a `set` affects no packet
+    #[arg(long)]
+    require_traffic: bool,
     /// Stop the command after this time
     #[arg(long, value_name = "DURATION", value_parser = parse_stay)]
     timeout: Option<Duration>,
@@ -153,6 +160,10 @@ fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
     let file = args.lab.as_ref().or(args.matrix.as_ref());
     let file = file.context("no delay matrix was given; use --matrix or --lab")?;
     ensure!(file.exists(), "{}: no such file", file.display());
+    if let Some(warning) = lost_environment() {
+        writeln!(terminal::errors(), "warning: {warning}")?;
+        results.warnings.push(warning);
+    }
     check_program(Path::new(&args.command[0]))?;
     results.timeline = args
         .timeline
@@ -196,11 +207,24 @@ fn run_in_project(
     input: &MatrixInputArgs,
     results: &mut JobResults,
 ) -> anyhow::Result<u8> {
-    let mut compose = ComposeCli::find(&ComposeFiles {
+    let socket = JobSocket::create().context("cannot create the job's socket")?;
+    let files = ComposeFiles {
         files: args.compose.clone(),
         project: args.project.clone(),
         profiles: args.profile.clone(),
-    })?;
+        variables: socket.variables(),
+    };
+    let has_no_file =
+        args.no_compose || (files.are_absent() && args.profile.is_empty() && !args.build);
+    let mut compose = if has_no_file {
+        writeln!(
+            terminal::errors(),
+            "note: without a Compose file, only the containers that the test starts are delayed"
+        )?;
+        ComposeCli::without_files(args.project.clone().unwrap_or_else(temporary_name))
+    } else {
+        ComposeCli::find(&files)?
+    };
     results.project = Some(compose.project.clone());
     for service in compose
         .services
@@ -221,7 +245,22 @@ fn run_in_project(
             region: Some(region.clone()),
         });
     }
-    let has_regions = members.iter().any(|member| member.region.is_some());
+    // The containers that the test starts may have this region even if no service has it.
+    if let Some(region) = args
+        .default_region
+        .as_ref()
+        .filter(|region| *region != NO_REGION)
+        && members
+            .iter()
+            .all(|member| member.region.as_ref() != Some(region))
+    {
+        members.push(LookupNode {
+            name: "default-region".parse()?,
+            service: None,
+            region: Some(region.clone()),
+        });
+    }
+    let has_regions = has_no_file || members.iter().any(|member| member.region.is_some());
     let with_regions = has_regions.then_some(&members[..]);
     let table = input.table_for(with_regions)?.unshared();
     hold::print_events(table.unshared_note().map(MonitorEvent::Note));
@@ -242,8 +281,9 @@ fn run_in_project(
         build: args.build,
         keep: args.keep,
         volumes: args.volumes,
+        test: args.command.clone(),
     };
-    let mut subject = ComposeUnderTest::claim(compose, options)?;
+    let mut subject = ComposeUnderTest::claim(compose, options, socket)?;
     Ok(Job::new(&config, &mut subject, &console, results).run()?)
 }
 
@@ -270,6 +310,7 @@ fn read_config(
         delays,
         tolerance: args.tolerance.0,
         is_interval_fixed: args.probes.interval_is_given(),
+        requires_traffic: args.require_traffic,
         timeout: args.timeout,
         wait_timeout: args.wait_timeout,
     })

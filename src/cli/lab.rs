@@ -89,15 +89,9 @@ Examples:
 Without --client, connections originate on the target node itself, so no delay or partition applies
 to them. Forwarding continues until Ctrl-C, or until the lab stops.")]
     Forward(ForwardArgs),
-    /// Reset the TCP connections to a node, and refuse new ones
-    #[command(after_help = "\
-Examples:
-  longhaul lab reject paris:80
-  longhaul lab reject paris --client tokyo
-
-To accept connections again, repeat the command with --clear. Resets reach the client after the
-path's delay. UDP, ping and the node's outgoing connections are not affected.")]
-    Reject(super::lab_reject_connections::RejectArgs),
+    /// The former name of `longhaul reject`.
+    #[command(hide = true)]
+    Reject(super::reject::RejectArgs),
     /// List the programs from the lab file, with their log files
     #[command(after_help = "\
 Examples:
@@ -142,7 +136,7 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Capture(args) => super::lab_capture::run(&args),
         LabCommand::Forward(args) => super::lab_forward::run(&args, out),
-        LabCommand::Reject(args) => super::lab_reject_connections::run(&args, out),
+        LabCommand::Reject(args) => super::reject::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
         LabCommand::Control(command) => super::lab_program_control::run(&command, out),
         LabCommand::List(args) => list(&args, out),
@@ -160,7 +154,11 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     };
     if json_instead(&args.json, out, formats::LABS, || {
         let labs: Vec<Value> = labs.iter().map(|lab| document(lab.info())).collect();
-        json!({ "labs": labs })
+        let mut list = json!({ "labs": labs });
+        if let Some(name) = lab::enclosing_lab() {
+            list["enclosing"] = name.into();
+        }
+        list
     })? {
         return Ok(ExitCode::SUCCESS);
     }

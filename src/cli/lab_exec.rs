@@ -36,7 +36,7 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
         .context("expected a program to run after `--`")?;
     let mut command = Command::new(program);
     command.args(arguments);
-    exec::enter_node(
+    let relay = exec::enter_node(
         lab::find_running(args.name.as_deref())?,
         &args.node,
         &mut command,
@@ -47,7 +47,7 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
         .map(UserAccount::find)
         .transpose()
         .context("--user")?;
-    let status = match exec::run_attached(command, account) {
+    let status = match exec::run_attached(command, account, relay) {
         Ok(status) => status,
         Err(error) => {
             writeln!(

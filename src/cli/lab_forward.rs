@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::json_option::JsonOutputArgs;
 use super::shell_completion;
+use super::testbed_selection::{is_in_compose_job, select_local};
 use longhaul_core::{formats, terminal};
 use longhaul_testbed::lab;
 use longhaul_testbed::lab::port_forward::{self, PortForward};
@@ -29,10 +30,41 @@ pub(super) struct ForwardArgs {
 }
 
 pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let from = args.from.as_deref();
+    if args.name.is_none()
+        && is_in_compose_job()
+        && let Some(mut project) = select_local(None)?.connect_to_holder()?
+    {
+        let forwards =
+            port_forward::start_in_project(&mut project, &args.ports, from, print_error)?;
+        announce(
+            args,
+            &project.identity.name,
+            from.or(Some("here")),
+            &forwards,
+            out,
+        )?;
+        // This fails when the job has ended.
+        loop {
+            project.evidence()?;
+            std::thread::sleep(std::time::Duration::from_secs(1));
+        }
+    }
     let mut lab = lab::find_running(args.name.as_deref())?;
     let name = lab.info().name.clone();
-    let from = args.from.as_deref();
     let forwards = port_forward::start(&mut lab, &args.ports, from, print_error)?;
+    announce(args, &name, from, &forwards, out)?;
+    lab.wait_for_end();
+    anyhow::bail!("lab `{name}` has stopped")
+}
+
+fn announce(
+    args: &ForwardArgs,
+    name: &str,
+    from: Option<&str>,
+    forwards: &[PortForward],
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     // One line, as callers read it while this command is still running.
     if !args.json.write_instead_of_text(out, || {
         let ports: Vec<Value> = forwards.iter().map(document).collect();
@@ -44,7 +76,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         let path = from
             .map(|from| format!(", connecting from {from}"))
             .unwrap_or_default();
-        for PortForward { listen, node, port } in &forwards {
+        for PortForward { listen, node, port } in forwards {
             writeln!(out, "forwarding {listen} to port {port} of {node}{path}")?;
         }
         if from.is_none() {
@@ -55,9 +87,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
         writeln!(out, "press Ctrl-C to stop")?;
     }
-    out.flush()?;
-    lab.wait_for_end();
-    anyhow::bail!("lab `{name}` has stopped")
+    Ok(out.flush()?)
 }
 
 fn document(forward: &PortForward) -> Value {

@@ -1,4 +1,4 @@
-//! `longhaul lab kill`, `pause`, `resume` and `restart`: act on the programs of a lab file.
+//! `longhaul lab kill`, `stop`, `pause`, `resume` and `restart`: act on the programs of a lab file.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -19,6 +19,14 @@ Examples:
 Sends SIGKILL to all processes of the program, and waits until they have exited. The program's files
 are kept.")]
     Kill(ProgramControlArgs),
+    /// Shut down a program from the lab file gracefully
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab stop web --on paris
+
+Sends SIGTERM to all processes of the program, and waits up to 30 s until they
+have exited. To stop the whole lab, use `longhaul lab down`.")]
+    Stop(ProgramControlArgs),
     /// Suspend a program from the lab file
     #[command(after_help = "\
 Examples:
@@ -60,6 +68,7 @@ pub(super) fn run(
 ) -> anyhow::Result<ExitCode> {
     let (args, control, done) = match command {
         ProgramControlCommand::Kill(args) => (args, ProgramAction::Kill, "killed"),
+        ProgramControlCommand::Stop(args) => (args, ProgramAction::Stop, "stopped"),
         ProgramControlCommand::Pause(args) => (args, ProgramAction::Pause, "paused"),
         ProgramControlCommand::Resume(args) => (args, ProgramAction::Resume, "resumed"),
         ProgramControlCommand::Restart(args) => (args, ProgramAction::Restart, "restarted"),

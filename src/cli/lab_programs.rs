@@ -48,6 +48,7 @@ pub(super) struct ProgramsSection {
     text: String,
     programs: LabPrograms,
     stem: String,
+    pub(super) note: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -69,12 +70,17 @@ impl ProgramsSection {
             return Ok(None);
         };
         let text = read_text(file)?;
-        let programs = LabPrograms::parse(file, &text, nodes)?;
-        Ok(programs.map(|programs| Self {
+        let Some(mut programs) = LabPrograms::parse(file, &text, nodes)? else {
+            return Ok(None);
+        };
+        let excluded = programs.use_checkout()?;
+        let note = (!excluded.is_empty()).then(|| format!("note: these programs run on copies of the files that they name, as their user may not enter the lab file's folder: {}", excluded.join(", ")));
+        Ok(Some(Self {
             file: file.to_path_buf(),
             text,
             programs,
             stem: input.stem(),
+            note,
         }))
     }
 
@@ -192,7 +198,9 @@ fn supervise(
     let result = detach(&mut status_pipe).and_then(|()| {
         let names: Vec<NodeName> = lab.nodes().iter().map(|node| node.name.clone()).collect();
         let programs = LabPrograms::parse(&request.file, &request.text, &names)?;
-        let programs = programs.context("the lab file defines no programs")?;
+        let mut programs = programs.context("the lab file defines no programs")?;
+        programs.use_checkout()?;
+        lab::watch_connections(folder).context("cannot watch the programs' Unix sockets")?;
         programs.run(lab, nodes, &request.run, folder, Some(socket), &mut || {
             // Closing the pipe lets the parent command continue.
             if let Some(mut status_pipe) = status_pipe.take() {
@@ -251,6 +259,7 @@ pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<E
     for program in programs {
         let state = match (program.state, program.exit_code) {
             (ProgramState::Killed, _) => "killed".to_owned(),
+            (ProgramState::Stopped, Some(code)) => format!("stopped with code {code}"),
             (ProgramState::Paused, _) => "paused".to_owned(),
             (_, None) => "running".to_owned(),
             (_, Some(code)) => format!("exited with code {code}"),

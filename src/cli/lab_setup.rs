@@ -62,6 +62,8 @@ pub(super) fn bring_up(
     files: ProgramFileLifetime,
 ) -> anyhow::Result<(Lab, String, Vec<String>)> {
     let matrix = intended.matrix();
+    let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
+    let nesting = lab::check_nesting(is_for_test)?;
     let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
     let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
@@ -79,6 +81,7 @@ pub(super) fn bring_up(
             mtu: args.mtu.or(intended.mtu()),
             keep_awake,
             line: args.line.choice(),
+            is_for_test,
             ..LabOptions::from_intended(intended)
         },
     )?;
@@ -88,6 +91,7 @@ pub(super) fn bring_up(
     let beyond = intended.beyond_delay();
     let mut notes = Vec::from_iter(beyond.map(|beyond| format!("other impairments: {beyond}")));
     notes.extend(EffectiveTcpSettings::from_lab(name).map(|tcp| format!("TCP: {tcp}")));
+    notes.extend(nesting);
     notes.extend(intended.notes());
     notes.extend(queue_note(intended));
     notes.extend(lab::name_notes());
@@ -111,6 +115,8 @@ pub(super) fn bring_up(
             "the lab's programs have started; their logs are in {} (see `longhaul lab programs`)",
             logs.display()
         ));
+        notes.extend(programs.note);
+        notes.extend(lab.loopback_warnings()?);
     }
     Ok((lab, outcome, notes))
 }

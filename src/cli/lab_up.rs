@@ -129,11 +129,11 @@ fn judge_until_eof(
     // A socket whose peer has died reports an error instead of its end.
     for _ in io::stdin().lock().split(b'\n').map_while(Result::ok) {
         add_findings(&mut judge, &mut findings);
-        report(args, &name, &findings, out)?;
+        report(args, &name, &findings, &judge, out)?;
     }
     add_findings(&mut judge, &mut findings);
     drop(lab);
-    report(args, &name, &findings, out)?;
+    report(args, &name, &findings, &judge, out)?;
     Ok(yes_or_no(findings.is_empty()))
 }
 
@@ -148,15 +148,17 @@ fn report(
     args: &UpArgs,
     name: &str,
     findings: &[String],
+    judge: &LabHealthChecker,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     if !args.json.write_line_instead_of_text(out, || {
         formats::line(
             formats::LAB_FINDINGS,
-            json!({ "lab": name, "findings": findings }),
+            json!({ "lab": name, "findings": findings, "faults": judge.faults(), "blind_spot": judge.blind_spot() }),
         ) + "\n"
     })? {
-        for finding in findings {
+        for line in judge.faults().iter().map(ToString::to_string).chain(judge.blind_spot()) { writeln!(out, "{line}")?; }
+for finding in findings {
             writeln!(out, "FAIL: {finding}")?;
         }
         if findings.is_empty() {

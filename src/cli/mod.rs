@@ -22,7 +22,6 @@ mod lab_forward;
 mod lab_name_args;
 mod lab_program_control;
 mod lab_programs;
-mod lab_reject_connections;
 mod lab_run;
 mod lab_setup;
 mod lab_up;
@@ -42,6 +41,7 @@ mod place;
 mod plan;
 mod policy_try;
 mod process_tree;
+mod reject;
 mod replay;
 mod report;
 mod run;
@@ -122,6 +122,7 @@ enum CliCommand {
     Set(Box<set_impairments::SetArgs>),
     Partition(partition::PartitionArgs),
     Heal(partition::HealArgs),
+    Reject(reject::RejectArgs),
     Replay(replay::ReplayArgs),
     Measure(measure::MeasureArgs),
     Status(status::StatusArgs),
@@ -268,6 +269,7 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Set(args) => set_impairments::run(&args, out),
         CliCommand::Partition(args) => partition::run(&args, out),
         CliCommand::Heal(args) => partition::run_heal(&args, out),
+        CliCommand::Reject(args) => reject::run(&args, out),
         CliCommand::Replay(args) => replay::run(args, out),
         CliCommand::Measure(args) => measure::run(&args, out),
         CliCommand::Status(args) => status::run(&args, out),

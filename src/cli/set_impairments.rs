@@ -83,6 +83,9 @@ pub(super) struct SetArgs {
     /// Undo the changes made with `longhaul set`, and restore the values from the applied file
     #[arg(long, group = "change", conflicts_with_all = RULE_FIELDS.iter().map(|field| field.name).chain(["up", "down", "rtt", "profile", "stay"]))]
     clear: bool,
+    /// Marks a change of a client, which `--clear` with the same tag then undoes alone.
+    #[arg(long, hide = true, conflicts_with_all = ["link", "fail", "repair"])]
+    tag: Option<u64>,
     /// Impairment file that defines the regions used in FROM and TO
     #[arg(long = "region-file", alias = "regions", value_name = "FILE")]
     regions: Option<PathBuf>,
@@ -162,7 +165,15 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     if let Some(code) = args.duration.run_if_timer(&args.target) {
         return code;
     }
-    let changes = args.changes()?;
+    let changes = match args.tag {
+        None => args.changes()?,
+        Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
+        Some(tag) => args
+            .changes()?
+            .into_iter()
+            .map(|change| RuleChange::Tagged(tag, change.into()))
+            .collect(),
+    };
     let mut target = args.target.connect_to_change()?;
     ensure!(
         !args.lacks_names() || is_wrapper(target.nodes()),

@@ -21,7 +21,7 @@ use longhaul_network::intended::{NameScope, PathOverride, Rules};
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::{RowPath, beyond_delay};
 use longhaul_testbed::judgement::{drops_note, link_lines};
-use longhaul_testbed::port::{ConnectPurpose, NodeListing};
+use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, NodeListing};
 
 /// Maximum number of differences per node in the table. The output of `--json` lists all of them.
 const SHOWN_DIFFERENCES: usize = 2;
@@ -71,9 +71,22 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     {
         return Ok(yes_or_no(hold::print(&report, out)?));
     }
-    let mut target = args
-        .target
-        .connect_for(&*selection, ConnectPurpose::Inspect)?;
+    let target = match selection.connect_to_holder()? {
+        Some(target) => target,
+        None => args
+            .target
+            .connect_for(&*selection, ConnectPurpose::Inspect)?,
+    };
+    print(args, target, &activity, out)
+}
+
+fn print(
+    args: &StatusArgs,
+    mut target: ConnectedTestbed,
+    activity: &[String],
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let faults = target.evidence()?.map(|evidence| evidence.faults);
     let NodeListing {
         nodes,
         mut statuses,
@@ -115,6 +128,9 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         let mut status = json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
         add_rules(&rules, &mut status);
         topology.add_to(&mut status);
+        if let Some(faults) = &faults {
+            status["faults"] = json!(faults);
+        }
         if !activity.is_empty() {
             status["activity"] = json!(activity);
         }
@@ -143,6 +159,13 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         &statuses,
     ));
     lines.extend(partition::lines(&rules));
+    lines.extend(
+        faults
+            .iter()
+            .flatten()
+            .filter(|fault| fault.is_active)
+            .map(|fault| format!("so far, {fault}")),
+    );
     lines.extend(overdue);
     lines.extend(survey.kept);
     lines.extend(

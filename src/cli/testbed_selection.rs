@@ -15,7 +15,7 @@ use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::is_impairment_file;
 use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
-use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, compose};
+use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_testbed::hosts::InventorySelection;
 use longhaul_testbed::inventory::{self, Inventory};
 use longhaul_testbed::lab::{LAB_VARIABLE, LabSelector, living};
@@ -28,7 +28,13 @@ type TestbedSelectionResult = anyhow::Result<Option<Box<dyn TestbedSelection>>>;
 /// Selectors for every kind of testbed except labs, which are the default.
 const KINDS: [fn(&RemoteTestbedArgs, &KubeMatrixArgs) -> TestbedSelectionResult; 4] = [
     |args, _| Ok(args.host_list()?.map(|hosts| Box::new(hosts) as _)),
-    |args, _| args.compose_project(),
+    |args, _| {
+        compose_project(
+            &args.compose,
+            args.project.clone(),
+            args.host_region.clone(),
+        )
+    },
     |args, matrix| args.kube.select_pods(matrix),
     |args, matrix| args.kube.select_nodes(matrix),
 ];
@@ -103,7 +109,7 @@ impl TestbedSelectionArgs {
     /// Returns `true` if no testbed is named, and none is running that would be the default.
     pub(super) fn finds_nothing(&self) -> bool {
         let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-        let is_in_job = is_set(LAB_VARIABLE) || is_set(CI_PROJECT_VARIABLE);
+        let is_in_job = is_set(LAB_VARIABLE) || is_in_compose_job();
         !self.is_named() && !is_in_job && living().is_empty() && running_project().is_none()
     }
 
@@ -122,16 +128,7 @@ impl TestbedSelectionArgs {
         if let Some(selection) = self.hosts.select(matrix)? {
             return Ok(selection);
         }
-        let name = self.name.clone();
-        if name.is_none()
-            && (is_in_compose_job() || living().is_empty())
-            && let Some(project) = current_project()?
-        {
-            return Ok(Box::new(
-                ComposeSelector::new(project, None).with_files(ComposeFiles::default()),
-            ));
-        }
-        Ok(Box::new(LabSelector { name }))
+        select_local(self.name.clone())
     }
 
     /// Returns the names of the selected hosts, without connecting to them.
@@ -173,10 +170,43 @@ impl TestbedSelectionArgs {
     }
 }
 
+/// Selects the lab `name`, or else the testbed of the enclosing job, a lab or the current project.
+pub(super) fn select_local(name: Option<String>) -> anyhow::Result<Box<dyn TestbedSelection>> {
+    if name.is_none() && (is_in_compose_job() || living().is_empty()) {
+        if let Some(job) = MountedJob::find() {
+            return Ok(Box::new(job));
+        }
+        if let Some(project) = current_project()? {
+            return Ok(Box::new(
+                ComposeSelector::new(project, None).with_files(ComposeFiles::default()),
+            ));
+        }
+    }
+    Ok(Box::new(LabSelector { name }))
+}
+
+pub(super) fn compose_project(
+    files: &[PathBuf],
+    project: Option<String>,
+    host_region: Option<String>,
+) -> TestbedSelectionResult {
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let files = ComposeFiles {
+        files: files.to_vec(),
+        project,
+        ..ComposeFiles::default()
+    };
+    Ok(Some(Box::new(
+        ComposeSelector::new(files.project_name()?, host_region).with_files(files),
+    )))
+}
+
 /// Returns `true` in the test of a Compose project, where the labs of other jobs are not meant.
-fn is_in_compose_job() -> bool {
+pub(super) fn is_in_compose_job() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    is_set(CI_PROJECT_VARIABLE) && !is_set(LAB_VARIABLE)
+    (is_set(CI_PROJECT_VARIABLE) || MountedJob::find().is_some()) && !is_set(LAB_VARIABLE)
 }
 
 /// Returns the Compose project of the enclosing `longhaul ci`, or else the one running from the
@@ -243,20 +273,6 @@ impl RemoteTestbedArgs {
             inventory,
             push: self.push,
         }))
-    }
-
-    fn compose_project(&self) -> TestbedSelectionResult {
-        if self.compose.is_empty() {
-            return Ok(None);
-        }
-        let files = ComposeFiles {
-            files: self.compose.clone(),
-            project: self.project.clone(),
-            profiles: Vec::new(),
-        };
-        Ok(Some(Box::new(
-            ComposeSelector::new(files.project_name()?, self.host_region.clone()).with_files(files),
-        )))
     }
 
     /// Returns the `--hosts` and `--push` options, each preceded by a space, for a suggested

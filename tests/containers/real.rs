@@ -74,6 +74,30 @@ fn podman_starts_leave_no_gaps() {
 }
 
 #[test]
+fn testcontainers_and_test_services_run_on_the_intended_network() {
+    assert!(include_str!("../../docs/guides/compose.md").contains(include_str!("test_cache.py")));
+    let packages = concat!(env!("CARGO_TARGET_TMPDIR"), "/testcontainers-4.13.2");
+    // The test runs again in namespaces without a network, and finds the packages then.
+    if !fs::exists(packages).unwrap() {
+        let install =
+            "-m pip install --quiet testcontainers==4.13.2 pytest==8.4.2 redis==6.4.0 --target";
+        assert!(
+            Command::new("/usr/bin/python3")
+                .args(install.split(' '))
+                .arg(packages)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    let variables = format!(
+        "SOURCE='{}' PACKAGES='{packages}'\n",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    run_script(&DOCKER, &(variables + include_str!("teams.sh")));
+}
+
+#[test]
 fn only_user_of_ci_changes_rules() {
     run_script(&DOCKER, include_str!("rules.sh"));
 }

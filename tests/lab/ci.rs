@@ -136,3 +136,44 @@ fn timeline_is_played_and_recorded() {
         job.stderr
     );
 }
+
+#[test]
+fn faults_report_their_packets_and_may_require_some() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    let script = "./longhaul set a b --delay +1ms --loss 0%; ping -c 2 -i 0.2 b; ./longhaul partition a; ./longhaul heal";
+    for (option, code, element) in [("", 0, "skipped"), (" --require-traffic", 2, "failure")] {
+        let job = ci(&user, &format!("net.csv --on a{option}"), script, code);
+        let packets: Vec<_> = job.summary["faults"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|fault| &fault["packets"])
+            .collect();
+        assert_eq!(packets, [2, 0], "{}", job.stderr);
+        assert!(
+            job.stderr
+                .contains("warning: `partition between a and all others` met no traffic")
+        );
+        assert!(
+            job.junit.contains("affected 2 packets")
+                && job.junit.contains(&format!("all others\"><{element}")),
+            "{}",
+            job.junit
+        );
+    }
+}
+
+#[test]
+fn node_is_recognised_without_the_environment() {
+    for user in User::all() {
+        write_lab(&user);
+        let script = "env -i ./longhaul partition b; env -i ./longhaul lab run net.csv -- true";
+        let job = ci(&user, "net.csv --on a", script, 2);
+        assert!(
+            job.stdout.contains("paths are cut") && job.stderr.contains("second lab"),
+            "{}",
+            job.stderr
+        );
+    }
+}

@@ -17,13 +17,23 @@ chmod 755 .
 cp -r "$0" clients
 pip() { /usr/bin/python3 -m pip --quiet "$@"; }
 pip wheel --no-deps --wheel-dir wheels clients/python
-pip install --target site wheels/*.whl pytest==8.4.2 pytest-xdist==3.8.0 redis==6.4.0
+pip install --target site wheels/*.whl pytest==8.4.2 pytest-xdist==3.8.0 redis==6.4.0 'psycopg[binary]==3.2.10'
 git init --quiet
 git add clients
 git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit --quiet --message test
 pip install --no-deps --target from-git "git+file://$PWD#subdirectory=clients/python"
 diff -r -x __pycache__ site/pytest_longhaul from-git/pytest_longhaul
 test -e site/pytest_longhaul/py.typed
+
+# The wheel of a release, with a stand-in for the program.
+mkdir -p tree/bin tree/share/doc/longhaul
+touch tree/share/doc/longhaul/copyright tree/share/doc/longhaul/rust.html.gz
+cp /bin/true tree/bin/longhaul
+"$0/../dist/wheel" tree "$(uname -m)" .
+pip install --no-deps --target release ./*.whl
+diff -r -x __pycache__ site/pytest_longhaul release/pytest_longhaul
+find='from pytest_longhaul.command import find_program; print(find_program())'
+cmp /bin/true "$(LONGHAUL= PYTHONPATH=release /usr/bin/python3 -c "$find")"
 "#;
 
 fn succeed(command: &mut Command) -> String {
@@ -47,7 +57,11 @@ fn in_copy(user: &User, client: &str, program: &Path) -> Command {
             .arg(user.folder()),
     );
     let mut command = user.command_for(program);
-    let path = format!("{}:/usr/local/bin:/usr/bin:/bin", user.folder().display());
+    let mut folders = vec![user.folder().to_owned()];
+    folders.extend(["/usr/local/bin", "/usr/bin", "/bin"].map(Into::into));
+    let postgresql = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
+    folders.extend(postgresql.map(|version| version.unwrap().path().join("bin")));
+    let path = std::env::join_paths(folders).unwrap();
     command
         .current_dir(user.folder().join(client))
         .env("PATH", path);
@@ -115,7 +129,13 @@ fn node_example_passes() {
 #[test]
 fn guide_shows_tested_example() {
     let guide = include_str!("../../docs/guides/test-runners.md");
-    for name in ["net.csv", "lab.yaml", "test_redis.py"] {
+    for name in [
+        "net.csv",
+        "lab.yaml",
+        "test_redis.py",
+        "postgresql/lab.yaml",
+        "postgresql/test_postgresql.py",
+    ] {
         let file = fs::read_to_string(format!("{CLIENTS}/python/example/{name}")).unwrap();
         assert!(guide.contains(&file), "{name}");
     }

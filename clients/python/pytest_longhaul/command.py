@@ -1,21 +1,48 @@
 """Runs the `longhaul` command."""
 
 import contextlib
+import functools
+import importlib.metadata
 import json
 import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
+from pathlib import Path
 from typing import Any
+
+JOB_SOCKET = Path("/run/longhaul.sock")
+"""The path at which a container mounts the socket of `longhaul ci`."""
 
 
 class LonghaulError(Exception):
     """A longhaul command failed, or a lab did not behave as its file describes."""
 
 
+@functools.cache
+def _bundled_program() -> str | None:
+    """Returns the program that was installed with this package, even if it is not on PATH."""
+    with contextlib.suppress(importlib.metadata.PackageNotFoundError):
+        for file in importlib.metadata.files("pytest-longhaul") or []:
+            if file.name == "longhaul" and (path := shutil.which(str(file.locate()))):
+                return path
+        # This is the layout of `pip install --target`.
+        return shutil.which(str(Path(__file__).parent.with_name("bin") / "longhaul"))
+    return None
+
+
+def is_supported() -> bool:
+    return sys.platform == "linux"
+
+
 def find_program() -> str:
-    name = os.environ.get("LONGHAUL") or "longhaul"
+    if not is_supported():
+        raise LonghaulError(
+            "longhaul needs Linux; to skip these tests here, use --longhaul-skip-unsupported"
+        )
+    name = os.environ.get("LONGHAUL") or _bundled_program() or "longhaul"
     if path := shutil.which(name):
         return os.path.abspath(path)
     raise LonghaulError(
@@ -23,6 +50,24 @@ def find_program() -> str:
         "repository describes, or set LONGHAUL to its path (the Python package `longhaul` is "
         "unrelated)"
     )
+
+
+@functools.cache
+def _lab_of_this_node(program: str) -> str:
+    done = subprocess.run([program, "lab", "list", "--json"], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise LonghaulError(done.stderr.strip())
+    return str(json.loads(done.stdout).get("enclosing", ""))
+
+
+def enclosing_lab() -> str:
+    """Returns the name of the lab that these tests run with, or an empty string."""
+    return os.environ.get("LONGHAUL_LAB") or _lab_of_this_node(find_program())
+
+
+def is_in_project() -> bool:
+    """Returns whether these tests are those of `longhaul ci` with containers."""
+    return bool(os.environ.get("LONGHAUL_PROJECT")) or JOB_SOCKET.is_socket()
 
 
 class Server:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import secrets
 import subprocess
 from collections.abc import Callable, Iterable
+from typing import Any
 
-from .command import LonghaulError, Server, find_program
+from .command import LonghaulError, Server, enclosing_lab, find_program, is_in_project
 
 Nodes = str | Iterable[str]
 """A node, a region, a pattern such as `db*`, or several of them."""
@@ -17,6 +19,11 @@ LOG_TAIL_BYTES = 4000
 
 open_labs: list[Lab] = []
 """The labs that are checked after each test, whichever fixture opened them."""
+
+new_evidence: list[dict[str, Any]] = []
+"""The records of partitions and changes that the plugin has yet to judge."""
+
+new_warnings: list[str] = []
 
 
 class Fault:
@@ -38,12 +45,13 @@ class Fault:
 
 
 class Lab:
-    """An emulated network with the programs of its file."""
+    """An emulated network with the programs of its file, or the containers of a job."""
 
     def __init__(self, file: str | os.PathLike[str] | None, *options: str) -> None:
         """Starts a lab, with `options` for `longhaul lab up`.
 
-        If `file` is None, uses the running lab that LONGHAUL_LAB names, and leaves it running.
+        If `file` is None, uses the lab or Compose project that the tests run with, and leaves it
+        running.
         """
         self._program = find_program()
         # A copy, so that a test which patches the environment still reaches its lab.
@@ -52,24 +60,32 @@ class Lab:
         self._forwarders: list[Server] = []
         self._ports: dict[tuple[str, str, int], int] = {}
         self._faults: dict[object, list[str]] = {}
-        self._changes: dict[object, tuple[frozenset[tuple[str, str]], list[str]]] = {}
+        self._judged: frozenset[int] = frozenset()
+        self._source = (file and os.path.realpath(file), options)
         self._reported: list[str] = []
+        self.name = outer = enclosing_lab()
+        self._is_project = file is None and not outer and is_in_project()
         if file is not None:
-            if outer := self._env.get("LONGHAUL_LAB"):
+            if outer:
                 raise LonghaulError(
-                    f"these tests run with the lab `{outer}` (LONGHAUL_LAB), which the faults of a "
+                    f"these tests run with the lab `{outer}`, which the faults of a "
                     "second lab would not affect; use the plain fixture `lab`, or run pytest alone"
                 )
             argv = ["lab", "up", os.path.abspath(file), *options, "--json", "--until-eof"]
             self._holder = Server([self._program, *argv], self._env)
             try:
-                self._env["LONGHAUL_LAB"] = self._holder.read()["lab"]
+                started = self._holder.read()
             except BaseException:
                 self._holder.close()
                 raise
-        self.name = self._env.get("LONGHAUL_LAB", "")
-        if not self.name:
-            raise LonghaulError("LONGHAUL_LAB is not set; name a lab file")
+            self._env["LONGHAUL_LAB"] = self.name = started["lab"]
+            new_warnings.extend(note for note in started["notes"] if note.startswith("warning"))
+        elif outer or self._is_project:
+            status = self._status()
+            self.name = outer or status["testbed"]
+            self._judged = frozenset(range(len(status.get("faults", []))))
+        else:
+            raise LonghaulError("LONGHAUL_LAB is not set; name a lab file, or use `longhaul ci`")
         open_labs.append(self)
 
     def port(self, source: str, node: str, port: int) -> int:
@@ -89,6 +105,7 @@ class Lab:
 
     def command(self, node: str, *argv: str | os.PathLike[str]) -> list[str]:
         """Returns the arguments with which `subprocess` runs a program on `node`."""
+        self._require_lab()
         prefix = [self._program, "lab", "exec", f"--name={self.name}", node, "--"]
         return [*prefix, *(os.fspath(argument) for argument in argv)]
 
@@ -110,32 +127,37 @@ class Lab:
         """
         paths = [_join(source), _join(node), *(["--both"] if both else [])]
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
-        result = json.loads(self.call("set", *paths, *options, "--json"))
-        changed = frozenset((path["from"], path["to"]) for path in result["paths"])
-        token = object()
-        self._changes[token] = (changed, options)
+        tag = f"--tag={secrets.randbits(52)}"
+        self.call("set", *paths, *options, tag)
+        return Fault(lambda: self.call("set", "--clear", tag))
 
-        def undo() -> None:
-            del self._changes[token]
-            self.call("set", *paths, "--clear")
-            for other_paths, other_options in list(self._changes.values()):
-                for path in changed & other_paths:
-                    self.call("set", *path, *other_options)
+    def reject(
+        self,
+        node: str,
+        port: int | None = None,
+        *,
+        source: str | None = None,
+        drop_open: bool = False,
+    ) -> Fault:
+        """Resets the TCP connections to `node`, and refuses new ones.
 
-        return Fault(undo)
-
-    def reject(self, node: str, port: int | None = None, *, source: str | None = None) -> Fault:
-        """Resets the TCP connections to `node`, and refuses new ones."""
+        With `drop_open`, the open connections lose all packets instead, and new ones work.
+        """
         target = node if port is None else f"{node}:{port}"
-        argv = ["lab", "reject", target, *_option("from", source)]
+        argv = ["reject", target, *_option("from", source), *(["--drop-open"] if drop_open else [])]
         return self._cause(argv, [*argv, "--clear"])
 
     def kill(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
         """Kills a program of the lab file. Ending the fault starts it again."""
         return self._control(program, on, "kill", "killed", "restart")
 
+    def stop(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
+        """Sends SIGTERM to a program, and waits for its exit. Ending the fault starts it again."""
+        return self._control(program, on, "stop", "stopped", "restart")
+
     def restart(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Starts a program again, and waits until it is ready."""
+        self._require_lab()
         self.call("lab", "restart", program, *_option("on", on))
 
     def pause(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
@@ -144,7 +166,12 @@ class Lab:
 
     def resume(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Continues a paused program."""
+        self._require_lab()
         self.call("lab", "resume", program, *_option("on", on))
+
+    def _require_lab(self) -> None:
+        if self._is_project:
+            raise LonghaulError("only labs run programs; use the container engine's commands")
 
     def _cause(self, start: list[str], end: list[str]) -> Fault:
         """Starts a fault that lasts until the last of all equal faults has ended."""
@@ -162,6 +189,7 @@ class Lab:
         self, program: str, on: Iterable[str] | None, verb: str, state: str, undo_verb: str
     ) -> Fault:
         """Puts a program into `state`. The end affects only instances that this call put there."""
+        self._require_lab()
         before = self._nodes_in_state(program, state)
         self.call("lab", verb, program, *_option("on", on))
         affected = self._nodes_in_state(program, state) - before
@@ -182,6 +210,10 @@ class Lab:
     def call(self, *argv: str) -> str:
         """Runs any longhaul command on this lab, and returns its output."""
         __tracebackhide__ = True
+        return self._call(argv, accepts_no=False)
+
+    def _call(self, argv: tuple[str, ...], *, accepts_no: bool) -> str:
+        __tracebackhide__ = True
         done = subprocess.run(
             [self._program, *argv],
             env=self._env,
@@ -190,14 +222,28 @@ class Lab:
             encoding="utf-8",
             errors="replace",
         )
-        if done.returncode != 0:
+        if done.returncode != 0 and not (accepts_no and done.returncode == 1):
             raise LonghaulError(f"longhaul {' '.join(argv)}\n{done.stdout}{done.stderr}".strip())
+        new_warnings.extend(line for line in done.stderr.splitlines() if line.startswith("warning"))
         return done.stdout
+
+    def _status(self) -> Any:
+        return json.loads(self._call(("status", "--json"), accepts_no=True))
+
+    def _take_evidence(self, report: dict[str, Any], *, is_final: bool) -> None:
+        """Hands the faults that have ended to the plugin, or all of them if `is_final`."""
+        for index, record in enumerate(report.get("faults", [])):
+            if index not in self._judged and (is_final or not record["active"]):
+                self._judged |= {index}
+                new_evidence.append(record)
+        if is_final and report.get("blind_spot"):
+            new_warnings.append(report["blind_spot"])
 
     def logs(self) -> dict[str, str]:
         """Returns the end of each program's output, and the errors of forwarded connections."""
         logs = {"forwarded ports": "\n".join(server.errors() for server in self._forwarders)}
-        for program in json.loads(self.call("lab", "programs", "--json"))["programs"]:
+        listing = {} if self._is_project else json.loads(self.call("lab", "programs", "--json"))
+        for program in listing.get("programs", []):
             with contextlib.suppress(FileNotFoundError), open(program["log"], "rb") as log:
                 log.seek(max(0, log.seek(0, os.SEEK_END) - LOG_TAIL_BYTES))
                 title = f"{program['program']} on {program['node']}"
@@ -207,9 +253,16 @@ class Lab:
     def check(self) -> None:
         """Raises an error if delays have been missing, or a server has ended by itself."""
         __tracebackhide__ = True
-        if self._holder is None:
+        self._check(is_final=False)
+
+    def _check(self, *, is_final: bool) -> None:
+        __tracebackhide__ = True
+        # A test may stop containers, and `longhaul ci` judges their delays.
+        if self._holder is None and not self._is_project:
             self.call("status")
-        elif findings := self._holder.ask()["findings"]:
+        report = self._holder.ask() if self._holder else self._status()
+        self._take_evidence(report, is_final=is_final)
+        if findings := report.get("findings"):
             self._reported = findings
             raise LonghaulError("\n".join(findings))
         if any(forwarder.has_exited() for forwarder in self._forwarders):
@@ -225,11 +278,15 @@ class Lab:
             forwarder.kill()
             forwarder.close()
         if self._holder is None:
+            # A test may have ended the lab, which `check` reports.
+            with contextlib.suppress(LonghaulError):
+                self._take_evidence(self._status(), is_final=True)
             return
         with contextlib.closing(self._holder) as holder:
             holder.end_input()
-            findings = holder.read()["findings"]
-        if new := [finding for finding in findings if finding not in self._reported]:
+            report = holder.read()
+        self._take_evidence(report, is_final=True)
+        if new := [finding for finding in report["findings"] if finding not in self._reported]:
             raise LonghaulError("\n".join(new))
 
     def __enter__(self) -> Lab:

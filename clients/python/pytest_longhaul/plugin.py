@@ -2,15 +2,33 @@
 
 import contextlib
 import os
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from .command import LonghaulError
-from .lab import Lab, open_labs
+from .command import LonghaulError, enclosing_lab, is_in_project, is_supported
+from .lab import Lab, new_evidence, new_warnings, open_labs
 
 DEFAULT_FILE = "lab.yaml"
+
+OWN_LAB = pytest.StashKey[Lab]()
+"""The lab that ends with a test."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    group = parser.getgroup("longhaul")
+    group.addoption(
+        "--longhaul-require-traffic",
+        action="store_true",
+        help="fail a test if one of its partitions or changes affects no packet",
+    )
+    group.addoption(
+        "--longhaul-skip-unsupported",
+        action="store_true",
+        help="skip the tests that need a lab on other systems than Linux",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -23,20 +41,27 @@ def pytest_configure(config: pytest.Config) -> None:
 def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
     """A longhaul lab, from the file in the marker `lab` or from the nearest lab.yaml."""
     with _open(request) as opened:
+        request.node.stash[OWN_LAB] = opened
         yield opened
 
 
+def _marked_lab(item: pytest.Item) -> tuple[Path, list[str]] | None:
+    if not (marker := item.get_closest_marker("lab")):
+        return None
+    if not marker.args or marker.kwargs:
+        raise LonghaulError('write the marker as @pytest.mark.lab("FILE", "OPTION", ...)')
+    file, *options = marker.args
+    return item.path.parent / file, options
+
+
 def _open(request: pytest.FixtureRequest) -> Lab:
-    if marker := request.node.get_closest_marker("lab"):
-        if not marker.args or marker.kwargs:
-            raise LonghaulError('write the marker as @pytest.mark.lab("FILE", "OPTION", ...)')
-        file, *options = marker.args
-        return Lab(request.path.parent / file, *options)
-    if not os.environ.get("LONGHAUL_LAB"):
+    if marked := _marked_lab(request.node):
+        return Lab(marked[0], *marked[1])
+    if not enclosing_lab() and not is_in_project():
         return Lab(_nearest_file(request.path, request.config.rootpath))
     if getattr(request.config, "workerinput", {}).get("workercount", 1) > 1:
         raise LonghaulError(
-            "parallel tests would share the faults of the lab that LONGHAUL_LAB names; "
+            "parallel tests would share the faults of the lab or project that they run with; "
             "run pytest without -n, or outside of the lab"
         )
     return Lab(None)
@@ -55,11 +80,69 @@ def _nearest_file(test: Path, root: Path) -> Path:
     )
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    needs_lab = "lab" in getattr(item, "fixturenames", ()) or item.get_closest_marker("lab")
+    if needs_lab and not is_supported() and item.config.getoption("longhaul_skip_unsupported"):
+        pytest.skip("longhaul needs Linux")
+
+
+@pytest.hookimpl(tryfirst=True, specname="pytest_runtest_call")
+def pytest_check_labs(item: pytest.Item) -> None:
+    """Refuses a marker or an option that would have no effect on a test's labs."""
+    labs = [value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Lab)]
+    sources = [opened._source for opened in labs or open_labs]
+    if sources and (marked := _marked_lab(item)):
+        file, options = os.path.realpath(marked[0]), set(marked[1])
+        if not any(own == file and options <= set(given) for own, given in sources):
+            raise LonghaulError(
+                f"the marker `lab` names {marked[0].name}, but a fixture gives this test another "
+                "lab; remove the marker, or rename the shared fixture and use the plugin's `lab`"
+            )
+    if item.config.getoption("longhaul_require_traffic"):
+        for opened in open_labs:
+            if opened._holder is None and "faults" not in opened._status():
+                raise LonghaulError(
+                    f"lab `{opened.name}` counts no packets for --longhaul-require-traffic; "
+                    "start it with `longhaul ci --lab`"
+                )
+
+
 @pytest.hookimpl(trylast=True)
-def pytest_runtest_call() -> None:
+def pytest_runtest_call(item: pytest.Item) -> None:
     """Fails a test that has passed although one of its labs was faulty."""
     for opened in open_labs:
-        opened.check()
+        opened._check(is_final=opened is item.stash.get(OWN_LAB, None))
+    _judge_evidence(item)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    _judge_evidence(item)
+
+
+def _judge_evidence(item: pytest.Item, *, may_fail: bool = True) -> None:
+    """Records the packets of each fault for JUnit, and reports the faults that had none."""
+    __tracebackhide__ = True
+    unused = []
+    while new_evidence:
+        record = new_evidence.pop(0)
+        item.user_properties.append((f"packets of {record['fault']}", record["packets"]))
+        if record["packets"] == 0:
+            why = record["uncounted"]
+            problem = f"could not be counted ({why})" if why else "met no traffic"
+            unused.append(f"`{record['fault']}` {problem}; check that the test uses these paths")
+    if unused and may_fail and item.config.getoption("longhaul_require_traffic"):
+        raise LonghaulError("\n".join(unused))
+    for text in dict.fromkeys([*new_warnings, *unused]):
+        # Unlike `warnings.warn`, this does not fail the suites that turn warnings into errors.
+        warning = pytest.PytestWarning(text.removeprefix("warning: "))
+        line = (item.location[1] or 0) + 1
+        message = warnings.WarningMessage(warning, type(warning), str(item.path), line)
+        item.ihook.pytest_warning_recorded.call_historic(
+            kwargs=dict(warning_message=message, when="runtest", nodeid=item.nodeid, location=None)
+        )
+    new_warnings.clear()
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -72,3 +155,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         with contextlib.suppress(LonghaulError):
             for title, text in opened.logs().items():
                 item.add_report_section(call.when, f"output of {title},", text)
+            is_own = opened is item.stash.get(OWN_LAB, None)
+            opened._take_evidence(opened._status(), is_final=is_own)
+    # The faults of a failed test must not fail the next one.
+    _judge_evidence(item, may_fail=False)

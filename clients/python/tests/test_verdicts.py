@@ -132,3 +132,43 @@ def test_nothing_is_left_after_sigkill(suite, kill):
             assert time.monotonic() < deadline, found
             time.sleep(0.05)
     assert set(os.listdir()) == before
+
+
+def test_fault_without_traffic_warns_or_fails(suite):
+    suite.makepyfile("""
+        import subprocess, pytest
+        pytestmark = pytest.mark.lab("net.csv")
+
+        def test_idle(lab):
+            lab.partition("app", "db")
+
+        def test_used(lab):
+            with lab.set("app", "db", delay="1ms"):
+                subprocess.run(lab.command("app", "ping", "-c", "1", "db"), check=True)
+    """)
+    result = suite.runpytest_subprocess("-Werror", "--junitxml=out.xml", timeout=120)
+    result.assert_outcomes(passed=2, warnings=1)
+    assert 'delay 1ms" value="1"' in Path("out.xml").read_text()
+    result = suite.runpytest_subprocess("--longhaul-require-traffic", timeout=120)
+    result.assert_outcomes(passed=1, failed=1)
+
+
+def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
+    suite.makepyfile("""
+        import pytest, pytest_longhaul
+
+        @pytest.fixture(scope="module")
+        def lab():
+            with pytest_longhaul.Lab("net.csv") as lab:
+                yield lab
+
+        @pytest.mark.lab("net.csv")
+        def test_same(lab): ...
+
+        @pytest.mark.lab("lab.yaml")
+        def test_other(lab): ...
+    """)
+    option = "--longhaul-skip-unsupported"
+    suite.runpytest_subprocess(option, timeout=120).assert_outcomes(passed=1, failed=1)
+    suite.makeconftest("import sys; sys.platform = 'freebsd14'")
+    suite.runpytest_subprocess(option, timeout=120).assert_outcomes(skipped=2)

@@ -49,7 +49,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
             "use --loss, such as --loss 1%"
         }
         (["set", ..], "--port" | "--service") => {
-            "to impair one port, apply an impairment file with a rule such as `service: tcp:5432`"
+            "to impair one port, apply an impairment file with a rule such as `service: tcp:5432`, or use `longhaul reject`"
         }
         // There, clap suggests `--latency-unit`.
         (["matrix", ..], _) => return None,
@@ -105,6 +105,7 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
             error.remove(ContextKind::Usage);
             None
         }
+        (ErrorKind::MissingRequiredArgument, _, ["lab", "stop"]) => Some(STOP_LAB),
         (ErrorKind::MissingRequiredArgument, _, ["apply", "--loss" | "--jitter" | "--rate"]) => {
             Some(
                 "to change all paths of a running testbed, use `longhaul set '*' '*'` with this option",

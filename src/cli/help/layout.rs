@@ -59,6 +59,7 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         &["wait_timeout"],
         &[
             "project",
+            "no_compose",
             "profile",
             "build",
             "wait_timeout",
@@ -205,7 +206,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "clear",
             "panic",
         ],
-        &["heal"],
+        &["heal", "reject"],
     ),
     (
         "Plans and reports",

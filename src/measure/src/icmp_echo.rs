@@ -15,7 +15,8 @@ pub(super) const MESSAGE: usize = HEADER + PAYLOAD;
 /// Size of a probe's Ethernet frame over IPv4, in bytes; IPv6 adds 20.
 pub const FRAME: usize = 14 + 20 + MESSAGE;
 
-const MAGIC: [u8; 4] = *b"LHPB";
+/// The start of a probe's payload.
+pub const MAGIC: [u8; 4] = *b"LHPB";
 const VERSION: u8 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -35,6 +35,8 @@ pub use compare::{BaselineMatrix, compare, compare_by, compare_expected, subtrac
 pub use delay_check::{PathExpectation, probe_length};
 pub use fake_prober::FakeProber;
 pub use icmp_echo::FRAME;
+#[doc(hidden)]
+pub use icmp_echo::MAGIC;
 pub use icmp_prober::IcmpProber;
 pub use impairment_check::{
     ImpairmentCheck, MeasuredFraction, MeasuredJitter, PathImpairmentCheck, RangeVerdict,

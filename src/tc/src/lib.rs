@@ -17,6 +17,8 @@ pub mod netlink;
 pub mod nftables;
 #[doc(hidden)]
 pub mod tcp_sockets;
+#[doc(hidden)]
+pub mod unix_sockets;
 
 pub use apply::{
     ApplyError, ApplyReport, PreparedChange, TrafficControl, apply, clear, impair, prepare,

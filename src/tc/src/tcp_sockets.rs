@@ -50,6 +50,22 @@ impl TcpSockets {
             .collect())
     }
 
+    /// Returns one address for each port on which servers listen only at loopback addresses.
+    pub fn loopback_servers(&self) -> io::Result<Vec<SocketAddr>> {
+        let (mut local, reachable): (Vec<_>, Vec<_>) = self
+            .list(LISTENING)?
+            .into_iter()
+            .map(|socket| socket.local)
+            .partition(|address| address.ip().is_loopback());
+        let mut ports: BTreeSet<_> = reachable.iter().map(SocketAddr::port).collect();
+        local.retain(|address| ports.insert(address.port()));
+        Ok(local)
+    }
+
+    pub fn connections(&self) -> io::Result<Vec<TcpSocket>> {
+        self.list(CONNECTED)
+    }
+
     /// Returns `true` if a socket accepts TCP connections or UDP datagrams from `client` at
     /// `server`.
     pub fn has_server(

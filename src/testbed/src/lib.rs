@@ -12,6 +12,8 @@ pub mod bounded_command;
 pub mod ci;
 pub mod containers;
 mod error;
+#[doc(hidden)]
+pub mod evidence;
 #[cfg(test)]
 mod fake;
 mod file_digest;
@@ -22,6 +24,7 @@ pub mod inventory;
 pub mod judgement;
 pub mod lab;
 mod large_packets;
+mod network_namespace;
 mod node_operations;
 mod parallel;
 mod path_measurement;
@@ -29,6 +32,8 @@ mod path_measurement;
 pub mod port;
 mod reachability;
 mod reachable_nodes;
+#[doc(hidden)]
+pub mod rejection;
 mod replay;
 mod request_timeouts;
 pub mod verification;

@@ -215,12 +215,13 @@ subjects:
     exempt: {--count --for: decide when the capture ends; see tests/lab/everyday.rs}
     forms:
       plain: {setup: *abc-lab, settings: NODE=a --output=a.pcap --for=1s, keep: '^file .*|capturing on \w+'}
-  - name: lab reject
+  - name: reject
     exempt: {"*": "changes only connections, with which tests/lab/reject.rs tests it"}
   - name: lab programs
     forms: {plain: {setup: *abc-lab, samples: [NAME=other]}}
     elsewhere: *lab-name
   - {name: lab kill, exempt: &signals {"*": "changes only processes, with which tests/lab/programs.rs tests it"}}
+  - {name: lab stop, exempt: *signals}
   - {name: lab pause, exempt: *signals}
   - {name: lab resume, exempt: *signals}
   - {name: lab restart, exempt: *signals}
@@ -243,7 +244,7 @@ subjects:
       --timeout: takes time; see tests
       --interval --seed --ipv6: changes only the probes, as for `verify`
     elsewhere:
-      --compose --matrix --default-region --profile --build --wait-timeout --keep --volumes: acts on containers
+      --compose --no-compose --matrix --default-region --profile --build --wait-timeout --keep --volumes: acts on containers
     samples:
       - --lab=abc.csv
       - --lab=abc-rtt.csv --split-rtt=halves

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ProgramsScenario;
 use super::build;
+use super::node_command::ReadyCondition;
 use super::plan_schema::LabProgramsDocument;
 use super::referenced_files::mentioned;
 use longhaul_core::topology::NodeName;
@@ -19,6 +20,7 @@ use longhaul_experiment::plan::{PlanError, Topology, parse_all};
 use longhaul_experiment::run::{DirectoryError, InputDigests};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
+use longhaul_testbed::lab::program::UserAccount;
 use longhaul_testbed::lab::program_control::{self, ControlSocket};
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 
@@ -83,6 +85,52 @@ impl LabPrograms {
             nodes,
             folder,
         }))
+    }
+
+    /// Makes the programs run in the folder of the lab file instead of on copies of their files.
+    /// Returns the names of those that cannot, because their `user` may not enter that folder.
+    pub fn use_checkout(&mut self) -> anyhow::Result<Vec<String>> {
+        let folder = Path::new(".")
+            .join(&self.folder)
+            .canonicalize()
+            .context("cannot find the folder of the lab file")?;
+        let ProgramsScenario {
+            prepare,
+            start,
+            files,
+            ..
+        } = &mut self.programs;
+        if let Some(missing) = files.iter().find(|file| !folder.join(file).exists()) {
+            anyhow::bail!(
+                "{} is listed under `files`, but does not exist in {}",
+                missing.display(),
+                folder.display()
+            );
+        }
+        let mut commands: Vec<_> = prepare.iter_mut().map(|step| &mut step.command).collect();
+        for service in start {
+            commands.push(&mut service.command);
+            if let Some(ReadyCondition::Run(command)) =
+                service.ready.as_mut().map(|ready| &mut ready.test)
+            {
+                commands.push(command);
+            }
+        }
+        let mut excluded = Vec::new();
+        for command in commands {
+            // In the lab of an ordinary user, every account is that user.
+            let account = command
+                .user
+                .as_ref()
+                .and_then(|name| UserAccount::find(name).ok());
+            if command.cwd.is_some() || account.is_none_or(|account| account.may_enter(&folder)) {
+                command.checkout = Some(folder.clone());
+            } else {
+                excluded.push(command.name.clone());
+            }
+        }
+        files.retain(|file| !excluded.is_empty() && folder.join(file).is_file());
+        Ok(excluded)
     }
 
     /// Copies the files that the commands name into the log folder `run`.

@@ -40,6 +40,10 @@ pub(super) struct NodeCommand {
     pub(super) on: Option<Vec<NodeName>>,
     pub(super) environment: Vec<(String, ArgumentTemplate)>,
     pub(super) user: Option<String>,
+    /// The working directory, relative to the default one.
+    pub(super) cwd: Option<ArgumentTemplate>,
+    /// The default working directory; `None` for the node's copies of the inputs.
+    pub(super) checkout: Option<std::path::PathBuf>,
     pub(super) limits: ResourceLimits,
     /// True if an unplanned end of a program, or an error of an event, does not fail the trial.
     pub(super) may_fail: bool,
@@ -82,7 +86,7 @@ impl NodeCommand {
             CommandLine::Shell(_) => &[],
         };
         let variables = self.environment.iter().map(|(_, value)| value);
-        words.iter().chain(variables)
+        words.iter().chain(variables).chain(&self.cwd)
     }
 
     /// Returns the program and its arguments with placeholders expanded.

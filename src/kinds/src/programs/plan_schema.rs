@@ -160,6 +160,7 @@ pub(super) struct CommandDocument {
     pub(super) env: OrderedMap<Located<String>>,
     pub(super) user: Option<Located<String>>,
     pub(super) files: Vec<Located<PathBuf>>,
+    pub(super) cwd: Option<Located<String>>,
     pub(super) cores: Option<Located<f64>>,
     pub(super) memory: Option<Located<String>>,
     pub(super) ready: Option<Located<ReadinessDocument>>,

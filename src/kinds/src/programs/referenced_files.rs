@@ -22,7 +22,11 @@ pub(super) fn mentioned(
     let mut all = CommandDependencies::default();
     all.needed
         .extend(plan.files.iter().map(|file| file.display().to_string()));
-    for command in plan.commands() {
+    for command in plan
+        .commands()
+        .into_iter()
+        .filter(|command| command.checkout.is_none())
+    {
         let args = command.fill(&scope);
         all.programs.extend(args.first().cloned());
         match &command.line {

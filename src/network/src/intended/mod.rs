@@ -61,7 +61,10 @@ pub use row_edits::RowChanges;
 #[doc(hidden)]
 pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
-pub use rules::{Expiry, NameScope, Partition, ReplayRules, RuleChange, RuleError, Rules};
+pub use rules::{
+    ActiveFault, Expiry, FaultCommand, NameScope, Partition, ReplayRules, RuleChange, RuleError,
+    Rules,
+};
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]
 pub use shared_links::{LinkState, link_notes};

@@ -70,6 +70,21 @@ impl Rule {
         rule.header(NETWORK_HEADER, offset, &octets(address))
     }
 
+    pub fn source(self, address: IpAddr) -> Self {
+        let offset = if address.is_ipv4() { 12 } else { 8 };
+        self.meta(META_FAMILY, &[family(address)])
+            .header(NETWORK_HEADER, offset, &octets(address))
+    }
+
+    /// Matches the first bytes of the payload of an ICMP echo message.
+    pub fn echo_payload(self, start: &[u8]) -> Self {
+        self.header(TRANSPORT_HEADER, 8, start)
+    }
+
+    pub fn source_port(self, port: u16) -> Self {
+        self.header(TRANSPORT_HEADER, 0, &port.to_be_bytes())
+    }
+
     pub fn transport(self, transport: TransportProtocol) -> Self {
         self.meta(META_TRANSPORT, &[transport.number()])
     }

@@ -5,7 +5,11 @@ use std::process::Command;
 
 use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::TestbedError;
-use crate::containers::{ComposeCli, ComposeSelector, ProjectReadiness, ProjectSnapshot};
+use crate::containers::compose::NO_REGION;
+use crate::containers::{
+    Adoption, ComposeCli, ComposeSelector, JobSettings, JobSocket, ProjectReadiness,
+    ProjectSnapshot, RepeatedRun, ServiceRuns,
+};
 use crate::lab::LAB_VARIABLE;
 use crate::port::{
     ConnectedTestbed, DelayHolder, HOLDER_VARIABLE, MonitorEvent, UnresolvedDelays, is_positional,
@@ -27,6 +31,8 @@ pub struct ComposeOptions {
     pub keep: bool,
     /// True to remove the project's volumes with its containers.
     pub volumes: bool,
+    /// The test and its arguments.
+    pub test: Vec<OsString>,
 }
 
 /// A Compose project whose lock this process holds.
@@ -36,16 +42,32 @@ pub struct ComposeUnderTest {
     project: ComposeSelector,
     before: ProjectSnapshot,
     holder: DelayHolder,
+    job: JobSettings,
     target: ConnectedTestbed,
 }
 
 impl ComposeUnderTest {
-    pub fn claim(compose: ComposeCli, options: ComposeOptions) -> Result<Self, TestbedError> {
+    pub fn claim(
+        compose: ComposeCli,
+        options: ComposeOptions,
+        socket: JobSocket,
+    ) -> Result<Self, TestbedError> {
         compose.check_rights()?;
         let mut project =
             ComposeSelector::new(compose.project.clone(), options.host_region.clone())
                 .serving(&compose.possible_nodes(), options.user.as_deref())?;
         project.default_region.clone_from(&options.default_region);
+        let has_machine = options
+            .host_region
+            .as_ref()
+            .is_some_and(|region| region != NO_REGION);
+        let adopts = has_machine || options.default_region.is_some() || !compose.has_files();
+        let job = JobSettings {
+            socket: socket.into(),
+            adoption: adopts.then(Adoption::begin).transpose()?,
+            runs: ServiceRuns::default(),
+        };
+        project.job = Some(job.clone());
         let holder = this_command("ci");
         let mut target = project.connect_empty()?;
         target.claim(&holder)?;
@@ -55,12 +77,13 @@ impl ComposeUnderTest {
             options,
             project,
             holder,
+            job,
             target,
         })
     }
 
     fn restore(&self, frontend: &dyn JobFrontend) -> Result<(), TestbedError> {
-        if !self.before.is_empty() {
+        if !self.before.is_empty() || !self.compose.has_files() {
             return self.before.restore(self.options.volumes);
         }
         let down = self.down(frontend);
@@ -99,7 +122,18 @@ impl SystemUnderTest for ComposeUnderTest {
         if !needs_all(delays) {
             self.target.follow(delays)?;
         }
+        if !self.compose.has_files() {
+            return Ok(None);
+        }
         let mut command = self.compose.command(&["up", "-d"]);
+        for service in self
+            .compose
+            .run_by(&self.options.test)
+            .iter()
+            .filter(|_| !needs_all(delays))
+        {
+            command.args(["--scale", &format!("{service}=0")]);
+        }
         command.args(self.options.build.then_some("--build"));
         Ok(Some(command))
     }
@@ -127,6 +161,14 @@ impl SystemUnderTest for ComposeUnderTest {
         }
     }
 
+    fn begin_test(&self) {
+        self.job.runs.begin_test();
+    }
+
+    fn repeated_runs(&self) -> Vec<RepeatedRun> {
+        self.job.runs.repeated()
+    }
+
     fn launcher(&self) -> Vec<OsString> {
         match &self.options.user {
             Some(user) => ["runuser", "--user", user, "--"].map(OsString::from).into(),
@@ -136,6 +178,7 @@ impl SystemUnderTest for ComposeUnderTest {
 
     fn environment(&self) -> Vec<(&'static str, OsString)> {
         let mut variables = self.compose.environment();
+        variables.extend(self.job.socket.variables());
         variables.push((HOLDER_VARIABLE, (&self.holder.token).into()));
         variables.push((CI_PROJECT_VARIABLE, (&self.compose.project).into()));
         // A lab that the caller has selected would take precedence.

@@ -30,14 +30,18 @@ pub enum CiError {
     Inconclusive(u32),
     #[error(
         "nothing was delayed, because there were never two nodes running at once; add the label \
-         `longhaul.region` to the test's container, or give this machine a region with \
-         --host-region"
+         `longhaul.region` to the test's container or use --default-region, or give this machine a \
+         region with --host-region"
     )]
     NothingDelayed,
     #[error("delays were missing during the test: {first}{}", more_times(*.others))]
     Gaps { first: DelayGap, others: usize },
     #[error("a server exited during the test: {first}{}", more_times(*.others))]
     Crashes { first: String, others: usize },
+    #[error("{first}{}, and --require-traffic is set", more_times(*.others))]
+    NoTraffic { first: String, others: usize },
+    #[error(transparent)]
+    RepeatedRun(crate::containers::RepeatedRun),
     #[error("cannot take the compose project down: {0}")]
     Down(TestbedError),
     #[error("some of the project's network delays could not be removed")]

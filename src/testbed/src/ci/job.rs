@@ -1,6 +1,8 @@
 //! The steps of a job: start the servers, wait for them, verify the delays, run the test, judge it
 //! and clean up.
 
+mod judgement;
+
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
@@ -42,6 +44,8 @@ pub struct JobConfig {
     pub tolerance: Tolerance,
     /// True if the user has set the probe interval.
     pub is_interval_fixed: bool,
+    /// True if a fault that affects no packet fails the job.
+    pub requires_traffic: bool,
     pub timeout: Option<Duration>,
     /// Timeout for the servers to become ready.
     pub wait_timeout: Duration,
@@ -138,21 +142,11 @@ impl<'a> Job<'a> {
         }
         self.subject.complete(&self.config.delays)?;
         self.prove()?;
-        let packets = self.subject.target().delayed_packets()?;
+        let packets = self.delayed_packets()?;
+        self.subject.begin_test();
         let code = self.test()?;
         self.watch(true)?;
-        self.results.is_judged = true;
-        if self.results.gaps.is_empty()
-            && !packets.is_empty()
-            && packets == self.subject.target().delayed_packets()?
-        {
-            let advice = self.subject.advice_without_packets();
-            self.frontend.print(&format!(
-                "note: no packet was delayed during the test; {advice} (ignore this if a \
-                 partition dropped all packets)"
-            ));
-        }
-        match self.objection() {
+        match self.judge(&packets)? {
             Some(objection) if code == 0 => return Err(objection.into()),
             Some(objection) => self.frontend.print(&format!("note: {objection}")),
             None => {}
@@ -421,22 +415,5 @@ impl<'a> Job<'a> {
                 switch,
                 applied: None,
             }));
-    }
-
-    /// Returns the reason why the test proves nothing, if there is one.
-    fn objection(&self) -> Option<CiError> {
-        if let [first, others @ ..] = self.results.gaps.as_slice() {
-            return Some(CiError::Gaps {
-                first: first.clone(),
-                others: others.len(),
-            });
-        }
-        if let Some([first, others @ ..]) = self.subject.crashes() {
-            return Some(CiError::Crashes {
-                first: first.clone(),
-                others: others.len(),
-            });
-        }
-        (self.max_nodes < 2).then_some(CiError::NothingDelayed)
     }
 }

@@ -93,6 +93,12 @@ impl SystemUnderTest for LabUnderTest {
                 }
             }
         }
+        events.extend(
+            self.judge
+                .blind_spot()
+                .filter(|_| is_final)
+                .map(MonitorEvent::BlindSpot),
+        );
         self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
         Ok(events)
     }

@@ -9,6 +9,7 @@ mod error;
 mod job;
 mod lab_system;
 mod results;
+mod sudo;
 mod timeline;
 
 use std::ffi::OsString;
@@ -20,8 +21,9 @@ pub use self::error::CiError;
 pub use self::job::{Job, JobConfig};
 pub use self::lab_system::LabUnderTest;
 pub use self::results::{JobResults, remove_earlier};
+pub use self::sudo::lost_environment;
 
-use crate::containers::ProjectReadiness;
+use crate::containers::{ProjectReadiness, RepeatedRun};
 use crate::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
 use crate::verification::LiveMeasurement;
 use crate::{MeasureOptions, TestbedError};
@@ -73,6 +75,13 @@ pub trait SystemUnderTest {
     /// distinguished from planned ones.
     fn crashes(&self) -> Option<&[String]> {
         None
+    }
+
+    fn begin_test(&self) {}
+
+    /// Returns the services that ran to completion both before and after [`Self::begin_test`].
+    fn repeated_runs(&self) -> Vec<RepeatedRun> {
+        Vec::new()
     }
 
     /// Returns the words that precede the test's command line.

@@ -9,6 +9,7 @@ use std::{fs, io};
 use serde_json::{Value, json};
 
 use super::CiError;
+use crate::evidence::FaultRecord;
 use crate::port::DelayGap;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::storage;
@@ -33,6 +34,9 @@ pub struct JobResults {
     pub(super) is_proved: bool,
     pub(super) gaps_before_test: Vec<DelayGap>,
     pub(super) gaps: Vec<DelayGap>,
+    pub(super) faults: Vec<FaultRecord>,
+    pub(super) requires_traffic: bool,
+    pub warnings: Vec<String>,
     /// The reason why `gaps` may be incomplete.
     pub(super) blind_spot: Option<String>,
     /// The servers that have ended unplanned; `None` if they were not watched.
@@ -74,6 +78,8 @@ impl StepRecord {
 /// The result of a test case.
 enum CaseResult<'a> {
     Passed,
+    /// A pass with its evidence.
+    PassedWith(&'a str),
     Skipped(&'a str),
     Failed(String),
 }
@@ -128,6 +134,9 @@ impl JobResults {
             gaps_before_test: Vec::new(),
             gaps: Vec::new(),
             blind_spot: None,
+            faults: Vec::new(),
+            requires_traffic: false,
+            warnings: Vec::new(),
             test: None,
             exit_code: 2,
             error: None,
@@ -172,6 +181,8 @@ impl JobResults {
             "gaps_before_test": gaps_json(&self.gaps_before_test),
             "gaps": gaps_json(&self.gaps),
             "blind_spot": self.blind_spot,
+            "faults": self.faults,
+            "warnings": self.warnings,
             "test": test,
         })
     }
@@ -238,7 +249,23 @@ impl JobResults {
     }
 
     fn junit(&self) -> String {
-        let cases = self.cases();
+        let mut cases: Vec<_> = self
+            .cases()
+            .into_iter()
+            .map(|(name, case)| (name.to_owned(), case))
+            .collect();
+        let counts: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
+        for ((number, record), count) in (1..).zip(&self.faults).zip(&counts) {
+            let case = match record.packets {
+                0 if self.requires_traffic => CaseResult::Failed(count.clone()),
+                0 => CaseResult::Skipped(count),
+                _ => CaseResult::PassedWith(count),
+            };
+            cases.push((
+                escape(&format!("fault {number} meets traffic: {}", record.fault)),
+                case,
+            ));
+        }
         let failures = cases
             .iter()
             .filter(|(_, case)| matches!(case, CaseResult::Failed(_)))
@@ -260,6 +287,9 @@ impl JobResults {
         for (name, case) in &cases {
             let body = match case {
                 CaseResult::Passed => String::new(),
+                CaseResult::PassedWith(text) => {
+                    format!("<system-out>{}</system-out>", escape(text))
+                }
                 CaseResult::Skipped(why) => format!("<skipped message=\"{}\"/>", escape(why)),
                 CaseResult::Failed(why) => {
                     format!("<failure message=\"{0}\">{0}</failure>", escape(why))

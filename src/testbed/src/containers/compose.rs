@@ -194,6 +194,10 @@ pub(super) fn candidates(
     Ok(list(engines, scope, &labels)?.0)
 }
 
+pub(super) fn all_running(engines: &[Engine]) -> Result<ContainerList, ProjectError> {
+    Ok(list(engines, ContainerFilter::Running, &[])?.0)
+}
+
 /// Lists containers from all engines that respond. Also returns the errors of the installed engines
 /// that do not.
 fn list(
@@ -268,7 +272,7 @@ pub(super) fn relation(project: &str, labels: &Labels) -> ProjectRelation {
     }
 }
 
-/// Selects and names the nodes of a project. Containers that have a region but no project are
+/// Selects and names the nodes of a project. Containers without a project are
 /// included regardless of their networks if their IDs are in `adopted`.
 pub(super) fn residents(
     project: &str,
@@ -297,6 +301,11 @@ pub(super) fn residents(
                     .push((engine, container));
             }
             ProjectRelation::Member => others.push((engine, container)),
+            ProjectRelation::Unrelated
+                if region(&container.labels).is_none() && adopted.contains(&container.id) =>
+            {
+                others.push((engine, container));
+            }
             ProjectRelation::Guest if shares_network || adopted.contains(&container.id) => {
                 others.push((engine, container));
             }

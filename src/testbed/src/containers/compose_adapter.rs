@@ -14,6 +14,7 @@ use super::delay_record::DelayRecord;
 use super::project_nodes::{KIND, ProjectNodes};
 use super::reconciler::{DelayOwner, REPLAYS, Reconciler};
 use super::rule_state::RuleState;
+use crate::evidence::TrafficEvidence;
 use crate::hosts::{RemoteShell, connect_target};
 use crate::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayGap, DelayHolder, LockOwnerSettings,
@@ -39,6 +40,7 @@ pub struct ComposeSelector {
     host_region: Option<String>,
     /// The region of services without a label, for as long as this command holds the project.
     pub(crate) default_region: Option<String>,
+    pub(crate) job: Option<super::JobSettings>,
     files: Option<ComposeFiles>,
     services: Vec<LookupNode>,
     /// A further user who may ask this process to change the rules.
@@ -60,6 +62,7 @@ impl ComposeSelector {
             name,
             host_region,
             default_region: None,
+            job: None,
             files: None,
             services: Vec::new(),
             user: None,
@@ -84,7 +87,8 @@ impl ComposeSelector {
             &self.name,
             host_region.as_deref(),
             &ENGINES,
-            &BTreeSet::new(),
+            BTreeSet::new(),
+            None,
         )
     }
 
@@ -252,44 +256,12 @@ impl TestbedAdapter for ComposeAdapter {
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        let name = &self.project.name;
-        let record = DelayRecord::read(name);
-        let mut survey = AdapterStatus {
-            expects_delays: record.is_some() || TestbedLock::holder_of(KIND, name).is_some(),
-            kept: DelayRecord::gaps(name),
-            ..AdapterStatus::default()
-        };
-        for (resident, why) in self.roster.obstacles() {
-            survey
-                .absent
-                .push((resident.member.name.clone(), format!("no delays: it {why}")));
-        }
         // A command that holds the project handles exited containers itself.
-        let stopped = if self.holder.is_some() {
-            Vec::new()
-        } else {
-            compose::stopped(name)?
-        };
-        for StoppedContainer {
-            node,
-            container,
-            exit_code,
-        } in stopped
-        {
-            let was_delayed = record
-                .as_ref()
-                .is_some_and(|record| record.containers.contains(&container));
-            // A container that exited with 0 and never had delays is a finished job.
-            if exit_code == 0 && !was_delayed {
-                survey.notes.push(format!(
-                    "note: `{node}` has exited with code 0 and is left out of the testbed"
-                ));
-            } else {
-                let why = format!("container `{container}` has exited with code {exit_code}");
-                survey.stopped.push((node, why));
-            }
-        }
-        Ok(survey)
+        survey(&self.project.name, &self.roster, self.holder.is_none())
+    }
+
+    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        Ok(self.reconciler.as_mut().and_then(Reconciler::evidence))
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {
@@ -362,8 +334,13 @@ impl TestbedAdapter for ComposeAdapter {
                     name, host_region, ..
                 } = &self.project;
                 let owner = DelayOwner::Command(holder.clone());
-                let mut reconciler =
-                    Reconciler::start(name, host_region.as_deref(), owner, delays)?;
+                let mut reconciler = Reconciler::start(
+                    name,
+                    host_region.as_deref(),
+                    owner,
+                    delays,
+                    self.project.job.clone(),
+                )?;
                 reconciler.serve(self.project.user, &self.project.services);
                 if !has_applied {
                     reconciler.discard_earlier_rules();
@@ -414,4 +391,47 @@ impl TestbedAdapter for ComposeAdapter {
     fn release(&mut self) {
         self.reconciler = None;
     }
+}
+
+pub(super) fn survey(
+    name: &str,
+    roster: &ProjectNodes,
+    with_stopped: bool,
+) -> Result<AdapterStatus, TestbedError> {
+    let record = DelayRecord::read(name);
+    let mut survey = AdapterStatus {
+        expects_delays: record.is_some() || TestbedLock::holder_of(KIND, name).is_some(),
+        kept: DelayRecord::gaps(name),
+        ..AdapterStatus::default()
+    };
+    for (resident, why) in roster.obstacles() {
+        survey
+            .absent
+            .push((resident.member.name.clone(), format!("no delays: it {why}")));
+    }
+    let stopped = if with_stopped {
+        compose::stopped(name)?
+    } else {
+        Vec::new()
+    };
+    for StoppedContainer {
+        node,
+        container,
+        exit_code,
+    } in stopped
+    {
+        let was_delayed = record
+            .as_ref()
+            .is_some_and(|record| record.containers.contains(&container));
+        // A container that exited with 0 and never had delays is a finished job.
+        if exit_code == 0 && !was_delayed {
+            survey.notes.push(format!(
+                "note: `{node}` has exited with code 0 and is left out of the testbed"
+            ));
+        } else {
+            let why = format!("container `{container}` has exited with code {exit_code}");
+            survey.stopped.push((node, why));
+        }
+    }
+    Ok(survey)
 }

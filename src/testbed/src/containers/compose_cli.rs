@@ -1,15 +1,15 @@
 //! Runs the user's Compose program to get the name and the services of a project.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod config;
+
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::Value;
-
-use super::compose::{self, Labels, NO_REGION};
+use self::config::{ComposeConfig, services};
+use super::compose;
 use crate::bounded_command::{self, StdinSource};
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::yaml;
@@ -49,10 +49,12 @@ pub struct ComposeFiles {
     pub files: Vec<PathBuf>,
     pub project: Option<String>,
     pub profiles: Vec<String>,
+    /// Variables that the files may use, in addition to the environment.
+    pub variables: Vec<(&'static str, OsString)>,
 }
 
 /// A working Compose program, and the project configuration that it reports.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ComposeCli {
     program: Vec<String>,
     /// The files to pass; empty if Compose finds the right ones by itself.
@@ -65,6 +67,9 @@ pub struct ComposeCli {
     pub(super) starting: BTreeSet<String>,
     /// The services without a network of their own.
     sidecars: BTreeSet<String>,
+    /// The services that `up` starts, and on which no other one depends.
+    leaves: BTreeSet<String>,
+    variables: Vec<(&'static str, OsString)>,
 }
 
 /// The error from a failed Compose invocation.
@@ -79,44 +84,23 @@ enum ComposeError {
     InvalidConfig(String),
 }
 
-/// The fields of the `compose config` output that longhaul needs.
-#[derive(Debug, Default, Deserialize)]
-struct ComposeConfig {
-    name: Option<String>,
-    #[serde(default)]
-    services: BTreeMap<String, ComposeService>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ComposeService {
-    /// The service's labels: a map, or with podman-compose possibly a list of `NAME=VALUE`.
-    #[serde(default)]
-    labels: Value,
-    #[serde(default)]
-    profiles: Vec<String>,
-    network_mode: Option<String>,
-}
-
-impl ComposeService {
-    fn is_sidecar(&self) -> bool {
-        let mode = self
-            .network_mode
-            .as_deref()
-            .and_then(|mode| mode.split(':').next());
-        matches!(mode, Some("service" | "container" | "host" | "none"))
-    }
-
-    fn starts_as_node(&self, profiles: &[String]) -> bool {
-        let is_enabled =
-            self.profiles.is_empty() || self.profiles.iter().any(|own| profiles.contains(own));
-        is_enabled && self.network_mode.is_none()
-    }
-}
-
 impl ComposeFiles {
     /// Returns `true` if the working directory has a file that Compose would find.
     pub fn exist_here() -> bool {
         first_existing(Path::new(""), &DEFAULT_FILES).is_some()
+    }
+
+    /// Returns `true` if neither the options nor the environment nor a folder has a compose file.
+    pub fn are_absent(&self) -> bool {
+        let here = std::env::current_dir().unwrap_or_default();
+        self.files.is_empty()
+            && variable(FILE_VARIABLE)
+                .or(variable(PROGRAM_VARIABLE))
+                .is_none()
+            && !std::fs::read_to_string(".env").is_ok_and(|text| text.contains(FILE_VARIABLE))
+            && here
+                .ancestors()
+                .all(|folder| first_existing(folder, &DEFAULT_FILES).is_none())
     }
 
     /// Returns the name of the project. Without a working Compose, derives it by Compose's
@@ -206,6 +190,18 @@ impl ComposeFiles {
 }
 
 impl ComposeCli {
+    /// Returns a project without services, all of whose containers a test starts.
+    pub fn without_files(project: String) -> Self {
+        Self {
+            project,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn has_files(&self) -> bool {
+        !self.program.is_empty()
+    }
+
     /// Returns the first Compose program that can read the files and reach its engine.
     pub fn find(selection: &ComposeFiles) -> Result<Self, TestbedError> {
         selection.check_files()?;
@@ -231,6 +227,8 @@ impl ComposeCli {
                 services: Vec::new(),
                 starting: BTreeSet::new(),
                 sidecars: BTreeSet::new(),
+                leaves: BTreeSet::new(),
+                variables: selection.variables.clone(),
             };
             let config = compose.config();
             // A program that prints its version works, so the fault is in the files.
@@ -256,6 +254,10 @@ impl ComposeCli {
                         .filter(|(_, service)| service.is_sidecar())
                         .map(|(name, _)| name.clone())
                         .collect();
+                    compose.leaves.clone_from(&compose.starting);
+                    compose
+                        .leaves
+                        .retain(|name| !config.services.values().any(|other| other.needs(name)));
                     compose.services = services(config.services);
                     compose.project = config.name.map_or_else(|| selection.name_by_rules(), Ok)?;
                     if let Some(project) = &selection.project {
@@ -281,6 +283,11 @@ impl ComposeCli {
         let mut services = self.services.clone();
         services.retain(|service| !self.sidecars.contains(service.name.as_str()));
         services
+    }
+
+    /// Returns the services that must not start with the project, because `test` runs them.
+    pub(crate) fn run_by(&self, test: &[OsString]) -> BTreeSet<String> {
+        super::test_service::run_by(test, &self.leaves)
     }
 
     fn config(&self) -> Result<ComposeConfig, ComposeError> {
@@ -309,7 +316,9 @@ impl ComposeCli {
     pub fn command(&self, arguments: &[&str]) -> Command {
         let argv = self.words(arguments);
         let mut command = Command::new(&argv[0]);
-        command.args(&argv[1..]);
+        command
+            .args(&argv[1..])
+            .envs(self.variables.iter().cloned());
         command
     }
 
@@ -395,37 +404,6 @@ fn name_in_env_file(text: &str) -> Option<&str> {
         })
         .next_back()
         .filter(|name| !name.is_empty())
-}
-
-fn services(services: BTreeMap<String, ComposeService>) -> Vec<LookupNode> {
-    services
-        .into_iter()
-        .filter_map(|(name, service)| {
-            let labels = labels(&service.labels);
-            let region = compose::region(&labels);
-            (region != Some(NO_REGION)).then_some(LookupNode {
-                name: name.parse().ok()?,
-                region: region.map(str::to_owned),
-                service: Some(name),
-            })
-        })
-        .collect()
-}
-
-fn labels(value: &Value) -> Labels {
-    let map = value
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
-    let list = value
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.as_str()?.split_once('='));
-    map.chain(list)
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect()
 }
 
 #[cfg(test)]

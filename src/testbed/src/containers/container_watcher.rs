@@ -139,6 +139,7 @@ impl ContainerWatcher {
                     host_region.as_deref(),
                     DelayOwner::Until(until),
                     delays,
+                    None,
                 )?;
                 inventory.hosts.clear();
                 let mut testbed: Box<dyn Testbed> = Box::new(HostTestbed::connect(

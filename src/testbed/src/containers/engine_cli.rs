@@ -83,6 +83,9 @@ pub(super) fn listed(
     scope: ContainerFilter,
     labels: &[String],
 ) -> Result<Vec<ContainerDetails>, EngineError> {
+    if labels.is_empty() && scope == ContainerFilter::Running {
+        return running(engine);
+    }
     let command: &[&str] = match scope {
         ContainerFilter::Running => &["ps"],
         ContainerFilter::All => &["ps", "--all"],

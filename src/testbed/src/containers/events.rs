@@ -29,9 +29,18 @@ pub(super) struct ContainerEvent {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ContainerAction {
-    Created { labels: Labels },
-    Started { name: String, labels: Labels },
-    Exited,
+    Created {
+        labels: Labels,
+    },
+    Started {
+        name: String,
+        labels: Labels,
+    },
+    /// A client of the engine has signalled or stopped the container.
+    Stopped,
+    Exited {
+        code: i64,
+    },
     NetworksChanged,
 }
 
@@ -186,7 +195,24 @@ fn parse(line: &str) -> Option<ContainerEvent> {
     ) {
         ("container", "create") => ContainerAction::Created { labels },
         ("container", "start") => ContainerAction::Started { name, labels },
-        ("container", "die" | "died") => ContainerAction::Exited,
+        ("container", "die" | "died") => {
+            let code = text_at(
+                &event,
+                &[
+                    "/Actor/Attributes/exitCode",
+                    "/Actor/Attributes/containerExitCode",
+                ],
+            );
+            // Podman leaves out a code of 0.
+            ContainerAction::Exited {
+                code: code
+                    .parse()
+                    .ok()
+                    .or(event["ContainerExitCode"].as_i64())
+                    .unwrap_or(0),
+            }
+        }
+        ("container", "kill" | "stop") => ContainerAction::Stopped,
         ("network", "connect" | "disconnect") => ContainerAction::NetworksChanged,
         _ => return None,
     };

@@ -17,7 +17,7 @@ use super::neighbour_scanner::NeighbourScanner;
 use super::project_nodes::ProjectNodes;
 use super::run_tracker::{RunTracker, gap, run_of};
 use super::start_gate::{self, StartGate};
-use super::{Container, procfs};
+use super::{Adoption, Container, procfs};
 use crate::TestbedError;
 use crate::inventory::Engine;
 use crate::port::{MonitorEvent, UnresolvedDelays, missing_entry};
@@ -64,11 +64,18 @@ fn guard_error(error: impl std::fmt::Display) -> TestbedError {
 }
 
 impl NetworkAdmission {
-    pub(super) fn start(project: &str, host_region: Option<&str>, gate: StartGate) -> Self {
+    pub(super) fn start(
+        project: &str,
+        host_region: Option<&str>,
+        gate: StartGate,
+        adoption: Option<Adoption>,
+    ) -> Self {
         let guard =
-            BridgeMonitor::start(project, host_region).map_err(|error| match error.kind() {
-                io::ErrorKind::PermissionDenied => UnmonitoredReason::NotPermitted,
-                _ => UnmonitoredReason::Unsupported(error),
+            BridgeMonitor::start(project, host_region, adoption).map_err(|error| {
+                match error.kind() {
+                    io::ErrorKind::PermissionDenied => UnmonitoredReason::NotPermitted,
+                    _ => UnmonitoredReason::Unsupported(error),
+                }
             });
         Self {
             gate,

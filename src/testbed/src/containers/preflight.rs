@@ -16,7 +16,8 @@ impl ComposeCli {
             .lines()
             .any(|line| line == "CapEff:\t0000000000000000");
         // Another command line may select another engine.
-        let is_docker = matches!(&*self.program(), "docker compose" | "docker-compose");
+        let is_docker =
+            matches!(&*self.program(), "docker compose" | "docker-compose") || !self.has_files();
         if is_unprivileged && is_docker && is_docker_rootful() {
             return Err(TestbedError::new(
                 ErrorKind::Unsupported,

@@ -6,7 +6,7 @@ use super::compose::{self, NO_REGION, ProjectNode, REGION};
 use super::engine_cli::ContainerFilter;
 use super::local_machine::LocalMachineNode;
 use super::published_ports::PublishedPort;
-use super::{Container, procfs};
+use super::{Adoption, Container, procfs};
 use crate::ErrorKind;
 use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
@@ -30,14 +30,45 @@ pub(super) struct ProjectNodes {
     pub(super) listed: Vec<Container>,
 }
 
+/// Lists the candidates of a project and all new containers, and adds those of its test to `adopted`.
+fn with_adopted(
+    project: &str,
+    engines: &[Engine],
+    adoption: &Adoption,
+    adopted: &mut BTreeSet<String>,
+) -> Result<compose::ContainerList, TestbedError> {
+    let mut found = compose::all_running(engines)?;
+    found.retain_mut(|(_, details)| {
+        let Container {
+            id, name, labels, ..
+        } = &mut details.container;
+        // The reaper of Testcontainers removes all containers when it loses its connection.
+        if name.starts_with("testcontainers-ryuk") || labels.contains_key("org.testcontainers.ryuk")
+        {
+            labels.insert(REGION.to_owned(), NO_REGION.to_owned());
+        }
+        if adoption.covers(id, labels) {
+            adopted.insert(id.clone());
+        }
+        compose::label(labels, compose::PROJECT) == project
+            || compose::region(labels).is_some()
+            || adoption.is_new(&details.container)
+    });
+    Ok(found)
+}
+
 impl ProjectNodes {
     pub(super) fn look_up(
         project: &str,
         host_region: Option<&str>,
         engines: &[Engine],
-        adopted: &BTreeSet<String>,
+        mut adopted: BTreeSet<String>,
+        adoption: Option<&Adoption>,
     ) -> Result<Self, TestbedError> {
-        let mut found = compose::candidates(project, engines, ContainerFilter::Running)?;
+        let mut found = match adoption {
+            Some(adoption) => with_adopted(project, engines, adoption, &mut adopted)?,
+            None => compose::candidates(project, engines, ContainerFilter::Running)?,
+        };
         // A container that is about to be restarted is listed too.
         found.retain(|(_, details)| details.container.pid.is_some());
         // Unlike Docker, Podman lists the addresses and ports of a container for its sidecars too.
@@ -56,7 +87,7 @@ impl ProjectNodes {
             }
         }
         let (mut residents, unconnected): (Vec<_>, Vec<_>) =
-            compose::residents(project, &found, adopted)?
+            compose::residents(project, &found, &adopted)?
                 .into_iter()
                 .partition(|resident| !resident.container.networks.is_empty());
         // The lock tells every command the holder's default. Sidecars keep the region of their

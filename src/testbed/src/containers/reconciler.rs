@@ -5,23 +5,26 @@
 //! table. Meanwhile, starting containers wait for their [admission](super::network_admission).
 
 mod control_requests;
+mod job_faults;
+mod subscription;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::compose::{self, ENGINES, NO_REGION};
+use super::JobSettings;
+use super::compose::{ENGINES, NO_REGION};
 use super::connection_snapshot::ConnectionSnapshot;
 use super::control::Server;
-use super::engine_cli::ContainerFilter;
 use super::events::{ContainerAction, EventStreams};
 use super::network_admission::NetworkAdmission;
 use super::port_redirects::PortRedirects;
 use super::procfs;
 use super::project_nodes::ProjectNodes;
+use super::project_rejections::ProjectRejections;
 use super::rule_state::RuleState;
-use super::run_tracker::{gap, is_relevant, run_of};
-use super::start_gate::StartGate;
+use super::run_tracker::{gap, run_of};
 use crate::apply::same_backend;
+use crate::evidence::FaultMeter;
 use crate::hosts::{HostTestbed, RemoteShell, is_replaying};
 use crate::inventory::Engine;
 use crate::node_operations::failure_of;
@@ -71,6 +74,9 @@ pub(super) struct Reconciler {
     layers: RuleState,
     server: Server,
     redirects: PortRedirects,
+    job: Option<JobSettings>,
+    meter: FaultMeter,
+    rejections: ProjectRejections,
     next_lookup: Instant,
     /// The time of the first failure since the last success, and the number of failures.
     failures: Option<(Instant, u32)>,
@@ -87,40 +93,29 @@ impl Reconciler {
         host_region: Option<&str>,
         owner: DelayOwner,
         delays: UnresolvedDelays,
+        job: Option<JobSettings>,
     ) -> Result<Self, TestbedError> {
         let token = match &owner {
             DelayOwner::Command(holder) => Some(holder.token.as_str()),
             DelayOwner::Until(_) => None,
         };
-        let server = Server::listen(project, token).map_err(|error| {
+        let socket = job.as_ref().map(|job| job.socket.clone());
+        let server = Server::listen(project, token, socket).map_err(|error| {
             format!("cannot listen for changes to project `{project}`: {error}")
         })?;
-        let gate = StartGate::start();
-        let events = EventStreams::subscribe({
-            let gate = gate.clone();
-            let project = project.to_owned();
-            move |notice| {
-                if let ContainerAction::Created { labels } = &notice.action
-                    && is_relevant(&project, labels)
-                {
-                    gate.watch(&notice.id);
-                }
-            }
-        });
-        for (_, known) in compose::candidates(project, &ENGINES, ContainerFilter::All)? {
-            if is_relevant(project, &known.container.labels) {
-                gate.admit(&known.container);
-                gate.watch(&known.container.id);
-            }
-        }
+        let adoption = job.as_ref().and_then(|job| job.adoption.clone());
+        let (gate, events) = subscription::subscribe(project, adoption.clone())?;
         Ok(Self {
+            job,
+            meter: FaultMeter::default(),
+            rejections: ProjectRejections::default(),
             project: project.to_owned(),
             host_region: host_region
                 .filter(|region| *region != NO_REGION)
                 .map(str::to_owned),
             owner,
             delays,
-            admission: NetworkAdmission::start(project, host_region, gate),
+            admission: NetworkAdmission::start(project, host_region, gate, adoption),
             events,
             engines: ENGINES.to_vec(),
             connected: None,
@@ -174,6 +169,11 @@ impl Reconciler {
         let mut has_changes = self.admission.is_holding();
         for notice in self.events.take() {
             self.admission.neighbours.note(&notice);
+            if let Some(job) = &self.job {
+                job.runs.note(&self.project, &notice);
+                has_changes |= job.adoption.is_some()
+                    && matches!(notice.action, ContainerAction::Started { .. });
+            }
             has_changes |= self.admission.ledger.note(&self.project, notice);
         }
         has_changes |= self.is_connection_current
@@ -230,7 +230,8 @@ impl Reconciler {
             &self.project,
             self.host_region.as_deref(),
             &self.engines,
-            &adopted.cloned().collect(),
+            adopted.cloned().collect(),
+            self.job.as_ref().and_then(|job| job.adoption.as_ref()),
         )?;
         if let Some(resident) = roster.residents.first() {
             self.engines = vec![resident.engine];
@@ -451,6 +452,7 @@ impl Reconciler {
                 baseline,
                 ..connected
             });
+        failure = failure.or(self.update_faults().err().map(|error| error.to_string()));
         // The other nodes have their rows, so the connection is used despite the failure.
         events.extend(failure.map(|why| {
             gap(

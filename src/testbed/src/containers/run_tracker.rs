@@ -65,7 +65,8 @@ impl RunTracker {
                 }
                 is_relevant(project, &labels)
             }
-            ContainerAction::Exited | ContainerAction::NetworksChanged => {
+            ContainerAction::Stopped => false,
+            ContainerAction::Exited { .. } | ContainerAction::NetworksChanged => {
                 self.settled.iter().any(|(known, _)| *known == id)
             }
         }

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use super::{EffectiveTcpSettings, Lab, SharedLinks, find_running, folder, program_control};
+use crate::evidence::TrafficEvidence;
 use crate::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, LockOwnerSettings,
     TestbedAdapter, TestbedIdentity, TestbedLock, TestbedSelection,
 };
+use crate::rejection::{RejectOutcome, RejectRequest};
 use crate::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
@@ -19,6 +21,13 @@ pub struct LabSelector {
 impl TestbedSelection for LabSelector {
     fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         Ok(find_running(self.name.as_deref())?.into())
+    }
+
+    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
+        Ok(super::connection_rejection::reject(
+            find_running(self.name.as_deref())?,
+            request,
+        )?)
     }
 
     fn keeps_delays(&self) -> bool {
@@ -64,6 +73,14 @@ impl TestbedAdapter for LabAdapter {
 
     fn delays_all_addresses(&self) -> bool {
         true
+    }
+
+    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        let evidence = Lab::connect(&self.name)?.evidence()?;
+        Ok(evidence.map(|evidence| TrafficEvidence {
+            faults: evidence.faults,
+            packets: None,
+        }))
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {

@@ -262,7 +262,7 @@ impl Lab {
         }
     }
 
-    fn exchange(&mut self, ask: LabRequest) -> Result<LabResponse, TestbedError> {
+    pub(super) fn exchange(&mut self, ask: LabRequest) -> Result<LabResponse, TestbedError> {
         let id = self.send(ask)?;
         loop {
             let answer = self.receive()?;
@@ -467,7 +467,7 @@ fn lost(error: io::Error) -> TestbedError {
     holder_error(format_args!("cannot be reached: {error}"))
 }
 
-fn unexpected(tell: LabResponse) -> TestbedError {
+pub(super) fn unexpected(tell: LabResponse) -> TestbedError {
     match tell {
         LabResponse::Failed { message } => message.into(),
         other => holder_error(format_args!("sent an unexpected response: {other:?}")),

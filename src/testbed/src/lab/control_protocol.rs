@@ -27,6 +27,10 @@ pub(super) enum LabRequest {
     Info,
     /// List the gaps since the start of the lab.
     Gaps,
+    /// Report the packets of each fault and the Unix connections, if the lab is that of a test.
+    Evidence,
+    /// List the servers that listen only on loopback addresses.
+    LoopbackServers,
     /// Forward `request` to the agent of `node`, and return its response.
     Relay {
         node: NodeIndex,
@@ -57,6 +61,8 @@ pub(super) struct LabResponseMessage {
 pub(super) enum LabResponse {
     Info(LabInfo),
     Gaps(Vec<crate::port::DelayGap>),
+    Evidence(Option<super::job_evidence::LabEvidence>),
+    LoopbackServers(Vec<(NodeIndex, std::net::SocketAddr)>),
     Relayed {
         response: Value,
     },
@@ -125,6 +131,8 @@ pub struct LabOptions {
     /// True for the lab of `longhaul wrap`, whose first node reaches the outside through the
     /// second.
     pub is_wrapper: bool,
+    /// True if the lab collects the evidence by which a test is judged.
+    pub is_for_test: bool,
 }
 
 impl LabOptions {

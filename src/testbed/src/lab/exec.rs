@@ -6,22 +6,14 @@ use std::process::{Child, Command, ExitStatus};
 
 use nix::errno::Errno;
 use nix::sys::prctl;
-use nix::sys::signal::{SigHandler, SigSet, Signal, kill, raise, signal};
+use nix::sys::signal::{SigHandler, SigSet, Signal, raise, signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::unistd::Pid;
 
 use super::addressing::{hosts_file, known_names};
 use super::program::UserAccount;
+use super::stop_relay::StopRelay;
 use super::{LAB_VARIABLE, Lab, enter, name_host, proxy_exceptions, registry, system};
 use crate::{Testbed, TestbedError};
-
-/// Signals that are passed on to the program.
-const FORWARDED: [Signal; 4] = [
-    Signal::SIGTERM,
-    Signal::SIGHUP,
-    Signal::SIGUSR1,
-    Signal::SIGUSR2,
-];
 
 /// Signals that a terminal sends to the whole process group, and thus to the program too. They are
 /// passed on only if a process has sent them.
@@ -29,7 +21,11 @@ const FROM_TERMINAL: [Signal; 2] = [Signal::SIGINT, Signal::SIGQUIT];
 
 /// Moves the calling, single-threaded process into `node`. Sets the variables with which `command`
 /// finds the lab and the other nodes from there.
-pub fn enter_node(mut lab: Lab, node: &str, command: &mut Command) -> Result<(), TestbedError> {
+pub fn enter_node(
+    mut lab: Lab,
+    node: &str,
+    command: &mut Command,
+) -> Result<StopRelay, TestbedError> {
     let node = lab.find_node(node)?;
     let namespaces = lab.namespaces(node)?;
     command.env(LAB_VARIABLE, &lab.info().name);
@@ -43,21 +39,30 @@ pub fn enter_node(mut lab: Lab, node: &str, command: &mut Command) -> Result<(),
             .map_err(system("cannot find the runtime folder"))?;
         command.env(registry::ROOT_VARIABLE, root);
     }
+    let folder = registry::folder(&lab.info().name)?;
+    let relay =
+        StopRelay::start().map_err(system("cannot start the process that passes on signals"))?;
     enter(&namespaces)?;
     name_host(&known_names(lab.nodes())[node]);
-    Ok(())
+    super::watch_connections(&folder).map_err(system("cannot watch the program's Unix sockets"))?;
+    Ok(relay)
 }
 
 /// Runs `command` as `account` and waits for it. The calling process must be single-threaded.
 ///
 /// Signals to the caller reach the program. That includes `SIGKILL`, so a test that kills the
 /// caller causes a crash and not a clean shutdown.
-pub fn run_attached(mut command: Command, account: Option<UserAccount>) -> io::Result<ExitStatus> {
+pub fn run_attached(
+    mut command: Command,
+    account: Option<UserAccount>,
+    mut relay: StopRelay,
+) -> io::Result<ExitStatus> {
     command.envs(account.iter().flat_map(UserAccount::environment));
     let signals = SignalForwarder::start()?;
     let child = signals.spawn(command, move || {
         account.as_ref().map_or(Ok(()), UserAccount::assume)
     })?;
+    relay.forward_to(child.id())?;
     signals.wait(child)
 }
 
@@ -69,11 +74,10 @@ pub struct SignalForwarder(SignalFd);
 impl SignalForwarder {
     /// Blocks the signals in the calling thread, and in those that it starts later.
     pub fn start() -> io::Result<Self> {
-        let awaited: SigSet = FORWARDED
-            .into_iter()
-            .chain(FROM_TERMINAL)
-            .chain([Signal::SIGCHLD])
-            .collect();
+        let mut awaited = SigSet::all();
+        // These stop a background job that uses the terminal.
+        awaited.remove(Signal::SIGTTIN);
+        awaited.remove(Signal::SIGTTOU);
         awaited.thread_block()?;
         // SAFETY: no handler is installed. The kernel does not send this signal if the parent
         // process has left it ignored.
@@ -115,10 +119,18 @@ impl SignalForwarder {
                 return Ok(status);
             }
             let Some(received) = received else { continue };
-            let signal = Signal::try_from(received.ssi_signo.cast_signed())?;
-            let is_from_process = received.ssi_code != libc::SI_KERNEL;
-            if FORWARDED.contains(&signal) || FROM_TERMINAL.contains(&signal) && is_from_process {
-                kill(Pid::from_raw(child.id().cast_signed()), signal)?;
+            let number = received.ssi_signo.cast_signed();
+            // The kernel's own signals have positive codes. A terminal sends its to the program too.
+            let is_from_process = received.ssi_code <= 0 && received.ssi_pid != std::process::id();
+            if is_from_process || [libc::SIGHUP, libc::SIGCONT].contains(&number) {
+                // SAFETY: the call accesses no memory. `nix` cannot send real-time signals.
+                Errno::result(unsafe { libc::kill(child.id().cast_signed(), number) })?;
+            } else if number == libc::SIGTSTP {
+                // After Ctrl-Z, the shell waits for this process to stop.
+                let stop = SigSet::from(Signal::SIGTSTP);
+                raise(Signal::SIGTSTP)?;
+                stop.thread_unblock()?;
+                stop.thread_block()?;
             }
         }
     }

@@ -5,7 +5,11 @@
 use std::fmt;
 
 use super::Lab;
+use super::client::unexpected;
+use super::control_protocol::{LabRequest, LabResponse};
+use super::job_evidence::LabEvidence;
 use super::program_control::{self, ControlRequest};
+use crate::evidence::FaultRecord;
 use crate::port::DelayGap;
 use crate::{Testbed, TestbedError};
 
@@ -26,9 +30,40 @@ impl fmt::Display for LabProblem {
     }
 }
 
+impl Lab {
+    /// Returns the evidence of a test's lab, or `None` for any other.
+    pub(super) fn evidence(&mut self) -> Result<Option<LabEvidence>, TestbedError> {
+        match self.exchange(LabRequest::Evidence)? {
+            LabResponse::Evidence(evidence) => Ok(evidence),
+            // The labs of earlier versions do not know the request.
+            LabResponse::Failed { .. } => Ok(None),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Returns a warning for each server that other nodes cannot reach.
+    #[doc(hidden)]
+    pub fn loopback_warnings(&mut self) -> Result<Vec<String>, TestbedError> {
+        match self.exchange(LabRequest::LoopbackServers)? {
+            LabResponse::LoopbackServers(servers) => Ok(servers
+                .into_iter()
+                .filter_map(|(node, address)| {
+                    Some(format!(
+                        "warning: a server on `{}` {}",
+                        self.nodes().get(node)?.name,
+                        super::port_forward::describe_loopback(address)
+                    ))
+                })
+                .collect()),
+            other => Err(unexpected(other)),
+        }
+    }
+}
+
 /// Reports each finding of a lab once.
 pub struct LabHealthChecker {
     lab: Lab,
+    evidence: LabEvidence,
     reported_gaps: usize,
     reported_crashes: usize,
     has_lost_programs: bool,
@@ -38,6 +73,7 @@ impl LabHealthChecker {
     pub fn connect(name: &str) -> Result<Self, TestbedError> {
         Ok(Self {
             lab: Lab::connect(name)?,
+            evidence: LabEvidence::default(),
             reported_gaps: 0,
             reported_crashes: 0,
             has_lost_programs: false,
@@ -59,10 +95,30 @@ impl LabHealthChecker {
             }
         }
         let reported = std::mem::replace(&mut self.reported_gaps, gaps.len());
-        let gaps = gaps.into_iter().skip(reported).map(LabProblem::Gap);
+        let known = self.evidence.crossings.gaps.len();
+        self.evidence = self.lab.evidence()?.unwrap_or_default();
+        let crossings = self.evidence.crossings.gaps.iter().skip(known).cloned();
+        let gaps = gaps
+            .into_iter()
+            .skip(reported)
+            .chain(crossings)
+            .map(LabProblem::Gap);
         Ok(gaps
             .chain(crashes.into_iter().map(LabProblem::Crash))
             .collect())
+    }
+
+    /// Returns the partitions and changes up to the last check.
+    pub fn faults(&self) -> &[FaultRecord] {
+        &self.evidence.faults
+    }
+
+    /// Describes the findings that the checks may have missed.
+    pub fn blind_spot(&self) -> Option<String> {
+        let why = self.evidence.crossings.blind_spot.as_ref()?;
+        Some(format!(
+            "connections between nodes over Unix sockets may go unnoticed: {why}"
+        ))
     }
 
     fn new_crashes(&mut self) -> Vec<String> {

@@ -1,18 +1,18 @@
 //! Finds the lab that a command is meant for.
 
-use super::{Lab, registry};
+use super::{Lab, enclosing_lab, registry};
 use crate::{ErrorKind, TestbedError};
 
 /// Environment variable that selects the lab for commands without `--name`.
 pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
 
-/// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
-/// running lab.
+/// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, then to the lab on
+/// whose node this process runs, and then to the only running lab.
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     let default = std::env::var(LAB_VARIABLE)
         .ok()
         .filter(|name| !name.is_empty());
-    if let Some(name) = name.or(default.as_deref()) {
+    if let Some(name) = name.or(default.as_deref()).or(enclosing_lab()) {
         return Lab::connect(name);
     }
     let (temporary, labs): (Vec<_>, Vec<_>) = registry::living()
@@ -30,6 +30,22 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
         )
         .into()),
     }
+}
+
+/// Checks whether a lab may start here. On a node of another lab, that is an error if either belongs
+/// to a test, and otherwise gives a warning.
+pub fn check_nesting(is_for_test: bool) -> Result<Option<String>, TestbedError> {
+    let Some(outer) = enclosing_lab() else {
+        return Ok(None);
+    };
+    let problem = format!(
+        "this command runs on a node of lab `{outer}`, whose traffic the faults of a second lab \
+         would not affect"
+    );
+    if is_for_test || is_temporary(outer) {
+        return Err(format!("{problem}; use that lab, which commands here select by default, or run the tests outside it").into());
+    }
+    Ok(Some(format!("warning: {problem}")))
 }
 
 /// Returns a unique name for a lab that lasts as long as this command.

@@ -11,6 +11,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -24,12 +25,14 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, setsid};
 
 use super::control_protocol::{LabConfig, LabInfo, StartResult};
+use super::job_evidence::EvidenceCollector;
 use super::namespaces::{
     NodeNamespaces, explain, fork_child, isolate, lab_namespaces, mount_system, refused,
 };
 use super::registry::{LabFolderWatcher, RegistryEntry, in_folder};
 use super::request_relay::{NodeOperations, RequestRelay};
 use super::{holder_error, name_service, network, system, tcp_settings};
+use crate::network_namespace::run_in;
 use crate::{ErrorKind, TestbedError};
 use longhaul_agent::awake::{AwakeGuard, AwakePolicy};
 use longhaul_agent::central_line;
@@ -37,6 +40,7 @@ use longhaul_agent::line_io::{read_only_line, write_json};
 use longhaul_agent::process_control::{ProcessHandle, ready};
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::SystemSettings;
+use longhaul_tc::tcp_sockets::TcpSockets;
 
 /// Maximum length of a Unix socket path. `sun_path` holds 108 bytes, including the terminating NUL.
 const MAX_SOCKET_PATH: usize = 107;
@@ -235,7 +239,9 @@ impl InnerLabProcess<'_> {
         die_with(self.outer, Signal::SIGKILL)
             .map_err(system("cannot set the parent-death signal"))?;
         let nodes = &self.config.info.nodes;
-        let networks = network::build(nodes, &self.config.options)?;
+        // The command of `wrap` may start labs like any other.
+        let marked = Some(self.folder).filter(|_| !self.config.options.is_wrapper);
+        let networks: Arc<[OwnedFd]> = network::build(nodes, &self.config.options, marked)?.into();
         tcp_settings::configure(
             &networks[..nodes.len()],
             &self.config.options.tcp,
@@ -265,6 +271,14 @@ impl InnerLabProcess<'_> {
         let client = client
             .try_clone()
             .map_err(system("cannot duplicate the client's socket"))?;
+        let evidence = self
+            .config
+            .options
+            .is_for_test
+            .then(|| EvidenceCollector::start(self.folder, nodes, &networks));
+        let evidence = evidence
+            .transpose()
+            .map_err(system("cannot watch the lab's traffic"))?;
         announce(&client, &StartResult::Ready(info.clone()));
         let host = NodeNetworks {
             nodes: networks,
@@ -275,7 +289,7 @@ impl InnerLabProcess<'_> {
         fcntl(signals.as_fd(), nonblocking)
             .map_err(|errno| system("cannot set up signal handling")(errno.into()))?;
         let lease = Duration::from_millis(self.config.lease_ms);
-        RequestRelay::new(info, &host, listener, client, agents, lease)
+        RequestRelay::new(info, &host, listener, client, agents, lease, evidence)
             .and_then(|mut relay| {
                 let ran = relay.run(signals);
                 // The agents then close the line's sockets in parallel.
@@ -367,7 +381,7 @@ pub fn set_own_name(name: &'static str) {
 }
 
 struct NodeNetworks<'a> {
-    nodes: Vec<OwnedFd>,
+    nodes: Arc<[OwnedFd]>,
     own_user_namespace: bool,
     rescue: &'a NodeCleanupFn,
 }
@@ -379,6 +393,16 @@ impl NodeOperations for NodeNetworks<'_> {
             .get(node)
             .ok_or_else(|| io::Error::other("there is no such node"))?;
         lab_namespaces(network.try_clone()?, self.own_user_namespace)
+    }
+
+    fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)> {
+        let mut all = Vec::new();
+        for (node, network) in self.nodes.iter().enumerate() {
+            // These serve only as a hint, so a kernel that cannot list them is no error.
+            let servers = run_in(network, || TcpSockets::open()?.loopback_servers());
+            all.extend(servers.into_iter().flatten().map(|server| (node, server)));
+        }
+        all
     }
 
     fn agent_died(&self, node: NodeIndex) {

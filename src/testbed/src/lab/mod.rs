@@ -15,6 +15,7 @@ pub mod addressing;
 #[doc(hidden)]
 pub mod capture;
 mod client;
+mod connect_filter;
 mod connection_rejection;
 mod control_protocol;
 mod delay_gap_log;
@@ -26,6 +27,7 @@ pub mod fuzzing;
 mod gateway;
 mod health_check;
 mod interface_setup;
+mod job_evidence;
 mod lab_lookup;
 mod lab_process;
 mod link_counters;
@@ -35,6 +37,7 @@ mod name_servers;
 mod name_service;
 mod namespaces;
 mod network;
+mod node_marker;
 #[doc(hidden)]
 pub mod port_forward;
 mod preflight;
@@ -44,7 +47,9 @@ pub mod program_control;
 mod proxy_exceptions;
 pub(crate) mod registry;
 mod request_relay;
+mod stop_relay;
 mod tcp_settings;
+mod unix_connections;
 mod uplink;
 mod uplink_main;
 #[doc(hidden)]
@@ -58,8 +63,6 @@ use longhaul_agent::awake::{self, AwakeGuard, AwakePolicy};
 #[doc(hidden)]
 pub use adapter::LabSelector;
 pub use client::{HostNetworkAccess, Lab};
-#[doc(hidden)]
-pub use connection_rejection::{ConnectionRejecter, RejectError, RejectRule};
 pub use control_protocol::LabInfo;
 #[doc(hidden)]
 pub use control_protocol::LabOptions;
@@ -69,7 +72,7 @@ pub use feature_checks::LabFeatures;
 pub use health_check::{LabHealthChecker, LabProblem};
 pub use lab_lookup::find_running;
 #[doc(hidden)]
-pub use lab_lookup::{LAB_VARIABLE, temporary_name};
+pub use lab_lookup::{LAB_VARIABLE, check_nesting, temporary_name};
 #[doc(hidden)]
 pub use lab_process::set_own_name;
 pub use lab_process::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main, own_program};
@@ -82,12 +85,16 @@ pub use namespaces::{
     NodeNamespaces, enter, enter_network, enter_user, name_host, place_in, settle_in,
 };
 #[doc(hidden)]
+pub use node_marker::enclosing_lab;
+#[doc(hidden)]
 pub use preflight::preflight;
 #[doc(hidden)]
 pub use proxy_exceptions::proxy_exceptions;
 pub use registry::{MOUNT_POINT, check_name, folder, living};
 #[doc(hidden)]
 pub use tcp_settings::{EffectiveTcpSettings, unapplied_tcp_note};
+#[doc(hidden)]
+pub use unix_connections::watch_connections;
 pub use uplink::UPLINK_COMMAND;
 #[doc(hidden)]
 pub use uplink::firewall_warning;

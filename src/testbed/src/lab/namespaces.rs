@@ -17,7 +17,7 @@ use nix::sys::stat::{fstat, stat};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, Uid, fork, sethostname};
 
-use super::program::{HOLD_COMMAND, PAUSE, RESUME};
+use super::program::{HOLD_COMMAND, PAUSE, RESUME, SHUT_DOWN};
 use super::system;
 use crate::{ErrorKind, TestbedError};
 use longhaul_tc::namespaces::{
@@ -294,7 +294,7 @@ fn start_inside(
 /// program's supervisor process before it is ready to handle it.
 fn blocked_at_start(command: &Command) -> SigSet {
     if command.get_args().next() == Some(OsStr::new(HOLD_COMMAND)) {
-        SigSet::from_iter([PAUSE, RESUME])
+        SigSet::from_iter([PAUSE, RESUME, SHUT_DOWN])
     } else {
         SigSet::empty()
     }

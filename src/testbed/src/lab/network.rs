@@ -36,7 +36,11 @@ impl From<NetlinkError> for TestbedError {
 
 /// Builds the lab's network, with the bridge in the caller's network namespace. Returns the nodes'
 /// network namespaces in order, followed by the gateway's if there is one.
-pub(super) fn build(nodes: &[Node], options: &LabOptions) -> Result<Vec<OwnedFd>, TestbedError> {
+pub(super) fn build(
+    nodes: &[Node],
+    options: &LabOptions,
+    marked_folder: Option<&std::path::Path>,
+) -> Result<Vec<OwnedFd>, TestbedError> {
     let mtu = options.mtu.map(|mtu| LinkAttribute::Mtu(mtu.bytes()));
     let mut switch = Connection::open()?;
     let bridge = make_bridge(&mut switch)?;
@@ -72,7 +76,8 @@ pub(super) fn build(nodes: &[Node], options: &LabOptions) -> Result<Vec<OwnedFd>
         )?;
     }
     for (index, (_, connection)) in namespaces.iter_mut().enumerate() {
-        configure_node(connection, nodes, index, mtu.clone())?;
+        let marker = marked_folder.map(super::node_marker::marker);
+        configure_node(connection, nodes, index, mtu.clone(), marker)?;
     }
     let mut gateway = None;
     if options.outside.is_some() {
@@ -137,12 +142,14 @@ fn configure_node(
     nodes: &[Node],
     index: NodeIndex,
     mtu: Option<LinkAttribute>,
+    marker: Option<LinkAttribute>,
 ) -> Result<(), TestbedError> {
     let loopback = find(connection, "lo")?;
     let interface = find(connection, NODE_INTERFACE)?;
     let mut attributes = vec![LinkAttribute::Address(hardware_address(index).to_vec())];
     attributes.extend(mtu);
     let mut requests = vec![link::set_attributes(&interface, attributes)];
+    requests.extend(marker.map(|marker| link::set_attributes(&loopback, vec![marker])));
     for own in nodes[index].addresses() {
         let prefix = if own.is_ipv4() {
             IPV4_PREFIX

@@ -12,7 +12,10 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::socket::{setsockopt, sockopt};
 
 use super::{Lab, NodeNamespaces, enter_network, enter_user, system};
-use crate::{Testbed, TestbedError};
+use crate::network_namespace::{own_addresses, run_in};
+use crate::port::{ConnectedTestbed, mismatch};
+use crate::{Reachability, Testbed, TestbedError};
+use longhaul_tc::tcp_sockets::TcpSockets;
 
 /// Pause after a failed `accept`, which would fail again at once if no descriptor is free.
 pub(super) const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -74,7 +77,7 @@ pub fn start(
         .collect::<Result<Vec<_>, _>>()?;
     if let Some(user) = tunnels
         .iter()
-        .find_map(|tunnel| tunnel.source.user.as_ref())
+        .find_map(|tunnel| tunnel.ends.as_ref()?[0].user.as_ref())
     {
         enter_user(user)?;
     }
@@ -84,11 +87,63 @@ pub fn start(
         .collect()
 }
 
+/// Like [`start`], for a Compose project. Connections start where this process runs, which must be
+/// the node `from`.
+pub fn start_in_project(
+    project: &mut ConnectedTestbed,
+    forwards: &[PortForward],
+    from: Option<&str>,
+    on_error: ErrorHandler,
+) -> Result<Vec<PortForward>, TestbedError> {
+    let scope = project.scope();
+    let rules = project.rules()?;
+    let own = own_addresses().map_err(system("cannot list the local addresses"))?;
+    let here = scope
+        .nodes
+        .iter()
+        .position(|node| node.addresses().any(|address| own.contains(&address)));
+    let here = here.ok_or_else(|| format!("this process is on no node of {project}; give its container a region, or use --host-region"))?;
+    if let Some(from) = from
+        && !rules
+            .select(from, &scope)
+            .is_ok_and(|nodes| nodes.contains(&here))
+    {
+        let member = &scope.members[here];
+        let name = member.service.as_deref().unwrap_or(member.name.as_str());
+        return Err(format!("connections from here take the paths of `{name}`, not of `{from}`; name `{name}` as the client").into());
+    }
+    forwards
+        .iter()
+        .map(|forward| {
+            let [server] = rules.select(&forward.node, &scope).map_err(mismatch)?[..] else {
+                return Err(format!(
+                    "`{}` must be one running container; see `longhaul status`",
+                    forward.node
+                )
+                .into());
+            };
+            let address = match project.testbed().way(here, server, false) {
+                Reachability::By(address) => Some(address),
+                _ => scope.nodes[server].addresses().next(),
+            };
+            let targets = address.map(|address| SocketAddr::new(address, forward.port));
+            PortForwarder::listen(forward, None, Vec::from_iter(targets))?.spawn(on_error)
+        })
+        .collect()
+}
+
+/// Describes a server at a loopback address, as the end of a sentence.
+pub(super) fn describe_loopback(address: SocketAddr) -> String {
+    format!(
+        "listens only on {address}, where other nodes cannot reach it; if they should, let it listen on 0.0.0.0"
+    )
+}
+
 struct PortForwarder {
     forward: PortForward,
     listener: TcpListener,
-    /// The node in which connections start.
-    source: NodeNamespaces,
+    /// The client's and the server's node in a lab.
+    ends: Option<[NodeNamespaces; 2]>,
     /// Addresses to try in order, since a server may listen on only one of them.
     targets: Vec<SocketAddr>,
 }
@@ -109,6 +164,36 @@ impl PortForwarder {
             .chain(node.ipv6.map(IpAddr::from))
             .map(|address| SocketAddr::new(address, forward.port))
             .collect();
+        Self::listen(
+            forward,
+            Some([lab.namespaces(source)?, lab.namespaces(destination)?]),
+            targets,
+        )
+    }
+
+    /// Adds the cause to the error of a connection whose server listens on a loopback address.
+    fn explain(&self, error: io::Error) -> io::Error {
+        let servers = self
+            .ends
+            .iter()
+            .flat_map(|[_, server]| run_in(&server.net, || TcpSockets::open()?.loopback_servers()));
+        match servers
+            .flatten()
+            .find(|server| server.port() == self.forward.port)
+        {
+            Some(server) => io::Error::new(
+                error.kind(),
+                format!("{error}; the server {}", describe_loopback(server)),
+            ),
+            None => error,
+        }
+    }
+
+    fn listen(
+        forward: &PortForward,
+        ends: Option<[NodeNamespaces; 2]>,
+        targets: Vec<SocketAddr>,
+    ) -> Result<Self, TestbedError> {
         let listener = TcpListener::bind(forward.listen).map_err(|error| {
             format!(
                 "cannot listen on {}: {error}; choose another port, or 0 for any free port",
@@ -124,7 +209,7 @@ impl PortForwarder {
                 ..forward.clone()
             },
             listener,
-            source: lab.namespaces(source)?,
+            ends,
             targets,
         })
     }
@@ -134,12 +219,18 @@ impl PortForwarder {
         let forward = self.forward.clone();
         let (sender, failure) = mpsc::channel();
         thread::Builder::new()
-            .spawn(move || match enter_network(&self.source.net) {
-                Ok(()) => {
-                    drop(sender);
-                    self.serve(on_error);
+            .spawn(move || {
+                match self
+                    .ends
+                    .iter()
+                    .try_for_each(|[client, _]| enter_network(&client.net))
+                {
+                    Ok(()) => {
+                        drop(sender);
+                        self.serve(on_error);
+                    }
+                    Err(error) => _ = sender.send(error),
                 }
-                Err(error) => _ = sender.send(error),
             })
             .map_err(system("cannot start a thread"))?;
         failure.recv().map_or(Ok(forward), Err)
@@ -153,7 +244,7 @@ impl PortForwarder {
                     thread::Builder::new().spawn_scoped(scope, move || {
                         if let Err(error) = relay(&client, &self.targets) {
                             reset_on_close(&client);
-                            on_error(&self.forward, &error);
+                            on_error(&self.forward, &self.explain(error));
                         }
                     })
                 });

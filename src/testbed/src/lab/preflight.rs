@@ -71,7 +71,7 @@ fn build_in_child(
     let init = fork_child(|| {
         mount_system("proc", "/proc");
         name_service::mount_all(&name_files);
-        let features = network::build(&nodes, &LabOptions::default())
+        let features = network::build(&nodes, &LabOptions::default(), None)
             .and_then(|networks| feature_checks::run(&nodes, &networks));
         report(writer, features, facts)
     })?;

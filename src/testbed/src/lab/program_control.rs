@@ -39,6 +39,7 @@ pub enum ProgramAction {
     Pause,
     Resume,
     Restart,
+    Stop,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -137,6 +138,8 @@ pub enum ProgramState {
     Killed,
     /// The program has ended by itself.
     Ended,
+    /// The program has exited at the request of a command.
+    Stopped,
 }
 
 /// A program of a lab file on one node.

@@ -54,8 +54,12 @@ pub(super) struct RegistryEntry {
 /// Returns the folder of this user's labs: `$LONGHAUL_RUNTIME_DIR`, else
 /// `$XDG_RUNTIME_DIR/longhaul`, else `/run/longhaul` for root, else a folder in `/tmp`.
 pub(crate) fn root() -> PathBuf {
+    let enclosing = super::node_marker::enclosing_folder().and_then(Path::parent);
     if let Some(path) = std::env::var_os(ROOT_VARIABLE) {
         return PathBuf::from(path);
+    }
+    if let Some(path) = enclosing.filter(|path| usable(path)) {
+        return path.to_owned();
     }
     let uid = Uid::effective();
     let given = std::env::var_os("XDG_RUNTIME_DIR")
@@ -169,6 +173,7 @@ impl RegistryEntry {
             return Ok(None);
         }
         let _ = fs::remove_file(folder.join("control"));
+        let _ = fs::remove_file(folder.join(super::unix_connections::SOCKET));
         let _ = fs::remove_file(folder.join(super::connection_rejection::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),

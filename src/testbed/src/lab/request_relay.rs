@@ -15,6 +15,7 @@ use super::control_protocol::{
     ClientMessage, LabInfo, LabRequest, LabResponse, LabResponseMessage, RequestHeader,
 };
 use super::delay_gap_log::DelayGapLog;
+use super::job_evidence::EvidenceCollector;
 use super::lock_queue::LockQueue;
 use super::namespaces::NodeNamespaces;
 use longhaul_agent::lease::LeaseTime;
@@ -34,6 +35,7 @@ pub(super) trait NodeOperations {
     fn namespaces(&self, node: NodeIndex) -> io::Result<NodeNamespaces>;
     /// Clears the delays of a node whose agent has exited unexpectedly.
     fn agent_died(&self, node: NodeIndex);
+    fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)>;
 }
 
 /// The sockets of a lab and its in-flight requests.
@@ -48,6 +50,7 @@ pub(super) struct RequestRelay<'a> {
     /// The reason for each agent's exit, such as `has ended`.
     exit_reasons: BTreeMap<NodeIndex, String>,
     journal: DelayGapLog,
+    evidence: Option<EvidenceCollector>,
     /// Requests that agents have yet to answer, by the relay's request ID.
     pending: BTreeMap<u64, PendingRequest>,
     next_request: u64,
@@ -96,6 +99,7 @@ impl<'a> RequestRelay<'a> {
         first_client: UnixStream,
         agents: Vec<(UnixStream, ProcessHandle)>,
         lease: Duration,
+        evidence: Option<EvidenceCollector>,
     ) -> io::Result<Self> {
         listener.set_nonblocking(true)?;
         let agents = agents
@@ -115,6 +119,7 @@ impl<'a> RequestRelay<'a> {
             agents,
             exit_reasons: BTreeMap::new(),
             journal: DelayGapLog::default(),
+            evidence,
             pending: BTreeMap::new(),
             next_request: 0,
             turns: LockQueue::default(),
@@ -224,6 +229,12 @@ impl<'a> RequestRelay<'a> {
         let response = match line.ask {
             LabRequest::Info => LabResponse::Info(self.info.clone()),
             LabRequest::Gaps => LabResponse::Gaps(self.journal.gaps().to_vec()),
+            LabRequest::Evidence => {
+                LabResponse::Evidence(self.evidence.as_mut().map(EvidenceCollector::report))
+            }
+            LabRequest::LoopbackServers => {
+                LabResponse::LoopbackServers(self.host.loopback_servers())
+            }
             LabRequest::Relay { node, request } => {
                 match self.relay(client, line.id, node, request) {
                     Ok(()) => return,
@@ -285,6 +296,9 @@ impl<'a> RequestRelay<'a> {
                 "the agent of node `{name}` {end}; take the lab down and up again"
             ));
         };
+        if let Some(evidence) = self.evidence.as_mut().filter(|_| is_modifying(&request)) {
+            evidence.observe(node, &request);
+        }
         self.next_request += 1;
         let line = RequestMessage {
             id: self.next_request,
@@ -368,6 +382,9 @@ impl<'a> RequestRelay<'a> {
 
     /// Notifies the client that has just acquired the lock, if any.
     fn grant_lock(&mut self) {
+        if let Some(evidence) = &mut self.evidence {
+            evidence.commit();
+        }
         while let Some((client, id)) = self.turns.take_grant() {
             self.respond(client, id, LabResponse::Done);
         }
@@ -462,6 +479,10 @@ mod tests {
         }
 
         fn agent_died(&self, _node: NodeIndex) {}
+
+        fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)> {
+            Vec::new()
+        }
     }
 
     #[test]
@@ -485,6 +506,7 @@ mod tests {
                 client,
                 vec![(local, process)],
                 Duration::from_secs(1),
+                None,
             )
             .unwrap(),
         );

@@ -244,6 +244,10 @@ impl ConnectedTestbed {
         self.adapter.survey()
     }
 
+    pub fn evidence(&mut self) -> Result<Option<super::TrafficEvidence>, TestbedError> {
+        self.adapter.evidence()
+    }
+
     /// Finds the nodes that lack delays although the testbed should have some, each with the
     /// reason. A node that did not answer has no status.
     pub fn undelayed<'a>(

@@ -47,8 +47,10 @@ pub use self::testbed_lock::{
 pub(crate) use self::testbed_lock::{LockOwnerSettings, lock_file_name};
 pub use longhaul_agent::hold_request::DelayHolder;
 
+use crate::evidence::TrafficEvidence;
 use crate::hosts::CleanupOutcome;
 use crate::lab::{EffectiveTcpSettings, SharedLinks};
+use crate::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{
@@ -63,6 +65,19 @@ pub type TestbedConnector = Arc<dyn Fn() -> Result<Box<dyn Testbed>, TestbedErro
 pub trait TestbedSelection {
     /// Looks up the nodes that match now, and connects to them.
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError>;
+
+    /// Connects through the command that holds the testbed, if that knows more of its state.
+    fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
+        Ok(None)
+    }
+
+    /// Starts or ends a rejection. This may move the single-threaded caller into a node.
+    fn reject(&self, _request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
+        Err(TestbedError::new(
+            ErrorKind::Unsupported,
+            "`reject` works only in labs and Compose projects; use `longhaul partition`",
+        ))
+    }
 
     /// Connects to one node for each of the `names` of a plan's topology, in that order.
     fn connect_for_trials(&self, _names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
@@ -177,6 +192,11 @@ pub trait TestbedAdapter: Send {
     /// Looks up the testbed state that the connected agents cannot report, such as stopped nodes.
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         Ok(AdapterStatus::default())
+    }
+
+    /// Returns the packets that each fault has affected, if the testbed belongs to a test.
+    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        Ok(None)
     }
 
     /// Returns `true` if all nodes are on this machine.
@@ -385,7 +405,7 @@ impl OperationReport {
 }
 
 /// Testbed state that agents cannot report, such as stopped nodes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AdapterStatus {
     /// True if a record or lock indicates that the nodes should have delays, even if none has any.
     pub expects_delays: bool,
@@ -400,7 +420,7 @@ pub struct AdapterStatus {
     /// True if one of the processes or objects in `kept` reports a failure.
     pub has_failed: bool,
     /// The connections that the nodes of a lab refuse.
-    pub rejections: Vec<crate::lab::RejectRule>,
+    pub rejections: Vec<RejectRule>,
 }
 
 /// The result of removing all longhaul state.

@@ -122,7 +122,9 @@ impl<'a> RuleEdit<'a> {
             RuleChange::Partition(_)
             | RuleChange::Heal(Some(_))
             | RuleChange::Profile { .. }
-            | RuleChange::Several { .. } => {
+            | RuleChange::Several { .. }
+            | RuleChange::Tagged(..)
+            | RuleChange::RemoveTagged(_) => {
                 let message = "this testbed has changes that an older longhaul made with `set`; update the \
                      agents, and apply the delays again";
                 return Err(TestbedError::new(ErrorKind::Unsupported, message));

@@ -49,6 +49,12 @@ pub(super) fn command(
         environment,
         may_fail: document.may_fail.as_ref().is_some_and(|at| at.value),
         user: document.user.as_ref().map(|at| at.value.clone()),
+        cwd: document
+            .cwd
+            .as_ref()
+            .map(|at| whole(&at.value).map_err(|error| invalid(at.spot, error.to_string())))
+            .transpose()?,
+        checkout: None,
         limits: ResourceLimits {
             cores: document
                 .cores
@@ -122,7 +128,14 @@ pub(super) fn files<'a>(
     commands: impl Iterator<Item = &'a CommandDocument>,
 ) -> Result<Vec<PathBuf>, LocatedPlanError> {
     let mut files: Vec<PathBuf> = Vec::new();
-    for file in commands.flat_map(|command| &command.files) {
+    let commands: Vec<_> = commands.collect();
+    if let Some(cwd) = commands.iter().find_map(|command| command.cwd.as_ref()) {
+        return Err(invalid(
+            cwd.spot,
+            "only lab files have `cwd`, as plans run on copies of their inputs; use `cd` with `shell: true`",
+        ));
+    }
+    for file in commands.iter().flat_map(|command| &command.files) {
         if !is_below(&file.value) {
             let message = format!(
                 "{} is outside the plan's folder; copy it there",

@@ -205,7 +205,10 @@ pub(super) fn in_lab(
         properties: Vec::new(),
         metrics: Vec::new(),
         measures: Vec::new(),
-        files: commands::files(entries.map(|at| &at.value))?,
+        files: entries
+            .flat_map(|at| &at.value.files)
+            .map(|file| file.value.clone())
+            .collect(),
         start,
     };
     placeholders::check_in_lab(*spot, &built)?;
@@ -248,6 +251,7 @@ fn ready(
                 run: Some(run.clone()),
                 shell: service.shell,
                 user: service.user.clone(),
+                cwd: service.cwd.clone(),
                 env: service.env.clone(),
                 on: service.on.as_ref().map(|on| Located {
                     value: NodeNameList::clone(&on.value),

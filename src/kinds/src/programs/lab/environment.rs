@@ -355,10 +355,12 @@ impl TrialEnvironment {
         environment.extend(command.variables(&scope));
         let mut binds = folders.binds();
         binds.extend_from_slice(&self.lookup_rules);
+        let mut folder = command.checkout.clone().unwrap_or_else(|| at.join("files"));
+        folder.extend(command.cwd.iter().map(|cwd| cwd.fill(&scope)));
         ProgramConfig {
             words: command.fill(&scope),
             environment,
-            folder: at.join("files"),
+            folder,
             log: folders.logs.join(self.log_name(command, node)),
             binds,
             user: command.user.clone(),

@@ -27,6 +27,9 @@ use longhaul_testbed::lab::program_control::{
 /// Polling interval for program exits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The time that a program has to exit after `SIGTERM`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Exit code of a program that `SIGKILL` has ended.
 const KILLED: i32 = 128 + 9;
 
@@ -58,6 +61,8 @@ impl ProgramsScenario {
             exit_codes: BTreeMap::new(),
             crashes: Vec::new(),
             restarts: Vec::new(),
+            stopped: BTreeSet::new(),
+            stops: Vec::new(),
         };
         supervisor.write_list()?;
         on_ready();
@@ -83,6 +88,16 @@ struct LabFileSupervisor<'a> {
     /// The restarts that wait for readiness. They do not block other requests, as a member of a
     /// cluster may become ready only when another is back.
     restarts: Vec<PendingRestart<'a>>,
+    /// The instances that were asked to exit, until they are restarted.
+    stopped: BTreeSet<ProgramInstance>,
+    stops: Vec<PendingStop>,
+}
+
+struct PendingStop {
+    program: usize,
+    nodes: Vec<NodeIndex>,
+    deadline: Instant,
+    client: WaitingClient,
 }
 
 struct PendingRestart<'a> {
@@ -113,11 +128,12 @@ impl LabFileSupervisor<'_> {
                 None => {}
             }
             self.poll_restarts(lab);
+            self.poll_stops();
         }
     }
 
     fn poll_interval(&self) -> Duration {
-        if !self.restarts.is_empty() {
+        if !self.restarts.is_empty() || !self.stops.is_empty() {
             TICK
         } else if self.stage.services.is_empty() {
             Duration::MAX
@@ -163,6 +179,10 @@ impl LabFileSupervisor<'_> {
     ) -> anyhow::Result<()> {
         let verb = match control {
             ProgramAction::Kill | ProgramAction::Restart => ActionKind::Kill,
+            ProgramAction::Stop => {
+                self.begin_stop(program, nodes, client);
+                return self.write_list();
+            }
             ProgramAction::Pause => ActionKind::Stop,
             ProgramAction::Resume => ActionKind::Continue,
         };
@@ -196,16 +216,16 @@ impl LabFileSupervisor<'_> {
         program: usize,
         nodes: &[NodeIndex],
     ) -> anyhow::Result<()> {
-        use ProgramState::{Ended, Killed, Paused, Running};
+        use ProgramState::{Ended, Killed, Paused, Running, Stopped};
 
         let mut affected = Vec::new();
         for &node in nodes {
             match (verb, self.state((program, node))) {
-                (ActionKind::Stop | ActionKind::Continue, Killed | Ended) => bail!(
+                (ActionKind::Stop | ActionKind::Continue, Killed | Ended | Stopped) => bail!(
                     "{} is not running; start it with `longhaul lab restart`, or choose nodes with --on",
                     self.name((program, node))
                 ),
-                (ActionKind::Kill, Killed | Ended)
+                (ActionKind::Kill, Killed | Ended | Stopped)
                 | (ActionKind::Stop, Paused)
                 | (ActionKind::Continue, Running) => {}
                 _ => affected.push(node),
@@ -221,6 +241,7 @@ impl LabFileSupervisor<'_> {
             .apply(lab, &TimelineEvent::Do(ProgramEvent { verb, program, on }));
         for instance in affected.into_iter().map(|node| (program, node)) {
             self.exit_codes.remove(&instance);
+            self.stopped.remove(&instance);
             if verb == ActionKind::Stop {
                 self.paused.insert(instance);
             } else {
@@ -235,6 +256,45 @@ impl LabFileSupervisor<'_> {
             }
         }
         outcome
+    }
+
+    fn begin_stop(&mut self, program: usize, nodes: Vec<NodeIndex>, client: WaitingClient) {
+        for instance in nodes.iter().map(|node| (program, *node)) {
+            if let Some(running) = self.stage.services.get(&instance) {
+                running.shut_down();
+                self.paused.remove(&instance);
+                self.stopped.insert(instance);
+            }
+        }
+        self.stops.push(PendingStop {
+            program,
+            nodes,
+            deadline: Instant::now() + STOP_TIMEOUT,
+            client,
+        });
+    }
+
+    fn poll_stops(&mut self) {
+        for stop in std::mem::take(&mut self.stops) {
+            let running = stop
+                .nodes
+                .iter()
+                .map(|node| (stop.program, *node))
+                .find(|instance| {
+                    self.stopped.contains(instance) && self.stage.services.contains_key(instance)
+                });
+            match running {
+                None => self.reply(stop.client, Ok(stop.nodes)),
+                Some(_) if Instant::now() < stop.deadline => self.stops.push(stop),
+                Some(instance) => {
+                    let error = anyhow::anyhow!(
+                        "{} still runs {STOP_TIMEOUT:?} after SIGTERM; repeat the command to wait longer, or use `longhaul lab kill`",
+                        self.name(instance)
+                    );
+                    self.reply(stop.client, Err(error));
+                }
+            }
+        }
     }
 
     fn poll_restarts(&mut self, lab: &LabTrial) {
@@ -269,7 +329,8 @@ impl LabFileSupervisor<'_> {
         }
         for (instance, code) in ended {
             self.exit_codes.insert(instance, code);
-            if self.stage.plan.start[instance.0].is_crash(code) {
+            if self.stage.plan.start[instance.0].is_crash(code) && !self.stopped.contains(&instance)
+            {
                 self.crashes.push(format!(
                     "{} has ended with exit code {code}{}",
                     self.name(instance),
@@ -296,7 +357,11 @@ impl LabFileSupervisor<'_> {
 
     fn state(&self, instance: ProgramInstance) -> ProgramState {
         if self.exit_codes.contains_key(&instance) {
-            ProgramState::Ended
+            if self.stopped.contains(&instance) {
+                ProgramState::Stopped
+            } else {
+                ProgramState::Ended
+            }
         } else if !self.stage.services.contains_key(&instance) {
             ProgramState::Killed
         } else if self.paused.contains(&instance) {

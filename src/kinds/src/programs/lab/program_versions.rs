@@ -110,6 +110,8 @@ fn ask<'a>(
         on: None,
         environment: Vec::new(),
         user: None,
+        cwd: None,
+        checkout: None,
         limits: ResourceLimits::default(),
         may_fail: true,
     };

@@ -17,7 +17,7 @@ use longhaul_experiment::lab::trial_process::{
 use longhaul_experiment::run::ProgramFailure;
 use longhaul_testbed::hosts::RemoteProgramConnections;
 use longhaul_testbed::lab::program::{
-    HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, StateReport,
+    HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, SHUT_DOWN, StateReport,
 };
 
 /// Polling interval for a program's exit.
@@ -236,6 +236,13 @@ impl<'a> RunningProgram<'a> {
             ProgramSupervisor::Remote(programs, id) => programs.borrow_mut().stop(*id)?,
         }
         Ok(())
+    }
+
+    /// Sends `SIGTERM` to all processes of a local program.
+    pub(super) fn shut_down(&self) {
+        if let ProgramSupervisor::Local(program) = &self.holder {
+            program.signal(SHUT_DOWN);
+        }
     }
 
     pub(super) fn resume(&self) -> anyhow::Result<()> {

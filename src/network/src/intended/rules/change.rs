@@ -34,6 +34,9 @@ pub enum RuleChange {
     },
     /// Removes the temporary rules that have ended by this time.
     Expire(Expiry),
+    /// Changes paths under a tag, by which [`Self::RemoveTagged`] undoes exactly that.
+    Tagged(u64, Box<Self>),
+    RemoveTagged(u64),
 }
 
 impl RuleChange {

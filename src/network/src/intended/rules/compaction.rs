@@ -40,8 +40,10 @@ fn push_shift(settings: &mut Vec<PathSetting>, new: &PathSetting) {
     settings.push(new.clone());
     let mut sum: Option<&mut i64> = None;
     for setting in settings.iter_mut() {
-        let is_same =
-            setting.paths == new.paths && setting.service == new.service && setting.until.is_none();
+        let is_same = setting.paths == new.paths
+            && setting.service == new.service
+            && setting.until.is_none()
+            && setting.tag.is_none();
         match &mut setting.effect {
             SettingEffect::Reset | SettingEffect::Delay(_) => sum = None,
             SettingEffect::Shift(shift) if is_same => match &mut sum {

@@ -52,7 +52,7 @@ impl LinkRules {
         ends.chain(links.map(|(rule, until)| format!("link {rule}{}", until_suffix(until))))
     }
 
-    fn all(&self) -> impl Iterator<Item = (&PathRule, Option<Expiry>)> {
+    pub(super) fn all(&self) -> impl Iterator<Item = (&PathRule, Option<Expiry>)> {
         let lasting = self.changes.iter().map(|LinkSetting(rule)| (rule, None));
         let temporary = self.temporary.iter();
         lasting.chain(temporary.map(|(LinkSetting(rule), until)| (rule, Some(*until))))

@@ -6,6 +6,7 @@
 //! base (the file, or the current step of a timeline) ──► `set` rules, in order ──► partitions
 //! ```
 
+mod active_faults;
 mod apply_to_network;
 mod change;
 mod compaction;
@@ -15,6 +16,7 @@ mod node_selection;
 mod profiles;
 mod serialization;
 mod setting;
+mod tags;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::active_faults::{ActiveFault, FaultCommand};
 use self::change::until_suffix;
 pub use self::change::{Expiry, RuleChange};
 use self::link_rules::{LinkRules, rerouted_paths};
@@ -295,6 +298,10 @@ impl Rules {
                 *self = rules;
                 Vec::from_iter(paths)
             }
+            RuleChange::Tagged(tag, change) => {
+                self.record_tagged((*tag, change), until, scope, regions, base)?
+            }
+            RuleChange::RemoveTagged(tag) => self.remove_tagged(*tag),
             RuleChange::Expire(now) => {
                 self.settings.retain(|setting| now.spares(setting.until));
                 self.cuts.retain(|cut| now.spares(cut.until));
@@ -316,6 +323,7 @@ impl Rules {
                         service: None,
                         effect,
                         until,
+                        tag: None,
                     },
                 );
                 selected
@@ -370,6 +378,7 @@ impl Rules {
                 service: rule.0.service.map(|service| service.value),
                 effect,
                 until,
+                tag: None,
             };
             compaction::push(&mut self.settings, setting);
         }

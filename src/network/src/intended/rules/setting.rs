@@ -18,6 +18,8 @@ pub(super) struct PathSetting {
     pub(super) effect: SettingEffect,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) until: Option<Expiry>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) tag: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,18 +46,23 @@ impl fmt::Display for PathSetting {
         if let Some(service) = self.service {
             write!(f, "for {service}, ")?;
         }
-        match &self.effect {
-            SettingEffect::Reset => f.write_str("reset"),
-            SettingEffect::Delay(delay) => write!(f, "delay {delay}"),
-            SettingEffect::Shift(nanos) => {
+        write!(f, "{}{}", self.effect, until_suffix(self.until))
+    }
+}
+
+impl fmt::Display for SettingEffect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reset => f.write_str("reset"),
+            Self::Delay(delay) => write!(f, "delay {delay}"),
+            Self::Shift(nanos) => {
                 let sign = if *nanos < 0 { '-' } else { '+' };
                 write!(f, "delay {sign}{}", Delay::from_nanos(nanos.unsigned_abs()))
             }
-            SettingEffect::Fields(fields) => f.write_str(&fields.0.changes().join(", ")),
-            SettingEffect::Profile(profile) => write!(f, "profile {profile}"),
-            SettingEffect::WithoutProfile(profile) => write!(f, "without profile {profile}"),
-        }?;
-        f.write_str(&until_suffix(self.until))
+            Self::Fields(fields) => f.write_str(&fields.0.changes().join(", ")),
+            Self::Profile(profile) => write!(f, "profile {profile}"),
+            Self::WithoutProfile(profile) => write!(f, "without profile {profile}"),
+        }
     }
 }
 

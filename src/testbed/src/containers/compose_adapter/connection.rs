@@ -9,6 +9,7 @@ use crate::hosts::{RemoteShell, sweep_hosts};
 use crate::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
 };
+use crate::rejection::{RejectOutcome, RejectRequest};
 use crate::{ErrorKind, TestbedError};
 use longhaul_network::intended::LookupNode;
 
@@ -51,6 +52,18 @@ impl TestbedSelection for ComposeSelector {
             return Err(self.no_nodes());
         }
         self.target(roster)
+    }
+
+    fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
+        Client::connect(&self.name)
+            .filter(Client::has_own_state)
+            .map(|holder| holder.into_target(self))
+            .transpose()
+    }
+
+    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
+        let holder = Client::connect(&self.name).ok_or_else(|| format!("no command keeps delays on project `{}`; run `longhaul apply --compose …` first, or use `longhaul ci`", self.name))?;
+        holder.reject(request)
     }
 
     fn kept_without_nodes(&self) -> Result<Option<OperationReport>, TestbedError> {

@@ -4,21 +4,26 @@ use std::io::{self, BufRead, BufReader};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
+use super::job_socket::MOUNT_POINT;
 use super::{
     ChangeRequest, ControlReply, ControlRequest, ProjectDescription, TIMEOUT, addresses,
     is_trusted, peer,
 };
 use crate::containers::ComposeSelector;
 use crate::containers::compose_adapter::identity;
+use crate::evidence::TrafficEvidence;
 use crate::port::{
-    ConnectedTestbed, HOLDER_VARIABLE, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
-    UnresolvedDelays, fit_members, mismatch,
+    AdapterStatus, ConnectedTestbed, HOLDER_VARIABLE, RuleEditOutcome, TestbedAdapter,
+    TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
 };
+use crate::rejection::{RejectOutcome, RejectRequest};
 use crate::{NodeResponses, Reachability, Testbed, TestbedError};
 use longhaul_agent::line_io::write_json;
 use longhaul_agent::protocol::Request;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
+use longhaul_network::intended::{
+    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
 
 #[derive(Clone)]
 pub(in crate::containers) struct Client(Arc<UnixStream>);
@@ -35,6 +40,28 @@ impl Client {
             .map(|stream| Self(Arc::new(stream)))
     }
 
+    pub(super) fn connect_mounted() -> Result<Self, TestbedError> {
+        match UnixStream::connect(MOUNT_POINT) {
+Ok(stream) => Ok(Self(Arc::new(stream))),
+Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start this container with `longhaul ci`").into()),
+}
+    }
+
+    pub(in crate::containers) fn reject(
+        &self,
+        request: &RejectRequest,
+    ) -> Result<RejectOutcome, TestbedError> {
+        match self.call(&ControlRequest::Reject(request.clone()))? {
+            ControlReply::Rejected(outcome) => Ok(outcome),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Returns `true` if the holder has state that the containers' agents lack.
+    pub(in crate::containers) fn has_own_state(&self) -> bool {
+        matches!(self.call(&ControlRequest::Evidence), Ok(ControlReply::Evidence(evidence, rejections)) if evidence.is_some() || !rejections.is_empty())
+    }
+
     pub(in crate::containers) fn into_target(
         self,
         project: &ComposeSelector,
@@ -48,9 +75,13 @@ impl Client {
             members: testbed.description.members.clone(),
         };
         let connector = Arc::new(move || {
-            let client = Self::connect(&name).ok_or_else(|| {
-                format!("the longhaul command that maintained the delays of `{name}` has exited")
-            })?;
+            let client = Self::connect(&name)
+                .or_else(|| Self::connect_mounted().ok())
+                .ok_or_else(|| {
+                    format!(
+                        "the longhaul command that maintained the delays of `{name}` has exited"
+                    )
+                })?;
             Ok(Box::new(client.into_testbed()?) as Box<dyn Testbed>)
         });
         Ok(ConnectedTestbed::new(
@@ -167,6 +198,28 @@ impl TestbedAdapter for RelayedProjectAdapter {
 
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
         fit_members(&self.members, table, source)
+    }
+
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope {
+            nodes: nodes.to_vec(),
+            members: self.members.clone(),
+            ..NameScope::default()
+        }
+    }
+
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        match self.client.call(&ControlRequest::Survey)? {
+            ControlReply::Survey(survey) => Ok(survey),
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        match self.client.call(&ControlRequest::Evidence)? {
+            ControlReply::Evidence(evidence, _) => Ok(evidence),
+            _ => Err(unexpected()),
+        }
     }
 
     fn rules(&self, _testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {

@@ -6,6 +6,7 @@
 //! user. Messages are JSON lines between processes of one version.
 
 mod client;
+mod job_socket;
 mod server;
 
 use std::io;
@@ -18,9 +19,13 @@ use nix::unistd::Uid;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::client::Client;
+pub use self::job_socket::{JobSocket, MountedJob};
 pub(super) use self::server::Server;
+use crate::evidence::TrafficEvidence;
 use crate::inventory::Inventory;
 use crate::lab::registry::root;
+use crate::port::AdapterStatus;
+use crate::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use crate::{NodeResponses, Reachability};
 use longhaul_agent::protocol::Request;
 use longhaul_core::random::fnv1a;
@@ -36,6 +41,9 @@ pub(super) enum ControlRequest {
     Describe,
     Rules,
     Change(Box<ChangeRequest>),
+    Reject(RejectRequest),
+    Survey,
+    Evidence,
     /// Replaces the delay table and drops the rules, after an `apply` by the test of `ci`.
     Apply {
         table: Box<EncodedTable>,
@@ -58,6 +66,10 @@ pub(super) struct ChangeRequest {
 pub(super) enum ControlReply {
     Description(ProjectDescription),
     Rules(Rules),
+    Rejected(RejectOutcome),
+    Survey(AdapterStatus),
+    /// The state that only the holder knows.
+    Evidence(Option<TrafficEvidence>, Vec<RejectRule>),
     Changed {
         nodes: Vec<Node>,
         paths: Vec<(NodeIndex, NodeIndex)>,

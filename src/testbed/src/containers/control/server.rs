@@ -3,11 +3,14 @@
 
 use std::io::{self, BufReader};
 use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use nix::unistd::Uid;
 
-use super::{ControlReply, ControlRequest, ProjectDescription, addresses, is_trusted, peer};
+use super::{
+    ControlReply, ControlRequest, JobSocket, ProjectDescription, addresses, is_trusted, peer,
+};
 use crate::hosts::{HostTestbed, RemoteShell};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::line_io::{InputLine, MAX_LINE, read_line, write_json};
@@ -18,10 +21,16 @@ use longhaul_core::topology::{Node, NodeIndex};
 /// Maximum number of clients accepted at a time, so that a flood cannot stall the holder.
 const MAX_ACCEPTS: usize = 64;
 
+/// Maximum number of open connections through a job's socket.
+const MAX_JOB_CLIENTS: usize = 256;
+
 type PendingRequest = (ControlRequest, Sender<ControlReply>);
 
 pub(in crate::containers) struct Server {
     listeners: Vec<UnixListener>,
+    job: Option<Arc<JobSocket>>,
+    /// Each session holds a reference, so that they can be counted.
+    sessions: Arc<()>,
     /// The user who may call besides root and the holder's own.
     guest: Option<Uid>,
     sender: Sender<PendingRequest>,
@@ -29,7 +38,11 @@ pub(in crate::containers) struct Server {
 }
 
 impl Server {
-    pub(in crate::containers) fn listen(project: &str, token: Option<&str>) -> io::Result<Self> {
+    pub(in crate::containers) fn listen(
+        project: &str,
+        token: Option<&str>,
+        job: Option<Arc<JobSocket>>,
+    ) -> io::Result<Self> {
         let mut listeners = Vec::new();
         for address in addresses(project, token)? {
             let listener = UnixListener::bind_addr(&address)?;
@@ -39,6 +52,8 @@ impl Server {
         let (sender, calls) = mpsc::channel();
         Ok(Self {
             listeners,
+            job,
+            sessions: Arc::default(),
             guest: None,
             sender,
             calls,
@@ -57,6 +72,12 @@ impl Server {
                 let _ = self.start_session(stream);
             }
         }
+        if let Some(job) = &self.job {
+            let room = MAX_JOB_CLIENTS.saturating_sub(Arc::strong_count(&self.sessions));
+            for stream in job.listener.incoming().map_while(Result::ok).take(room) {
+                let _ = self.spawn(stream, false);
+            }
+        }
         self.calls.try_iter().collect()
     }
 
@@ -67,8 +88,13 @@ impl Server {
                  --user`";
             return write_json(&mut stream, &ControlReply::Failed(message.to_owned()));
         }
+        self.spawn(stream, is_trusted(user))
+    }
+
+    fn spawn(&self, stream: UnixStream, may_apply: bool) -> io::Result<()> {
         let mut session = Session {
-            user,
+            may_apply,
+            _count: Arc::clone(&self.sessions),
             holder: self.sender.clone(),
             description: None,
             hosts: None,
@@ -81,7 +107,8 @@ impl Server {
 }
 
 struct Session {
-    user: Uid,
+    may_apply: bool,
+    _count: Arc<()>,
     holder: Sender<PendingRequest>,
     description: Option<ProjectDescription>,
     /// The session's own connection to the described nodes, opened on first use.
@@ -110,7 +137,7 @@ impl Session {
         })?;
         match call {
             ControlRequest::Ask(requests) => self.ask(requests),
-            ControlRequest::Apply { .. } if !is_trusted(self.user) => {
+            ControlRequest::Apply { .. } if !self.may_apply => {
                 Err("this user may not replace the project's delays"
                     .to_owned()
                     .into())

@@ -1,17 +1,15 @@
 //! Finds the ports of this machine's bridges, and the containers behind them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
 use std::net::IpAddr;
-use std::thread;
 
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{InfoPortKind, LinkAttribute, LinkInfo, LinkMessage};
-use nix::sched::{CloneFlags, setns};
 
 use super::bypass_detection::BridgePortIndex;
+use crate::network_namespace;
 use longhaul_tc::netlink::Connection;
 
 #[derive(Debug, Default)]
@@ -60,15 +58,7 @@ fn links() -> io::Result<Vec<NetlinkInterface>> {
 
 /// Runs `body` in the network namespace of a process. Returns `None` if the process is gone.
 pub(super) fn in_network_of<T: Send>(pid: u32, body: impl FnOnce() -> T + Send) -> Option<T> {
-    let namespace = File::open(format!("/proc/{pid}/ns/net")).ok()?;
-    thread::scope(|scope| {
-        let inside = scope.spawn(|| {
-            setns(namespace, CloneFlags::CLONE_NEWNET)
-                .ok()
-                .map(|()| body())
-        });
-        inside.join().ok().flatten()
-    })
+    network_namespace::run_in(network_namespace::open(pid).ok()?, || Ok(body())).ok()
 }
 
 /// A snapshot of the bridge ports in this process's network namespace.

@@ -23,7 +23,7 @@ use self::held_packet::HeldPacket;
 use self::nft_table::{NftSets, NftTable};
 use super::compose::{self, NO_REGION, PROJECT, ProjectNode};
 use super::project_nodes::ProjectNodes;
-use super::{Container, engine_cli, procfs};
+use super::{Adoption, Container, engine_cli, procfs};
 use crate::inventory::Engine;
 use crate::port::MonitorEvent;
 use longhaul_core::topology::NodeIndex;
@@ -50,6 +50,7 @@ pub(crate) fn try_bridge_table() -> io::Result<()> {
 
 pub(super) struct BridgeMonitor {
     project: String,
+    adoption: Option<Adoption>,
     table: NftTable,
     sets: NftSets,
     /// False until the first containers are admitted. Before that, nothing is expected to be
@@ -72,7 +73,11 @@ pub(super) struct BridgeMonitor {
 }
 
 impl BridgeMonitor {
-    pub(super) fn start(project: &str, host_region: Option<&str>) -> io::Result<Self> {
+    pub(super) fn start(
+        project: &str,
+        host_region: Option<&str>,
+        adoption: Option<Adoption>,
+    ) -> io::Result<Self> {
         let machine = BridgeEndpoint {
             name: "host".to_owned(),
             role: match host_region {
@@ -91,6 +96,7 @@ impl BridgeMonitor {
         sets.open.insert(MACHINE);
         Ok(Self {
             project: project.to_owned(),
+            adoption,
             table: NftTable::create()?,
             sets,
             is_armed: false,
@@ -316,7 +322,13 @@ impl BridgeMonitor {
         let ports = BridgePorts::read()?;
         for container in found.iter().map(|details| &details.container) {
             let labels = &container.labels;
-            if compose::region(labels).is_none() && compose::label(labels, PROJECT) != self.project
+            let is_adopted = self
+                .adoption
+                .as_ref()
+                .is_some_and(|adoption| adoption.covers(&container.id, labels));
+            if !is_adopted
+                && compose::region(labels).is_none()
+                && compose::label(labels, PROJECT) != self.project
             {
                 self.record_outsider(&ports, container);
             }
@@ -354,7 +366,9 @@ impl BridgeMonitor {
             if *role != EndpointRole::Exempt {
                 self.sets.machine.insert(address);
             }
-            if *role == EndpointRole::MachineWithRegion && self.bridges.contains(&interface) {
+            // A test may start a container on any bridge.
+            let may_have_nodes = self.adoption.is_some() || self.bridges.contains(&interface);
+            if *role == EndpointRole::MachineWithRegion && may_have_nodes {
                 self.sets.gateways.insert(address);
             }
         }

@@ -1,16 +1,19 @@
 //! Answers the calls of other commands, between the steps that follow the containers.
 
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::unistd::Uid;
 
 use super::{RETRY_DELAY, RETRY_TIMEOUT, Reconciler};
-use crate::containers::compose_adapter::identity;
+use crate::containers::compose_adapter::{identity, survey};
 use crate::containers::control::{ChangeRequest, ControlReply, ControlRequest, ProjectDescription};
 use crate::containers::project_nodes::ProjectNodes;
 use crate::port::{MonitorEvent, RuleEdit, RuleEditOutcome, change_rules, mismatch};
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{ImpairmentFileErrorKind, LookupNode, Regions, Rules};
+use longhaul_network::intended::{ImpairmentFileErrorKind, LookupNode, Regions, RuleChange, Rules};
+
+/// The lateness at which a job ends a temporary change itself. A timer dies with its container.
+const TIMER_GRACE: Duration = Duration::from_secs(1);
 
 impl Reconciler {
     /// Lets `user` call, and lets rules name `services` before they run.
@@ -36,6 +39,18 @@ impl Reconciler {
         if self.connected.is_none() {
             return Ok(events);
         }
+        if let Some(until) = self.layers.rules.next_expiry()
+            && until.time() + TIMER_GRACE < SystemTime::now()
+            && self.job.is_some()
+            && !self.is_cleared
+        {
+            let call = ChangeRequest {
+                change: RuleChange::Expire(until),
+                regions: Vec::new(),
+                services: Vec::new(),
+            };
+            self.change_current_members(&call, testbed, &mut events)?;
+        }
         for (call, client) in self.server.pending() {
             let reply = match self.answer(call, testbed, &mut events) {
                 Ok(reply) => reply,
@@ -59,6 +74,27 @@ impl Reconciler {
         match call {
             ControlRequest::Describe => self.describe(&**testbed).map(ControlReply::Description),
             ControlRequest::Rules => self.rules(&mut **testbed).map(ControlReply::Rules),
+            ControlRequest::Evidence => Ok(ControlReply::Evidence(
+                self.evidence(),
+                self.rejections.list(),
+            )),
+            ControlRequest::Survey => {
+                let mut survey = survey(
+                    &self.project,
+                    &self.roster().cloned().unwrap_or_default(),
+                    true,
+                )?;
+                survey.rejections = self.rejections.list();
+                Ok(ControlReply::Survey(survey))
+            }
+            ControlRequest::Reject(request) => self
+                .reject(&request)
+                .or_else(|_| {
+                    // The request may name a container that has only just started.
+                    self.reconcile(testbed, events)?;
+                    self.reject(&request)
+                })
+                .map(ControlReply::Rejected),
             ControlRequest::Change(call) => {
                 let changed = self.change_current_members(&call, testbed, events)?;
                 Ok(ControlReply::Changed {
@@ -175,6 +211,7 @@ impl Reconciler {
         self.layers.rules.clone_from(&changed.rules);
         self.admission
             .cut(connected, changed.rows.iter().map(|(_, after)| after))?;
+        self.update_faults()?;
         Ok(changed)
     }
 }

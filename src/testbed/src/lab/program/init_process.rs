@@ -17,7 +17,7 @@ use nix::unistd::{Pid, setsid};
 
 use super::resource_limits::ProgramCgroups;
 use super::user_account::UserAccount;
-use super::{NOT_FOUND, NOT_HELD, NOT_STARTED, PAUSE, ProgramConfig, RESUME};
+use super::{NOT_FOUND, NOT_HELD, NOT_STARTED, PAUSE, ProgramConfig, RESUME, SHUT_DOWN};
 use super::{StateReport, process_tree, suspend};
 use crate::lab::namespaces::{mount_system, remount_sysfs};
 use crate::lab::proxy_exceptions::{is_proxy_variable, proxy_exceptions};
@@ -96,6 +96,12 @@ fn mount_private_shm() {
 fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
     let (name, args) = config.words.split_first().ok_or(Errno::EINVAL)?;
     let account = config.user.as_deref().map(UserAccount::find).transpose()?;
+    if !config.folder.is_dir() {
+        return Err(io::Error::other(format!(
+            "its working directory {} does not exist; correct `cwd`",
+            config.folder.display()
+        )));
+    }
     let mut command = Command::new(name);
     command
         .args(args)
@@ -146,7 +152,8 @@ fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
 /// `main` succeeds, also waits for background processes, and fails if a signal has ended the last
 /// one.
 fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
-    let mut wanted = SigSet::from_iter([Signal::SIGCHLD, PAUSE, RESUME]);
+    let mut wanted = SigSet::from_iter([Signal::SIGCHLD, PAUSE, RESUME, SHUT_DOWN]);
+    let mut is_shutting_down = false;
     if plain {
         // Sent by the holder, or by the kernel if the holder dies.
         wanted.add(Signal::SIGTERM);
@@ -160,10 +167,15 @@ fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
                 code = Some(128 + signal as i32);
             }
             Ok(WaitStatus::StillAlive) => {
-                if let Some(code) = code.filter(|code| *code != 0 || !lasts) {
+                if let Some(code) = code.filter(|code| !is_shutting_down && (*code != 0 || !lasts))
+                {
                     return code;
                 }
                 match wanted.wait() {
+                    Ok(SHUT_DOWN) if !plain => {
+                        is_shutting_down = true;
+                        suspend::request_exit();
+                    }
                     Ok(PAUSE) => suspend::stop(plain).print(),
                     Ok(RESUME) => suspend::resume(plain).print(),
                     Ok(Signal::SIGTERM) => return 128 + Signal::SIGTERM as i32,

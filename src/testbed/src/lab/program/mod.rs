@@ -61,6 +61,10 @@ pub const PAUSE: Signal = Signal::SIGUSR1;
 /// The signal that makes a holder resume its program.
 pub const RESUME: Signal = Signal::SIGUSR2;
 
+/// The signal that makes a holder send `SIGTERM` to all processes of its program, and wait for them.
+#[doc(hidden)]
+pub const SHUT_DOWN: Signal = Signal::SIGALRM;
+
 /// The variable of a program's environment from which its holder takes the domain name. In virtual
 /// time, that selects a wall clock.
 #[doc(hidden)]

@@ -20,7 +20,9 @@ use super::init_process;
 use super::process_tree;
 use super::program_log::ProgramLog;
 use super::resource_limits::ProgramCgroups;
-use super::{BindMount, DOMAIN_VARIABLE, NOT_HELD, PAUSE, ProgramConfig, RESUME, StateReport};
+use super::{
+    BindMount, DOMAIN_VARIABLE, NOT_HELD, PAUSE, ProgramConfig, RESUME, SHUT_DOWN, StateReport,
+};
 use crate::TestbedError;
 use crate::lab::lab_process::die_with;
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
@@ -111,7 +113,7 @@ fn name_domain(config: &ProgramConfig) -> io::Result<()> {
 /// program's init process inherits the signal mask.
 fn take_signals() -> io::Result<SignalFd> {
     use Signal::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
-    let signals = SigSet::from_iter([SIGCHLD, SIGTERM, SIGINT, SIGHUP, PAUSE, RESUME]);
+    let signals = SigSet::from_iter([SIGCHLD, SIGTERM, SIGINT, SIGHUP, PAUSE, RESUME, SHUT_DOWN]);
     signals.thread_block()?;
     let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
     Ok(SignalFd::with_flags(&signals, flags)?)
@@ -243,7 +245,7 @@ impl RunningProgram {
                     WaitStatus::Signaled(_, signal, _) => return Ok(Some(128 + signal as i32)),
                     _ => {}
                 },
-                Ok(Ok(signal @ (PAUSE | RESUME))) => kill(self.init, signal)?,
+                Ok(Ok(signal @ (PAUSE | RESUME | SHUT_DOWN))) => kill(self.init, signal)?,
                 _ => kill(self.init, self.end)?,
             }
         }

@@ -40,6 +40,11 @@ pub(super) fn resume(plain: bool) -> StateReport {
     confirm(Signal::SIGCONT, is_resumed, StateReport::Running)
 }
 
+/// Asks all other processes of the program's PID namespace to exit, even suspended ones.
+pub(super) fn request_exit() {
+    let _ = kill(ALL, Signal::SIGTERM).and_then(|()| kill(ALL, Signal::SIGCONT));
+}
+
 /// Waits until `has_effect` holds for the threads of each descendant.
 fn confirm(
     signal: Signal,

@@ -68,6 +68,21 @@ impl UserAccount {
         self.uid
     }
 
+    /// Returns `true` if the modes of `folder` and its parents let this user enter it.
+    pub fn may_enter(&self, folder: &Path) -> bool {
+        use std::os::unix::fs::MetadataExt;
+        !self.is_mapped
+            || self.uid.is_root()
+            || folder.ancestors().flat_map(fs::metadata).all(|found| {
+                let search = if found.gid() == self.gid.as_raw() {
+                    0o010
+                } else {
+                    0o001
+                };
+                found.uid() == self.uid.as_raw() || found.mode() & search != 0
+            })
+    }
+
     /// Returns the user's `USER`, `LOGNAME` and `HOME` variables.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let name = self.name.to_string_lossy().into_owned();

@@ -1,0 +1,74 @@
+"""Compares the packets of each fault with a model, and looks for ways around the network."""
+
+import json
+import random
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from pytest_longhaul import Lab, LonghaulError
+
+HERE = Path(__file__).parent
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_counts_match_a_model_of_overlapping_faults(seed, tmp_path):
+    draw = random.Random(seed)
+    (tmp_path / "net.csv").write_text(",a,b,c\na,0,1,2\nb,1,0,3\nc,2,3,0\n")
+    expected, active = [], {}
+    with Lab(tmp_path / "net.csv") as lab:
+        for _ in range(14):
+            path, both = tuple(draw.sample("abc", 2)), draw.random() < 0.5
+            paths = {path, path[::-1]} if both else {path}
+            action = draw.choice(["partition", "set", "end"])
+            cuts = [own for kind, own, _ in active.values() if kind == "partition"]
+            if action == "end" and active:
+                active.pop(draw.choice(list(active)))[2].end()
+            elif action == "partition" and paths not in cuts:
+                active[len(expected)] = action, paths, lab.partition(*path, one_way=not both)
+                expected.append(0)
+            else:
+                fields = draw.choice([{"delay": "+5ms"}, {"delay": "9ms", "loss": "50%"}])
+                active[len(expected)] = "set", paths, lab.set(*path, both=both, **fields)
+                expected.append(0)
+            path, count = tuple(draw.sample("abc", 2)), draw.randint(1, 5)
+            send = f"echo > /dev/udp/{path[1]}/9;" * count
+            subprocess.run(lab.command(path[0], "bash", "-c", send), check=True)
+            met = [index for index, (_, own, _) in active.items() if path in own]
+            for index in [index for index in met if active[index][0] == "partition"] or met:
+                expected[index] += count
+        faults = json.loads(lab.call("status", "--json"))["faults"]
+    assert [fault["packets"] for fault in faults] == expected
+    assert [index for index, fault in enumerate(faults) if fault["active"]] == list(active)
+
+
+@pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
+def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    start = f"from socket import *; s = socket(AF_UNIX, {kind});"
+    serve = start + "s.bind('s'); s.type == SOCK_DGRAM or s.listen(); print(flush=True); input()"
+    connect = [sys.executable, "-c", start + "s.connect('s')"]
+    with Lab(HERE / "net.csv") as lab:
+        argv = lab.command("db", sys.executable, "-c", serve)
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+            server.stdout.readline()
+            subprocess.run(lab.command("db", *connect), check=True)
+            lab.check()
+            subprocess.run(lab.command("app", *connect), check=True)
+            server.communicate(b"\n")
+        with pytest.raises(LonghaulError, match="`app` connected to `db` through the Unix socket"):
+            lab.check()
+
+
+def test_old_connections_stay_dead_while_new_ones_work(lab):
+    address = "127.0.0.1", lab.port("app", "db", 6379)
+    with socket.create_connection(address, 30) as old:
+        old.sendall(b"ping\n")
+        assert old.recv(9) == b"+PONG\r\n"
+        with lab.reject("db", 6379, drop_open=True), socket.create_connection(address, 30) as new:
+            old.sendall(b"set key 1\n")
+            new.sendall(b"exists key\n")
+            assert new.recv(9) == b":0\r\n"
+        assert old.recv(9) == b"+OK\r\n"

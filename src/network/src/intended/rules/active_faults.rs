@@ -1,0 +1,167 @@
+//! Lists the rules in force, each with the paths whose packets it affects. Performs no I/O.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::setting::{PathSetting, SettingEffect};
+use super::{NameScope, NodePair, Rules, link_rules, paths_cut_by};
+use longhaul_shaping::Row;
+
+/// The command that has caused a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultCommand {
+    Partition,
+    Set,
+}
+
+/// A partition, or one effect of a `set` command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ActiveFault {
+    pub command: FaultCommand,
+    /// Identifies the rule for as long as it lasts, even if further changes are added to it.
+    pub key: String,
+    /// The paths or link as the user stated them, such as `from a to b`.
+    pub target: String,
+    /// The change, such as `loss 1%`, unless `target` includes it.
+    pub effect: Option<String>,
+    pub paths: BTreeSet<NodePair>,
+}
+
+impl Rules {
+    /// Returns the faults on top of the base of `rows`. A rule that restores the base is none.
+    pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
+        let mut faults = Vec::new();
+        for (index, setting) in self.settings.iter().enumerate() {
+            let Some(mut paths) = self.changed_paths(setting, scope, rows) else {
+                continue;
+            };
+            for reset in self.settings[index..]
+                .iter()
+                .filter(|later| later.effect == SettingEffect::Reset)
+            {
+                paths.retain(|path| !reset.paths.contains(scope, *path));
+            }
+            let effect = setting.effect.to_string();
+            let is_sum = matches!(setting.effect, SettingEffect::Shift(_));
+            faults.push(ActiveFault {
+                command: FaultCommand::Set,
+                key: format!(
+                    "{:?}",
+                    (
+                        &setting.paths,
+                        setting.until,
+                        setting.tag,
+                        (!is_sum).then_some(&effect)
+                    )
+                ),
+                target: setting.paths.to_string(),
+                effect: Some(effect),
+                paths,
+            });
+        }
+        faults.extend(self.link_faults(scope, rows));
+        for cut in &self.cuts {
+            let paths = BTreeSet::from_iter(paths_cut_by(std::slice::from_ref(cut), scope));
+            for hidden in faults
+                .iter_mut()
+                .filter(|fault| fault.command == FaultCommand::Set)
+            {
+                hidden.paths.retain(|path| !paths.contains(path));
+            }
+            faults.push(ActiveFault {
+                command: FaultCommand::Partition,
+                key: cut.stated.to_string(),
+                target: cut.stated.to_string(),
+                effect: None,
+                paths,
+            });
+        }
+        faults
+    }
+
+    /// Returns the paths that `setting` alone would change, or `None` if it changes none of those
+    /// that it selects.
+    fn changed_paths(
+        &self,
+        setting: &PathSetting,
+        scope: &NameScope,
+        rows: &[Row],
+    ) -> Option<BTreeSet<NodePair>> {
+        let alone = Self {
+            settings: vec![setting.clone()],
+            profiles: self.profiles.clone(),
+            ..Self::default()
+        };
+        let mut paths = BTreeSet::new();
+        for (from, row) in rows
+            .iter()
+            .enumerate()
+            .filter(|(from, _)| setting.paths.starts_at(scope, *from))
+        {
+            let changed = alone.row(scope, from, row);
+            paths.extend(
+                changed
+                    .set_paths(&scope.nodes, from)
+                    .iter()
+                    .map(|path| (from, path.to)),
+            );
+            if changed.downlink != row.as_applied().downlink {
+                paths.extend(scope.peers(from).map(|peer| (peer, from)));
+            }
+        }
+        let is_waiting = || {
+            setting.effect != SettingEffect::Reset
+                && !scope
+                    .paths()
+                    .any(|path| setting.paths.contains(scope, path))
+        };
+        (!paths.is_empty() || is_waiting()).then_some(paths)
+    }
+
+    /// Returns the changes of links. They affect the paths that use the link with or without them.
+    fn link_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
+        let base = rows
+            .iter()
+            .find_map(|row| row.as_applied().topology.as_deref());
+        let Some(base) = base.filter(|_| !self.links.is_empty()) else {
+            return Vec::new();
+        };
+        let mut routes = Vec::new();
+        for topology in [base, &self.links.on(base)] {
+            for from in 0..scope.nodes.len() {
+                let all = link_rules::routes(topology, scope, from)
+                    .into_iter()
+                    .enumerate();
+                routes.extend(all.filter_map(|(to, route)| Some(((from, to), route?))));
+            }
+        }
+        let changes = self.links.all().filter(|(rule, _)| !rule.puts_back());
+        changes
+            .map(|(rule, until)| {
+                // The links that are down because of one node make one fault.
+                let failed_end = self.failed_ends().find(|end| {
+                    rule.state().is_some()
+                        && base
+                            .hops
+                            .iter()
+                            .any(|hop| rule.selects(hop) && hop.from == **end)
+                });
+                let using = routes
+                    .iter()
+                    .filter(|(_, route)| route.hops.iter().any(|hop| rule.selects(hop)));
+                ActiveFault {
+                    command: FaultCommand::Set,
+                    key: format!("{rule} {until:?}"),
+                    target: failed_end.map_or_else(
+                        || format!("link {rule}"),
+                        |end| format!("node {end}: failed"),
+                    ),
+                    effect: None,
+                    paths: using.map(|(path, _)| *path).collect(),
+                }
+            })
+            .collect()
+    }
+}

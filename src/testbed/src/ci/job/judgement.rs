@@ -1,0 +1,90 @@
+//! Decides whether the result of a finished test can be trusted.
+
+use super::Job;
+use crate::ci::CiError;
+use crate::containers::RepeatedRun;
+
+const NO_PACKETS: &str = "no packet was delayed during the test";
+
+impl Job<'_> {
+    /// Returns counters that grow with the traffic between nodes. Those of the agents serve only if
+    /// there are no others, as they end with their containers.
+    pub(super) fn delayed_packets(&mut self) -> Result<Vec<u64>, CiError> {
+        let target = self.subject.target();
+        match target.evidence()?.and_then(|evidence| evidence.packets) {
+            Some(total) => Ok(vec![total]),
+            None => Ok(target.delayed_packets()?),
+        }
+    }
+
+    /// Reports the evidence, and returns the reason why the test proves nothing, if there is one.
+    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Option<CiError>, CiError> {
+        let faults = self.subject.target().evidence()?.unwrap_or_default().faults;
+        let mut unused = Vec::new();
+        for record in &faults {
+            if record.packets > 0 {
+                self.frontend.print(&record.to_string());
+            } else {
+                self.warn(format!(
+                    "{record}; check that the test uses these paths while the fault lasts"
+                ));
+                unused.push(record.to_string());
+            }
+        }
+        if self.results.gaps.is_empty()
+            && unused.len() == faults.len()
+            && !packets_before.is_empty()
+            && packets_before == self.delayed_packets()?
+        {
+            let advice = self.subject.advice_without_packets();
+            self.frontend
+                .print(&format!("note: {NO_PACKETS}; {advice}"));
+            unused.extend(faults.is_empty().then(|| NO_PACKETS.to_owned()));
+        }
+        self.results.faults = faults;
+        self.results.requires_traffic = self.config.requires_traffic;
+        self.results.is_judged = true;
+        let (hiding, harmless): (Vec<_>, Vec<_>) = self
+            .subject
+            .repeated_runs()
+            .into_iter()
+            .partition(RepeatedRun::hides_failure);
+        for run in harmless {
+            self.warn(run.to_string());
+        }
+        let no_traffic = unused
+            .split_first()
+            .filter(|_| self.config.requires_traffic)
+            .map(|(first, others)| CiError::NoTraffic {
+                first: first.clone(),
+                others: others.len(),
+            });
+        Ok(hiding
+            .into_iter()
+            .next()
+            .map(CiError::RepeatedRun)
+            .or_else(|| self.objection())
+            .or(no_traffic))
+    }
+
+    fn warn(&mut self, warning: String) {
+        self.frontend.print(&format!("warning: {warning}"));
+        self.results.warnings.push(warning);
+    }
+
+    fn objection(&self) -> Option<CiError> {
+        if let [first, others @ ..] = self.results.gaps.as_slice() {
+            return Some(CiError::Gaps {
+                first: first.clone(),
+                others: others.len(),
+            });
+        }
+        if let Some([first, others @ ..]) = self.subject.crashes() {
+            return Some(CiError::Crashes {
+                first: first.clone(),
+                others: others.len(),
+            });
+        }
+        (self.max_nodes < 2).then_some(CiError::NothingDelayed)
+    }
+}

@@ -1,0 +1,81 @@
+//! Keeps the rejections and the counters of faults in step with the containers and the rules.
+
+use std::io;
+
+use super::Reconciler;
+use crate::TestbedError;
+use crate::containers::project_rejections::ProjectView;
+use crate::evidence::{PacketCounter, TrafficEvidence};
+use crate::network_namespace;
+use crate::rejection::{RejectOutcome, RejectRequest};
+use longhaul_tc::nftables::{Hook, TableLifetime};
+
+/// The ID of this machine's counter. Those of containers are their init PIDs.
+const MACHINE: usize = 0;
+
+fn start_counter(id: usize) -> io::Result<PacketCounter> {
+    // A later hook would also see the packets that the machine's bridges forward.
+    if id == MACHINE {
+        return PacketCounter::start(Hook::Output, TableLifetime::WithSocket);
+    }
+    let network = network_namespace::open(u32::try_from(id).map_err(io::Error::other)?)?;
+    network_namespace::run_in(network, || {
+        PacketCounter::start(Hook::Departure, TableLifetime::WithSocket)
+    })
+}
+
+impl Reconciler {
+    pub(in crate::containers) fn evidence(&mut self) -> Option<TrafficEvidence> {
+        self.job.as_ref()?;
+        self.meter.collect(|_| Vec::new());
+        Some(self.meter.evidence())
+    }
+
+    /// Takes note of a change of the nodes or the rules. Call it before new containers are admitted.
+    pub(super) fn update_faults(&mut self) -> Result<(), TestbedError> {
+        let Some(connected) = &self.connected else {
+            return Ok(());
+        };
+        let roster = &connected.roster;
+        let scope = &self.layers.scope(roster, &connected.nodes);
+        let rules = &self.layers.rules;
+        if self.job.is_some() {
+            let pids = roster
+                .residents
+                .iter()
+                .filter_map(|resident| resident.container.pid);
+            let ids = pids.map(|pid| pid as usize).chain([MACHINE]);
+            self.meter.collect(|_| Vec::new());
+            self.meter.switch(
+                ids.zip(&scope.nodes),
+                &rules.active_faults(scope, &connected.baseline),
+                start_counter,
+            );
+        }
+        Ok(self.rejections.update(ProjectView {
+            roster,
+            scope,
+            rules,
+        })?)
+    }
+
+    pub(super) fn reject(
+        &mut self,
+        request: &RejectRequest,
+    ) -> Result<RejectOutcome, TestbedError> {
+        let connected = self
+            .connected
+            .as_ref()
+            .ok_or_else(|| "the project has not started yet".to_owned())?;
+        let roster = &connected.roster;
+        let scope = &self.layers.scope(roster, &connected.nodes);
+        Ok(self.rejections.request(
+            request,
+            ProjectView {
+                roster,
+                scope,
+                rules: &self.layers.rules,
+            },
+        )?)
+    }
+}

@@ -1,0 +1,65 @@
+//! Recognises the services that a test command runs itself. Performs no I/O.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+
+/// Returns those of `services` that `command` runs to completion with their own command.
+pub(super) fn run_by(command: &[OsString], services: &BTreeSet<String>) -> BTreeSet<String> {
+    let line = command
+        .join(" ".as_ref())
+        .to_string_lossy()
+        .replace("--exit-code-from=", "--exit-code-from ");
+    let found = line.split([';', '&', '|', '\n']).filter_map(|part| {
+        let words: Vec<&str> = part
+            .split_whitespace()
+            .skip_while(|word| !word.ends_with("compose"))
+            .collect();
+        let after = |mark| {
+            words
+                .iter()
+                .position(|word| *word == mark)
+                .map(|index| &words[index + 1..])
+        };
+        if let Some(rest) = after("--exit-code-from") {
+            return rest.first().copied();
+        }
+        let (service, options) = after("run")?.split_last()?;
+        let is_plain = options.iter().all(|word| {
+            !word.starts_with("--entrypoint")
+                && (word.starts_with('-') || word.contains(['=', ':']))
+        });
+        is_plain.then_some(*service)
+    });
+    found
+        .filter_map(|name| services.get(name).cloned())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_service_with_its_own_command_is_left_to_the_test() {
+        let services = ["tests".to_owned(), "api".to_owned()].into();
+        for (command, expected) in [
+            ("docker compose up --exit-code-from tests", Some("tests")),
+            ("docker-compose up --exit-code-from=tests db", Some("tests")),
+            (
+                "sh -c make && docker compose run --rm -e A=b tests; true",
+                Some("tests"),
+            ),
+            ("docker compose run api pytest tests", None),
+            ("docker compose run --entrypoint=check api", None),
+            ("npm run tests", None),
+        ] {
+            assert_eq!(
+                run_by(&[command.into()], &services)
+                    .first()
+                    .map(String::as_str),
+                expected,
+                "{command}"
+            );
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Counts the packets that each partition and each `set` of a job affects.
+//!
+//! Every node counts what it sends by destination, before any impairment. The process through which
+//! all changes pass reads these counters at each change, and credits the new packets to the faults
+//! that were in force on their paths.
+
+mod ledger;
+mod packet_counter;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use self::ledger::FaultLedger;
+pub use self::ledger::FaultRecord;
+pub(crate) use self::packet_counter::PacketCounter;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_network::intended::ActiveFault;
+
+/// The evidence of a job so far.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct TrafficEvidence {
+    /// All faults, in the order of their start.
+    pub faults: Vec<FaultRecord>,
+    /// The packets between all nodes, if they were counted all the time.
+    pub packets: Option<u64>,
+}
+
+#[derive(Default)]
+pub(crate) struct FaultMeter {
+    ledger: FaultLedger,
+    /// The counter of each node, with an ID of its network namespace.
+    counters: Vec<(usize, io::Result<PacketCounter>)>,
+    addresses: BTreeMap<IpAddr, NodeIndex>,
+    packets: u64,
+    has_failed: bool,
+}
+
+impl FaultMeter {
+    /// Credits the packets since the last call. `receivers` resolves other addresses than the nodes'.
+    pub(crate) fn collect(&mut self, mut receivers: impl FnMut(IpAddr) -> Vec<NodeIndex>) {
+        for (from, (_, counter)) in self.counters.iter_mut().enumerate() {
+            let counts = counter
+                .as_mut()
+                .map_err(|error| error.to_string())
+                .and_then(|counter| counter.take().map_err(|error| error.to_string()));
+            if let Err(why) = &counts {
+                self.has_failed = true;
+                self.ledger.mark_uncounted(from, why);
+            }
+            for (address, count) in counts.unwrap_or_default() {
+                let known = self.addresses.get(&address);
+                for to in known
+                    .map_or_else(|| receivers(address), |node| vec![*node])
+                    .into_iter()
+                    .filter(|to| *to != from)
+                {
+                    self.packets += count;
+                    self.ledger.add((from, to), count);
+                }
+            }
+        }
+    }
+
+    /// Replaces the nodes and faults, after [`Self::collect`]. `open` is called for each new ID.
+    pub(crate) fn switch<'a>(
+        &mut self,
+        nodes: impl Iterator<Item = (usize, &'a Node)>,
+        faults: &[ActiveFault],
+        open: impl Fn(usize) -> io::Result<PacketCounter>,
+    ) {
+        let mut known: BTreeMap<_, _> = self.counters.drain(..).collect();
+        self.addresses.clear();
+        for (index, (id, node)) in nodes.enumerate() {
+            self.counters
+                .push((id, known.remove(&id).unwrap_or_else(|| open(id))));
+            self.addresses
+                .extend(node.prefixes().iter().map(|prefix| (prefix.addr(), index)));
+        }
+        self.ledger.switch(faults);
+    }
+
+    pub(crate) fn evidence(&self) -> TrafficEvidence {
+        TrafficEvidence {
+            faults: self.ledger.records().to_vec(),
+            packets: (!self.has_failed).then_some(self.packets),
+        }
+    }
+}

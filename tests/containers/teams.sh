@@ -1,0 +1,64 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2016 # Backticks and variables in single quotes are meant.
+# Runs the set-ups of product teams: Testcontainers, a test in a container, and a test service.
+mkdir -p image/bin
+for program in "$(command -v redis-server)" "$LONGHAUL"; do
+    ldd "$program" | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory image
+done
+cp "$(command -v redis-server)" "$(command -v busybox)" image/bin
+cp -r root/. image
+for tool in sh ping nc sleep grep timeout test; do ln -s busybox image/bin/$tool; done
+tar --directory image --create . | docker import --change 'CMD ["redis-server", "--protected-mode", "no"]' - redis:7
+
+# The guide's recipe. The image of the reaper would need a registry.
+cp "$SOURCE/tests/containers/test_cache.py" .
+TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 TESTCONTAINERS_CONNECTION_MODE=docker_host \
+    ci 0 --host-region eu --default-region us --require-traffic -- \
+    env "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin test_cache.py
+said '`partition between host and all others` affected'
+
+cat > compose.yaml <<'END'
+services:
+  db: {image: "redis:7", stop_signal: SIGKILL, labels: {longhaul.region: us}}
+  tests:
+    image: "redis:7"
+    user: "1234"
+    labels: {longhaul.region: eu}
+    command: [sh, -ex, /test.sh]
+    volumes: ["./test.sh:/test.sh", "$LONGHAUL_SOCKET:/run/longhaul.sock", "$LONGHAUL:/bin/longhaul:ro"]
+END
+cat > test.sh <<'END'
+answers() { { echo ping; sleep 1; } | timeout 3 nc "$@" | grep -q PONG; }
+longhaul partition tests db
+if ping -c 2 -W 1 db; then exit 1; fi
+longhaul heal
+longhaul reject db:6379 --client tests
+longhaul status | grep 'rejecting connections to db:6379 from tests'
+nc db 6379 2>&1 | grep refused
+longhaul reject db:6379 --client tests --clear
+longhaul lab forward --client tests 7000:db:6379 &
+until answers 127.0.0.1 7000; do sleep 0.1; done
+longhaul clear 2>&1 | grep 'may only use'
+END
+chmod 644 test.sh
+ci 0 --timeout 2m -- docker-compose run --rm -T tests
+said '`partition between tests and db` affected 2 packets'
+is_down
+
+# The first run of this service fails, and a script hides that it will be run again.
+mkdir -m 777 runs
+cat > compose.yaml <<'END'
+services:
+  db: {image: "redis:7", stop_signal: SIGKILL, labels: {longhaul.region: us}}
+  tests:
+    image: "redis:7"
+    labels: {longhaul.region: eu}
+    command: [sh, -c, "until test -e /runs/go; do sleep 0.1; done; test -e /runs/one || { : > /runs/one; exit 1; }"]
+    volumes: ["./runs:/runs"]
+END
+echo 'touch runs/go; docker wait "$(docker-compose ps -q tests)"; docker-compose up --exit-code-from tests' > test.sh
+ci 2 -- sh test.sh
+said 'service `tests` ran twice'
+rm runs/one
+ci 1 -- docker-compose up --exit-code-from tests
+echo "done"
