@@ -7,7 +7,7 @@ for program in "$(command -v redis-server)" "$LONGHAUL"; do
 done
 cp "$(command -v redis-server)" "$(command -v busybox)" image/bin
 cp -r root/. image
-for tool in sh ping nc sleep grep timeout test; do ln -s busybox image/bin/$tool; done
+for tool in sh nc sleep grep timeout test; do ln -s busybox image/bin/$tool; done
 tar --directory image --create . | docker import --change 'CMD ["redis-server", "--protected-mode", "no"]' - redis:7
 
 # The guide's recipe. The image of the reaper would need a registry.
@@ -30,7 +30,7 @@ END
 cat > test.sh <<'END'
 answers() { { echo ping; sleep 1; } | timeout 3 nc "$@" | grep -q PONG; }
 longhaul partition tests db
-if ping -c 2 -W 1 db; then exit 1; fi
+if answers db 6379; then exit 1; fi
 longhaul heal
 longhaul reject db:6379 --client tests
 longhaul status | grep 'rejecting connections to db:6379 from tests'
@@ -42,7 +42,7 @@ longhaul clear 2>&1 | grep 'may only use'
 END
 chmod 644 test.sh
 ci 0 --timeout 2m -- docker-compose run --rm -T tests
-said '`partition between tests and db` affected 2 packets'
+said '`partition between tests and db` affected'
 is_down
 
 # The first run of this service fails, and a script hides that it will be run again.
