@@ -165,6 +165,31 @@ fn faults_report_their_packets_and_may_require_some() {
 }
 
 #[test]
+fn replaced_fault_meets_no_traffic_and_a_broadcast_counts_once() {
+    for user in User::all() {
+        write_lab(&user);
+        user.write(
+            "send.py",
+            "from socket import *
+udp = socket(type=SOCK_DGRAM)
+udp.setsockopt(SOL_SOCKET, SO_BROADCAST, 1)
+udp.sendto(b'', ('10.77.255.255', 9))",
+        );
+        let script =
+            "for change in '--rate 1kbit' '--rate none' '--delay 500ms' '--delay 9ms --for 9m'
+do ./longhaul set a b $change; done; python3 send.py";
+        let job = ci(&user, "net.csv --on a --require-traffic", script, 2);
+        for part in [
+            "1kbit` met no traffic",
+            "500ms` met no traffic",
+            "9ms` affected 1 packet",
+        ] {
+            assert!(job.junit.contains(part), "{part}: {}", job.junit);
+        }
+    }
+}
+
+#[test]
 fn node_is_recognised_without_the_environment() {
     for user in User::all() {
         write_lab(&user);

@@ -15,7 +15,7 @@ use super::user::{User, describe};
 /// A server that is slow to start, answers with the number of its starts, and exits on request.
 const SERVER: &str = r#"
 import socket, sys, time
-with open("starts", "a") as starts:
+with open(sys.argv[1], "a") as starts:
     starts.write("+")
     count = starts.tell()
 time.sleep(0.3)
@@ -34,7 +34,7 @@ const LAB: &str = "apiVersion: longhaul/v1
 matrix: net.csv
 programs:
   start:
-    - {name: db, run: python3 server.py, ready: {log: listening}}
+    - {name: db, run: 'python3 server.py {scratch}/starts', ready: {log: listening}}
     - {name: job, on: a, run: 'true'}
 ";
 

@@ -56,6 +56,7 @@ pub enum Hook {
     /// All packets that leave, after anything else has seen them.
     Departure,
     Input,
+    Forward,
     /// Own packets, before their connection is looked up.
     RawOutput,
     /// The first packet of an own connection.
@@ -159,6 +160,7 @@ fn encode_hook(hook: Hook) -> Vec<u8> {
         Hook::Arrival => ("filter", 0, -450),
         Hook::Departure => ("filter", 4, 450),
         Hook::Input => ("filter", 1, 0_i32),
+        Hook::Forward => ("filter", 2, 0),
         Hook::RawOutput => ("filter", 3, -300),
         Hook::DestinationNat => ("nat", 3, -99),
         Hook::Output => ("filter", 3, 0),

@@ -86,7 +86,7 @@ impl ProjectNodes {
                 details.published.clear();
             }
         }
-        let (mut residents, unconnected): (Vec<_>, Vec<_>) =
+        let (mut residents, mut unconnected): (Vec<_>, Vec<_>) =
             compose::residents(project, &found, &adopted)?
                 .into_iter()
                 .partition(|resident| !resident.container.networks.is_empty());
@@ -95,7 +95,12 @@ impl ProjectNodes {
         if let Some(region) =
             TestbedLock::holder_of(KIND, project).and_then(|held| held.default_region)
         {
-            for resident in &mut residents {
+            let on_host = unconnected.iter_mut().filter(|resident| {
+                let Container { id, pid, .. } = &resident.container;
+                adopted.contains(id)
+                    && procfs::share_network(pid.unwrap_or_default(), std::process::id())
+            });
+            for resident in residents.iter_mut().chain(on_host) {
                 resident.member.region.get_or_insert_with(|| region.clone());
             }
         }

@@ -9,7 +9,6 @@ use longhaul_shaping::IpFamily;
 use longhaul_tc::nftables::PacketField::{Destination, IcmpType, OutputInterface, Protocol};
 use longhaul_tc::nftables::{Hook, Rule, SetEdit, Table, TableEdit, TableFamily, TableLifetime};
 
-const CHAIN: &str = "count";
 const MAX_ADDRESSES: u32 = 1 << 16;
 const LOOPBACK: u32 = 1;
 const IGMP: u8 = 2;
@@ -28,26 +27,41 @@ pub(crate) struct PacketCounter {
 }
 
 impl PacketCounter {
-    /// Starts to count in the calling thread's namespace, except for probes and control messages.
-    pub(crate) fn start(hook: Hook, lifetime: TableLifetime) -> io::Result<Self> {
-        let mut ignored = vec![
-            Rule::default().when(OutputInterface, &LOOPBACK.to_ne_bytes()),
-            Rule::default().when(Protocol, &[IGMP]),
-        ];
+    /// Counts what the calling thread's namespace sends or forwards. A later hook would see
+    /// broadcasts twice.
+    pub(crate) fn on_node(lifetime: TableLifetime) -> io::Result<Self> {
+        let local = Rule::default().when(OutputInterface, &LOOPBACK.to_ne_bytes());
+        Self::start(
+            &[("own", Hook::Output), ("forwarded", Hook::Forward)],
+            vec![local],
+            lifetime,
+        )
+    }
+
+    /// Counts what this machine sends, but not what its bridges forward. A packet to a port that is
+    /// published on 127.0.0.1 still has the loopback interface here.
+    pub(crate) fn on_machine() -> io::Result<Self> {
+        Self::start(
+            &[("own", Hook::Output)],
+            Vec::new(),
+            TableLifetime::WithSocket,
+        )
+    }
+
+    /// Starts to count, except for `ignored` packets, probes and control messages.
+    fn start(
+        chains: &[(&'static str, Hook)],
+        mut ignored: Vec<Rule>,
+        lifetime: TableLifetime,
+    ) -> io::Result<Self> {
+        ignored.push(Rule::default().when(Protocol, &[IGMP]));
         for [protocol, request, reply] in ECHOES {
             let icmp = Rule::default().when(Protocol, &[protocol]);
             ignored.push(icmp.clone().echo_payload(&MAGIC));
             ignored.push(icmp.unless(IcmpType, &[request]).unless(IcmpType, &[reply]));
         }
-        let mut edits = vec![
-            TableEdit::AddTable(lifetime),
-            TableEdit::AddChain(CHAIN, Some(hook)),
-        ];
-        edits.extend(
-            ignored
-                .into_iter()
-                .map(|rule| TableEdit::AddRule(CHAIN, rule.accept())),
-        );
+        let mut edits = vec![TableEdit::AddTable(lifetime)];
+        let mut rules: Vec<_> = ignored.into_iter().map(Rule::accept).collect();
         for (set, family, any) in SETS {
             let key = vec![Destination(family)];
             let count = Rule::default().destination(any).count_by(&key, set);
@@ -58,7 +72,15 @@ impl PacketCounter {
                     capacity: MAX_ADDRESSES,
                 },
             ));
-            edits.push(TableEdit::AddRule(CHAIN, count));
+            rules.push(count);
+        }
+        for &(chain, hook) in chains {
+            edits.push(TableEdit::AddChain(chain, Some(hook)));
+            edits.extend(
+                rules
+                    .iter()
+                    .map(|rule| TableEdit::AddRule(chain, rule.clone())),
+            );
         }
         let table = Table::open(
             TableFamily::Inet,

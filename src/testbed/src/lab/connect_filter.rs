@@ -1,4 +1,4 @@
-//! A seccomp filter that shows each call of `connect` to another process before it proceeds.
+//! A seccomp filter that shows calls of `connect` and `sendto` to another process before they proceed.
 #![allow(unsafe_code)] // Neither the standard library nor `nix` wraps seccomp.
 
 use std::io;
@@ -11,6 +11,13 @@ const LOAD: u16 = 0x20;
 const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 
+/// The offset of the low half of `sendto`'s last argument in `seccomp_data`.
+const ADDRESS_LENGTH: u32 = if cfg!(target_endian = "little") {
+    56
+} else {
+    60
+};
+
 /// `SECCOMP_USER_NOTIF_FLAG_CONTINUE`.
 const CONTINUE: u32 = 1;
 
@@ -20,16 +27,24 @@ nix::ioctl_readwrite!(respond, b'!', 1, libc::seccomp_notif_resp);
 /// Filters the calling thread and its future children, and returns the descriptor for [`inspect`].
 pub(super) fn install() -> io::Result<OwnedFd> {
     let connect = u32::try_from(libc::SYS_connect).map_err(io::Error::other)?;
-    // The architecture needs no test, as every call proceeds.
+    let sendto = u32::try_from(libc::SYS_sendto).map_err(io::Error::other)?;
+    // The architecture needs no test, as every call proceeds. To keep IP fast, `sendto` passes
+    // without an address, and with one of the size for IPv4, IPv6 or any family.
     let mut filter = [
-        (LOAD, 0, 0),
-        (JUMP_IF_EQUAL, 1, connect),
-        (RETURN, 0, libc::SECCOMP_RET_USER_NOTIF),
-        (RETURN, 0, libc::SECCOMP_RET_ALLOW),
+        (LOAD, 0, 0, 0),
+        (JUMP_IF_EQUAL, 6, 0, connect),
+        (JUMP_IF_EQUAL, 0, 6, sendto),
+        (LOAD, 0, 0, ADDRESS_LENGTH),
+        (JUMP_IF_EQUAL, 4, 0, 0),
+        (JUMP_IF_EQUAL, 3, 0, 16),
+        (JUMP_IF_EQUAL, 2, 0, 28),
+        (JUMP_IF_EQUAL, 1, 0, 128),
+        (RETURN, 0, 0, libc::SECCOMP_RET_USER_NOTIF),
+        (RETURN, 0, 0, libc::SECCOMP_RET_ALLOW),
     ]
-    .map(|(code, jf, k)| libc::sock_filter { code, jt: 0, jf, k });
+    .map(|(code, jt, jf, k)| libc::sock_filter { code, jt, jf, k });
     let program = libc::sock_fprog {
-        len: 4,
+        len: 10,
         filter: filter.as_mut_ptr(),
     };
     // `TSYNC_ESRCH` has no effect here, but kernels that cannot let a call proceed refuse it.
@@ -53,6 +68,16 @@ pub(super) fn install() -> io::Result<OwnedFd> {
     let listener = RawFd::try_from(listener).map_err(io::Error::other)?;
     // SAFETY: the kernel has just created this descriptor.
     Ok(unsafe { OwnedFd::from_raw_fd(listener) })
+}
+
+/// Returns the location and length of the address in the caller's memory.
+pub(super) fn address(call: &libc::seccomp_notif) -> [u64; 2] {
+    let first = if libc::c_long::from(call.data.nr) == libc::SYS_sendto {
+        4
+    } else {
+        1
+    };
+    [call.data.args[first], call.data.args[first + 1]]
 }
 
 /// Passes the next waiting call to `observe`, and then lets it proceed.

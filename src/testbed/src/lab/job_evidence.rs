@@ -16,7 +16,7 @@ use crate::network_namespace::{own_addresses, run_in};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{NameScope, Regions, Rules};
 use longhaul_shaping::Row;
-use longhaul_tc::nftables::{Hook, TableLifetime};
+use longhaul_tc::nftables::TableLifetime;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LabEvidence {
@@ -77,7 +77,7 @@ impl EvidenceCollector {
             &faults,
             |node| {
                 run_in(&self.networks[node], || {
-                    PacketCounter::start(Hook::Departure, TableLifetime::WithNamespace)
+                    PacketCounter::on_node(TableLifetime::WithNamespace)
                 })
             },
         );

@@ -150,10 +150,18 @@ impl CallInspector {
             return Ok(());
         };
         let process = PathBuf::from(format!("/proc/{}", call.pid));
-        let seen = match path.strip_prefix("/") {
-            Ok(rest) => process.join("root").join(rest),
-            Err(_) => process.join("cwd").join(&path),
-        };
+        let views = [
+            ("/proc/self", ""),
+            ("/proc/thread-self", ""),
+            ("/dev/fd", "fd"),
+            ("/", "root"),
+        ];
+        let seen = views
+            .into_iter()
+            .find_map(|(prefix, entry)| {
+                Some(process.join(entry).join(path.strip_prefix(prefix).ok()?))
+            })
+            .unwrap_or_else(|| process.join("cwd").join(&path));
         let (Ok(file), Ok(own)) = (fs::metadata(seen), fs::metadata(process.join("ns/net"))) else {
             return Ok(());
         };
@@ -190,10 +198,8 @@ impl CallInspector {
 /// Returns the file to which a call connects, if any.
 fn socket_path(call: &libc::seccomp_notif) -> io::Result<Option<PathBuf>> {
     let mut address = [0; size_of::<libc::sockaddr_un>()];
-    let [_, base, len, ..] = call
-        .data
-        .args
-        .map(|value| usize::try_from(value).unwrap_or_default());
+    let [base, len] =
+        connect_filter::address(call).map(|value| usize::try_from(value).unwrap_or_default());
     let remote = RemoteIoVec {
         base,
         len: len.min(address.len()),

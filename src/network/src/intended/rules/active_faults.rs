@@ -34,15 +34,16 @@ impl Rules {
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
         for (index, setting) in self.settings.iter().enumerate() {
-            let Some(mut paths) = self.changed_paths(setting, scope, rows) else {
-                continue;
+            let is_waiting = || {
+                setting.effect != SettingEffect::Reset
+                    && !scope
+                        .paths()
+                        .any(|path| setting.paths.contains(scope, path))
             };
-            for reset in self.settings[index..]
-                .iter()
-                .filter(|later| later.effect == SettingEffect::Reset)
-            {
-                paths.retain(|path| !reset.paths.contains(scope, *path));
+            if self.changed_paths(setting, &[], scope, rows).is_empty() && !is_waiting() {
+                continue;
             }
+            let paths = self.changed_paths(setting, &self.settings[index + 1..], scope, rows);
             let effect = setting.effect.to_string();
             let is_sum = matches!(setting.effect, SettingEffect::Shift(_));
             faults.push(ActiveFault {
@@ -81,43 +82,44 @@ impl Rules {
         faults
     }
 
-    /// Returns the paths that `setting` alone would change, or `None` if it changes none of those
-    /// that it selects.
+    /// Returns the paths on which `setting` makes a difference if only the `later` ones follow it.
     fn changed_paths(
         &self,
         setting: &PathSetting,
+        later: &[PathSetting],
         scope: &NameScope,
         rows: &[Row],
-    ) -> Option<BTreeSet<NodePair>> {
-        let alone = Self {
-            settings: vec![setting.clone()],
-            profiles: self.profiles.clone(),
-            ..Self::default()
-        };
+    ) -> BTreeSet<NodePair> {
         let mut paths = BTreeSet::new();
         for (from, row) in rows
             .iter()
             .enumerate()
             .filter(|(from, _)| setting.paths.starts_at(scope, *from))
         {
-            let changed = alone.row(scope, from, row);
+            let [with, without] = [Some(setting), None].map(|first| {
+                let own = first
+                    .into_iter()
+                    .chain(later)
+                    .filter(|one| one.paths.starts_at(scope, from));
+                let rules = Self {
+                    settings: own.cloned().collect(),
+                    profiles: self.profiles.clone(),
+                    ..Self::default()
+                };
+                rules.row(scope, from, row)
+            });
+            let others = without.set_paths(&scope.nodes, from);
+            let changed = with.set_paths(&scope.nodes, from).into_iter();
             paths.extend(
                 changed
-                    .set_paths(&scope.nodes, from)
-                    .iter()
+                    .filter(|path| !others.contains(path))
                     .map(|path| (from, path.to)),
             );
-            if changed.downlink != row.as_applied().downlink {
+            if with.downlink != without.downlink {
                 paths.extend(scope.peers(from).map(|peer| (peer, from)));
             }
         }
-        let is_waiting = || {
-            setting.effect != SettingEffect::Reset
-                && !scope
-                    .paths()
-                    .any(|path| setting.paths.contains(scope, path))
-        };
-        (!paths.is_empty() || is_waiting()).then_some(paths)
+        paths
     }
 
     /// Returns the changes of links. They affect the paths that use the link with or without them.
@@ -129,7 +131,8 @@ impl Rules {
             return Vec::new();
         };
         let mut routes = Vec::new();
-        for topology in [base, &self.links.on(base)] {
+        let now = self.links.on(base);
+        for topology in [base, &now] {
             for from in 0..scope.nodes.len() {
                 let all = link_rules::routes(topology, scope, from)
                     .into_iter()
@@ -137,9 +140,20 @@ impl Rules {
                 routes.extend(all.filter_map(|(to, route)| Some(((from, to), route?))));
             }
         }
-        let changes = self.links.all().filter(|(rule, _)| !rule.puts_back());
+        let hops = |part| self.links.part_on(base, part).hops;
+        let changes = self
+            .links
+            .all()
+            .enumerate()
+            .filter(|&(index, _)| hops(index..index + 1) != hops(0..0));
         changes
-            .map(|(rule, until)| {
+            .map(|(index, (rule, until))| {
+                let is_replaced = hops(index..usize::MAX) == hops(index + 1..usize::MAX);
+                let is_idle = rule.state().is_none()
+                    && now
+                        .hops
+                        .iter()
+                        .all(|hop| hop.is_failed || !rule.selects(hop));
                 // The links that are down because of one node make one fault.
                 let failed_end = self.failed_ends().find(|end| {
                     rule.state().is_some()
@@ -148,9 +162,9 @@ impl Rules {
                             .iter()
                             .any(|hop| rule.selects(hop) && hop.from == **end)
                 });
-                let using = routes
-                    .iter()
-                    .filter(|(_, route)| route.hops.iter().any(|hop| rule.selects(hop)));
+                let using = routes.iter().filter(|(_, route)| {
+                    !is_replaced && !is_idle && route.hops.iter().any(|hop| rule.selects(hop))
+                });
                 ActiveFault {
                     command: FaultCommand::Set,
                     key: format!("{rule} {until:?}"),

@@ -100,9 +100,18 @@ impl LinkRules {
 
     /// Returns the links with all changes, as far as `base` allows them.
     pub(super) fn on(&self, base: &Topology) -> Topology {
+        self.part_on(base, 0..usize::MAX)
+    }
+
+    /// Returns the links with only those changes whose positions in [`Self::all`] are in `part`.
+    pub(super) fn part_on(&self, base: &Topology, part: std::ops::Range<usize>) -> Topology {
         let mut topology = base.clone();
         for hop in &mut topology.hops {
-            let rules = self.all().map(|(rule, _)| rule);
+            let rules = self
+                .all()
+                .take(part.end)
+                .skip(part.start)
+                .map(|(rule, _)| rule);
             let rules: Vec<&PathRule> = rules.filter(|rule| rule.selects(hop)).collect();
             if rules.is_empty() {
                 continue;

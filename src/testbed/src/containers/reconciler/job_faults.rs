@@ -8,19 +8,18 @@ use crate::containers::project_rejections::ProjectView;
 use crate::evidence::{PacketCounter, TrafficEvidence};
 use crate::network_namespace;
 use crate::rejection::{RejectOutcome, RejectRequest};
-use longhaul_tc::nftables::{Hook, TableLifetime};
+use longhaul_tc::nftables::TableLifetime;
 
 /// The ID of this machine's counter. Those of containers are their init PIDs.
 const MACHINE: usize = 0;
 
 fn start_counter(id: usize) -> io::Result<PacketCounter> {
-    // A later hook would also see the packets that the machine's bridges forward.
     if id == MACHINE {
-        return PacketCounter::start(Hook::Output, TableLifetime::WithSocket);
+        return PacketCounter::on_machine();
     }
     let network = network_namespace::open(u32::try_from(id).map_err(io::Error::other)?)?;
     network_namespace::run_in(network, || {
-        PacketCounter::start(Hook::Departure, TableLifetime::WithSocket)
+        PacketCounter::on_node(TableLifetime::WithSocket)
     })
 }
 
