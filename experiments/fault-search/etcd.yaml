@@ -16,7 +16,6 @@ programs:
         --initial-cluster {each: "{node}=http://{node}:2380"}
       ready: {log: ready to serve client requests}
   duration: 8s
-  load:
-    - {run: "python3 -S etcd_client.py {duration} {results} {reads}", files: [history.py]}
+  workload: {run: "python3 -S etcd_adapter.py {reads}"}
   check: linearizable
 faults: [partition, kill, pause, powerLoss, skew]

@@ -16,7 +16,6 @@ programs:
     - {name: sentinel, run: "redis-server {scratch}/sentinel.conf --sentinel", ready: {port: 26379}}
   warmUp: 11s
   duration: 8s
-  load:
-    - {run: "python3 -S redis_client.py {duration} {results}", files: [history.py]}
+  workload: {run: "python3 -S redis_adapter.py", recovery: 10s}
   check: noLostWrites
 faults: [partition, kill, pause]

@@ -13,7 +13,6 @@ programs:
       run: redis-server --protected-mode no --dir {scratch} --appendonly yes --appendfsync {sync}
       ready: {log: Ready to accept}
   duration: 4s
-  load:
-    - {on: n2, run: "python3 -S redis_client.py {duration} {results} n1", files: [history.py]}
+  workload: {on: n2, run: "python3 -S redis_adapter.py n1", recovery: 10s}
   check: noLostWrites
 faults: [powerLoss, kill, pause]

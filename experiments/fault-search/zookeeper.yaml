@@ -3,7 +3,7 @@ name: fault-search-zookeeper
 question: Are the reads of ZooKeeper up to date, and does it keep every acknowledged write?
 testbed: virtual
 topologies: [{name: sites, uniform: {nodes: 3, delay: 10ms}}]
-strategies: [{name: default, parameters: {check: linearizable}}]
+strategies: [{name: default}]
 programs:
   prepare:
     - shell: true
@@ -19,7 +19,6 @@ programs:
         org.apache.zookeeper.server.quorum.QuorumPeerMain {scratch}/zoo.cfg
       ready: {log: "(leading|following) - broadcast"}
   duration: 8s
-  load:
-    - {run: "python3 -S zookeeper_client.py {duration} {results} {check}", files: [history.py]}
+  workload: {run: "python3 -S zookeeper_adapter.py"}
   check: linearizable
 faults: [partition, kill, pause]

@@ -112,7 +112,7 @@ pub(super) struct CiArgs {
     /// applies
     #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
     tolerance: ToleranceArg,
-    /// Fail if the delays, a partition or a `set` affect no packet
+    /// Fail if the delays or a fault affect no packet
     #[arg(long)]
     require_traffic: bool,
     /// Stop the command after this time

@@ -12,6 +12,7 @@ mod dry_run;
 mod example;
 mod exit_codes;
 mod help;
+mod history;
 mod hold;
 mod interrupt_handler;
 mod kube;
@@ -135,6 +136,7 @@ enum CliCommand {
     Report(report::ReportArgs),
     Compare(compare::CompareArgs),
     Claims(claims::ClaimsArgs),
+    History(history::HistoryArgs),
     Plan(plan::PlanArgs),
     Place(Box<place::PlaceArgs>),
     Traffic(Box<workloads::TrafficArgs>),
@@ -176,6 +178,7 @@ pub fn main() -> ExitCode {
         Some(UPLINK_COMMAND) => {
             return exit_code(uplink_main(arguments.get(2).and_then(|name| name.to_str())));
         }
+        Some(longhaul_external::workload::COMMAND) => return longhaul_external::workload::main(),
         Some(lab_programs::COMMAND) => return lab_programs::main(),
         Some(awake::COMMAND) => return exit_code(i32::from(awake::main().is_err())),
         Some(longhaul_uml::guest_init::COMMAND) if arguments.len() > 2 => {
@@ -282,6 +285,7 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Merge(args) => merge::run(&args, out),
         CliCommand::Compare(args) => compare::run(&args, out),
         CliCommand::Claims(args) => claims::run(&args, out),
+        CliCommand::History(args) => history::run(&args, out),
         CliCommand::Plan(args) => plan::run(&args, out),
         CliCommand::Place(args) => place::run(&args, out),
         CliCommand::Traffic(args) => workloads::run_traffic(&args, out),

@@ -56,6 +56,10 @@ fn limits() -> BTreeMap<&'static str, String> {
             programs::history::MAX_OPERATIONS as u64,
         ),
         (
+            "bytes in the histories of a trial",
+            programs::history::MAX_BYTES,
+        ),
+        (
             "nodes of a trial with clock skew",
             longhaul_uml::skewed_clocks::COUNT as u64,
         ),

@@ -131,7 +131,7 @@ fn failing_program_fails_only_its_trial() {
         "trial p0-t0-r0-s0 (broken): `python3 broken.py` ended with exit code 1 instead of answering",
         "question: {\"hello\":\"longhaul/policy/v1\"",
         "no such table",
-        "1 trials run; results are in run",
+        "2 trials run; results are in run",
         "1 trials left",
     ] {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");

@@ -229,7 +229,7 @@ fn copies_are_listed_and_keep_their_modes() {
     );
     assert_has(
         &printed,
-        "continue with longhaul run study/plan.yaml --only near --shard 1/6",
+        "try them again with longhaul run study/plan.yaml --only near --shard 1/6",
     );
     merge(&[folder.join("run")], &folder.join("merged")).unwrap();
     expect_exit(

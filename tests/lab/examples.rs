@@ -235,7 +235,11 @@ fn fault(example: &str, output: &Output) -> Option<String> {
 }
 
 /// What a user has before running an example with this substring, as a command that provides it.
-const PREREQUISITES: [(&str, &str); 3] = [
+const PREREQUISITES: [(&str, &str); 4] = [
+    (
+        " history.jsonl",
+        r#"printf '{"op":"%s","value":7,"start":%d,"end":%d,"outcome":"ok"}\n' write 1 2 read 3 4 > history.jsonl"#,
+    ),
     (
         "curl localhost:8080",
         "{ python3 -m http.server 8080 & } && until curl -s localhost:8080; do sleep 0.1; done",

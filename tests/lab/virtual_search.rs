@@ -257,6 +257,59 @@ faults: {kinds: partition, count: 3}"#,
     assert_has(&printed, &["0 of 1 seed failed; no faults were injected"]);
 }
 
+fn with_planted(bug: &str, check: &str) -> User {
+    let user = with_plan(&format!(
+        "programs:
+  duration: 2s
+  start: [{{name: store, on: [n1, n2], run: 'python3 -S planted.py {bug} {{scratch}}/log'}}]
+  workload: {{on: n3, run: python3 -S planted.py, interval: 50ms, recovery: 2s}}
+  check: {check}
+faults: {{kinds: [kill, partition], from: 400ms}}"
+    ));
+    user.write("planted.py", include_str!("planted.py"));
+    user
+}
+
+#[test]
+fn workload_finds_each_planted_bug_with_each_check() {
+    let [stale, lost, dead] = [
+        "a read returned a stale",
+        "an acknowledged write is lost",
+        "the system did not recover",
+    ];
+    for (bug, reasons) in [
+        ("stale", [stale, lost]),
+        ("lost", [stale, lost]),
+        ("split", [stale, lost]),
+        ("duplicate", [stale, "a read has an element more often"]),
+        ("dead", [dead, dead]),
+    ] {
+        for (check, reason) in ["linearizable", "noLostWrites"].into_iter().zip(reasons) {
+            let printed = search(
+                &with_planted(bug, check),
+                "--seeds 40 --until-failure --no-shrink",
+                1,
+            );
+            assert_has(&printed, &[&format!("check {check} failed: {reason}")]);
+        }
+    }
+}
+
+#[test]
+fn correct_store_passes_with_evidence_also_from_its_saved_history() {
+    let user = with_planted("none", "[linearizable, noLostWrites]");
+    assert_has(
+        &search(&user, "--seeds 8", 0),
+        &["0 of 8 seeds failed", "after the last fault"],
+    );
+    let saved = "run/trials/p0-t0-r0-s0/results/n3/history-workload.jsonl";
+    let count = text(&user, saved).matches(r#""outcome":"ok""#).count();
+    assert_has(
+        &run(&user, &["history", saved], 0)[0],
+        &[&format!("operations: {count} ")],
+    );
+}
+
 #[test]
 fn slow_role_neither_delays_other_faults_nor_counts_as_one() {
     let user = with_plan(

@@ -212,7 +212,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
         "Plans and reports",
         &[],
         &[
-            "plan", "report", "compare", "merge", "claims", "policies", "policy",
+            "plan", "report", "compare", "merge", "claims", "history", "policies", "policy",
         ],
     ),
     (

@@ -12,7 +12,7 @@ use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::plan::Plan;
 use longhaul_experiment::run::{FailedTrial, RunDirectory};
 use longhaul_experiment::search::{
-    FailureInvestigation, ReplayOutcome, ShrinkOutcome, ShrunkTrial, reason,
+    FailureInvestigation, ReplayOutcome, ShrinkOutcome, ShrunkTrial, is_undecided, reason,
 };
 
 /// Maximum number of failures that one search examines.
@@ -63,6 +63,7 @@ fn distinct(failed: &[FailedTrial]) -> Vec<&FailedTrial> {
     let mut seen = std::collections::BTreeSet::new();
     failed
         .iter()
+        .filter(|trial| !is_undecided(&trial.why))
         .filter(|trial| seen.insert((&trial.strategy, reason(&trial.why))))
         .collect()
 }

@@ -1,5 +1,6 @@
 //! `longhaul run`: runs the trials of a plan, and stores each in the run directory as it finishes.
 
+mod closing_lines;
 mod cluster_job;
 mod environment;
 mod failure_search;
@@ -19,6 +20,7 @@ use anyhow::ensure;
 use clap::Args;
 use nix::sys::signal::Signal;
 
+use self::closing_lines::{finish, print_failures};
 use self::cluster_job::JobArgs;
 use self::environment::RunEnvironment;
 use super::plan::PlanOverrideArgs;
@@ -31,9 +33,9 @@ use longhaul_core::storage::output_directory;
 use longhaul_experiment::campaign::{self, Shard};
 use longhaul_experiment::lab;
 use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::{Plan, TestbedKind};
+use longhaul_experiment::plan::Plan;
 use longhaul_experiment::report;
-use longhaul_experiment::run::{FailedTrial, RunDescription, RunDirectory, RunLock, RunSummary};
+use longhaul_experiment::run::{RunDescription, RunDirectory, RunLock, RunSummary};
 use longhaul_report::plot::PageFormat;
 
 /// Run the trials of an experiment plan, and write a report.
@@ -377,105 +379,6 @@ impl RunPass<'_> {
             return Ok(ExitCode::from(1));
         }
         finish(&ended, self.folder, self.args, plan, out)
-    }
-}
-
-fn finish(
-    ended: &RunSummary,
-    folder: &Path,
-    args: &RunArgs,
-    plan: &Plan,
-    out: &mut dyn Write,
-) -> anyhow::Result<ExitCode> {
-    let is_virtual = plan.testbed == TestbedKind::Virtual;
-    // In virtual time a failure is a result, which another attempt would only repeat.
-    let failures = if is_virtual { ended.failed.len() } else { 0 };
-    let count = ended.run + failures;
-    writeln!(
-        out,
-        "{count} trials run; results are in {}",
-        folder.display()
-    )?;
-    if ended.left == 0 {
-        if args.until_failure {
-            writeln!(out, "no trial failed")?;
-        }
-        return Ok(ExitCode::SUCCESS);
-    }
-    let common = args.as_flags(plan);
-    if let Some(first) = ended.failed.first().filter(|_| is_virtual) {
-        let copy = quoted(&folder.join("plan.yaml").to_string_lossy());
-        let record = if args.recording() == RecordingMode::None {
-            ""
-        } else {
-            " --record"
-        };
-        writeln!(
-            out,
-            "replay the first failure with: longhaul run {copy}{common}{record} --trial {}",
-            first.id
-        )?;
-        if args.until_failure || ended.left == failures {
-            return Ok(ExitCode::from(1));
-        }
-    }
-    let flags = [
-        (args.record, " --record"),
-        (args.until_failure, " --until-failure"),
-    ];
-    let flags = flags
-        .into_iter()
-        .filter(|(is_given, _)| *is_given)
-        .map(|(_, flag)| flag.to_owned());
-    let more: String = flags
-        .chain(
-            args.only
-                .iter()
-                .map(|name| format!(" --only {}", quoted(name))),
-        )
-        .chain(args.workers.map(|count| format!(" --workers {count}")))
-        .chain(args.trial.iter().map(|id| format!(" --trial {id}")))
-        .chain(args.shard.map(|shard| format!(" --shard {shard}")))
-        .chain(
-            args.until_decided
-                .map(|limit| format!(" --until-decided {limit}")),
-        )
-        .collect();
-    writeln!(
-        out,
-        "{} trials left; continue with longhaul run {}{common}{more} --output {} --resume",
-        ended.left - failures,
-        quoted(&args.plan.to_string_lossy()),
-        quoted(&folder.to_string_lossy())
-    )?;
-    Ok(ExitCode::from(1))
-}
-
-/// Prints the first failure of each strategy, and the number of further failures.
-fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
-    let mut reported: Vec<&str> = Vec::new();
-    for first in failed {
-        let strategy = first.strategy.as_str();
-        if reported.contains(&strategy) {
-            continue;
-        }
-        reported.push(strategy);
-        let all = failed
-            .iter()
-            .filter(|trial| trial.strategy == strategy)
-            .count();
-        let folder = directory.failure_folder(first.id);
-        let others = match all - 1 {
-            0 => String::new(),
-            more => format!("\n  {more} more trials of {strategy} failed"),
-        };
-        let _ = writeln!(
-            super::terminal::errors(),
-            "trial {} ({strategy}): {}\n  details: {}{others}",
-            first.id,
-            first.why,
-            folder.display()
-        );
     }
 }
 

@@ -152,6 +152,16 @@ impl PolicyProcess {
         self.conversation.forget();
     }
 
+    pub(crate) const fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
+    /// Returns the standard error since the last call.
+    pub(crate) fn take_errors(&mut self) -> Vec<u8> {
+        self.read();
+        std::mem::take(&mut self.stderr_tail)
+    }
+
     /// Turns an error into a [`ProgramError`] with the last exchange and the tail of standard
     /// error.
     pub fn failure(&mut self, cause: ReplyError) -> ProgramError {

@@ -53,7 +53,8 @@ impl Lab {
         settings: VerificationSettings,
     ) -> Result<Self, Error> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        reexec::install()?; longhaul_testbed::lab::check_nesting(true).map_err(Error::testbed)?;
+        reexec::install()?;
+        longhaul_testbed::lab::check_nesting(true).map_err(Error::testbed)?;
         let intended = intended.for_lab();
         // Commands without `--name` ignore labs whose names begin with `run-`.
         let name = format!(

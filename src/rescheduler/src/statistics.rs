@@ -26,7 +26,8 @@ impl Moments {
         self.squares += other.squares;
     }
 
-    /// Returns the summary of `count` values with the same distribution, or of zeros if it is empty.
+    /// Returns the summary of `count` values with the same distribution, or of zeros if it is
+    /// empty.
     pub(crate) fn with_count(self, count: f64) -> Self {
         let factor = if self.is_empty() {
             0.0
@@ -87,8 +88,8 @@ impl FromIterator<f64> for Moments {
     }
 }
 
-/// Returns the log-likelihood ratio of the observed share of failures against `probability`. A share
-/// this far from it has a probability of at most `exp(-ratio)`.
+/// Returns the log-likelihood ratio of the observed share of failures against `probability`. A
+/// share this far from it has a probability of at most `exp(-ratio)`.
 pub(crate) fn log_likelihood_ratio(failed: f64, good: f64, probability: f64) -> f64 {
     [(failed, probability), (good, 1.0 - probability)]
         .into_iter()

@@ -123,10 +123,6 @@ impl GuestDisk {
         Ok(Self { image, folder })
     }
 
-    pub fn is_empty(&self) -> bool {
-        fs::read_dir(&self.folder).is_ok_and(|mut entries| entries.next().is_none())
-    }
-
     /// Makes all that has been written durable.
     pub fn sync(&self) -> Result<(), UmlError> {
         File::open(&self.folder)

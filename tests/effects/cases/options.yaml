@@ -95,6 +95,10 @@ subjects:
     forms:
       matrix: {setup: echo text > foreign.svg, settings: MATRIX=abc.csv --output=out.svg, samples: [--output=out.svg --scale=1]}
       links: {setup: echo text > foreign.svg, settings: MATRIX=links.yaml --output=out.svg}
+  - name: history
+    samples: [FILE=stale.jsonl, --check=noLostWrites]
+    forms: {plain: {settings: FILE=history.jsonl}}
+
   - name: matrix diff
     samples:
       - FIRST=abc-slow.csv

@@ -8,6 +8,33 @@ use crate::result_table::{FixedDecimals, TableRow};
 /// Name of a failed trial's file with its [`SampledFaults`].
 pub(crate) const DRAWN: &str = "drawn.json";
 
+/// The line of the timeline's log from which all times of a trial count.
+pub const CLOCK_STARTS: &str = "the clock of the trial starts";
+
+/// The evidence of a trial whose history has passed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperationCounts {
+    pub ok: usize,
+    pub failed: usize,
+    pub unknown: usize,
+    /// The successful operations that started after the last fault.
+    pub ok_after_faults: usize,
+}
+
+impl TableRow for OperationCounts {
+    const TABLE: &'static str = "outcomes";
+}
+
+impl std::fmt::Display for OperationCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{} ok, {} failed, {} unknown",
+            self.ok, self.failed, self.unknown
+        )
+    }
+}
+
 /// A fault on one node. Times are counted from the start of the load.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultRow {

@@ -290,8 +290,39 @@ impl LogMerger {
                 self.merged.write_all(b"\n")?;
             }
         }
-        self.merged.flush()
+        self.merged.flush()?;
+        let file = self.folder.with_file_name(FILES[1]);
+        with_trial_times(&fs::read(&file)?).map_or(Ok(()), |log| fs::write(file, log))
     }
+}
+
+/// Adds the time since the start of the load, which figures and tables use, to each line of a
+/// merged log. Returns `None` if the load has not started.
+fn with_trial_times(log: &[u8]) -> Option<Vec<u8>> {
+    const DAY: f64 = 86_400.0;
+    let mut lines = Vec::new();
+    let mut seconds = 0.0;
+    for line in log.split_inclusive(|byte| *byte == b'\n') {
+        let (time, rest) = line.split_at(line.iter().position(|byte| *byte == b' ')?);
+        let of_day = str::from_utf8(time)
+            .ok()?
+            .split(':')
+            .try_fold(0.0, |sum, part| {
+                Some(60.0 * sum + part.parse::<f64>().ok()?)
+            })?;
+        seconds = of_day + DAY * ((seconds - of_day) / DAY).round();
+        lines.push((time, seconds, rest));
+    }
+    let mark = format!(" timeline: {}\n", super::fault_tables::CLOCK_STARTS);
+    let (_, start, _) = lines.iter().find(|(.., rest)| *rest == mark.as_bytes())?;
+    Some(
+        lines
+            .iter()
+            .flat_map(|(time, seconds, rest)| {
+                [time, format!(" {:+.3}s", seconds - start).as_bytes(), rest].concat()
+            })
+            .collect(),
+    )
 }
 
 fn time_of_day() -> String {

@@ -355,6 +355,7 @@ impl<'a> ParsedPlan<'a> {
             read,
             seed: self.document.seed(),
             redraws: self.document.redraws(),
+            mixes_faults: !self.document.has_released_draws(),
             drawn: &self.drawn,
             simulator: self.simulator(),
         });

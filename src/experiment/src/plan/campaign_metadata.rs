@@ -78,7 +78,11 @@ impl CampaignMetadata {
             entries.truncate(strategies);
         }
         // Up to 0.4.0 the same text had other trials.
-        if plan.draws.as_ref().is_some_and(NodeDraws::vary) {
+        if plan
+            .draws
+            .as_ref()
+            .is_some_and(|draws| NodeDraws::vary(draws) || plan.has_faults)
+        {
             tree.insert("redraw", "nodes".into());
         }
         if let DocumentTree::Fields(fields) = &mut tree {

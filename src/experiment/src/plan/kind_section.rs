@@ -31,6 +31,9 @@ pub struct ScenarioInput<'a> {
     pub(crate) seed: u64,
     /// True if trials draw other nodes for `between: random` than this copy of the plan.
     pub(crate) redraws: bool,
+    /// False for the runs of 0.4.0 and earlier, whose seeds keep their faults.
+    #[doc(hidden)]
+    pub mixes_faults: bool,
     pub(super) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulator: Option<Simulator>,

@@ -73,6 +73,10 @@ impl Plan {
         let overrides = PlanValueOverrides {
             seed: Some(trial.streams.seed() >> 1),
             redraw: Some(false),
+            draws: self
+                .draws
+                .as_ref()
+                .map_or(DrawDefault::Once, |_| DrawDefault::default()),
             ..PlanValueOverrides::default()
         };
         let read = |file: &Path| match self.files.get(file) {

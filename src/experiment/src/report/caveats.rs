@@ -72,7 +72,16 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
     let planned = results.planned();
     // A run restricted to some strategies is finished once all trials of those strategies are done.
     let is_whole_part = results.conditions.left == Some(0) && done == results.planned_of_begun();
-    (done < planned && !is_whole_part).then(|| {
+    let failed = results.conditions.failed.len() - results.final_failures().len();
+    if failed > 0 && done < planned {
+        return Some(format!(
+            "{done} of {planned} trials have passed, and {failed} have not; all numbers are based on those that passed"
+        ));
+    }
+    // The plan of a shrunk trial selects only that one.
+    let is_single_failure =
+        done == 1 && results.final_failures().iter().any(|id| id.repetition > 0);
+    (done < planned && !is_whole_part && !is_single_failure).then(|| {
         format!("{done} of {planned} trials have finished; all numbers are based on those")
     })
 }

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::page_blocks::{capital, counted, section, table};
 use super::results::RunResults;
-use crate::lab::fault_tables::{FaultRow, OperationOutcome, OperationRow};
+use crate::lab::fault_tables::{FaultRow, OperationCounts, OperationOutcome, OperationRow};
 use crate::plan::TrialId;
 use crate::result_table::{ResultTable, TableRow};
 use crate::run::RunDirectory;
-use crate::search::reason;
+use crate::search::{is_undecided, reason};
 use longhaul_core::sanitize::OneLine;
 use longhaul_report::page::{Block, Cell, CellStyle, Section, SectionFigure};
 use longhaul_report::plot::{BarKind, LaneBar, SwimlaneChart, lanes};
@@ -35,6 +35,8 @@ pub(super) struct FailureSummary {
 struct StrategyTrials {
     name: String,
     passed: usize,
+    /// The operations of each passed trial that has a history.
+    operations: Vec<OperationCounts>,
     groups: Vec<FailureGroup>,
     /// The number of faults of each kind.
     injected: BTreeMap<String, usize>,
@@ -86,9 +88,43 @@ impl StrategyTrials {
         }
     }
 
+    fn evidence(&self, noun: &str) -> Option<String> {
+        let fewest = self
+            .operations
+            .iter()
+            .map(|counts| counts.ok_after_faults)
+            .min()?;
+        let mut total = OperationCounts::default();
+        for counts in &self.operations {
+            total.ok += counts.ok;
+            total.failed += counts.failed;
+            total.unknown += counts.unknown;
+        }
+        let when = if self.injected.is_empty() {
+            ""
+        } else {
+            " after the last fault"
+        };
+        Some(format!(
+            "operations of {} that passed: {total}; in each, at least {fewest} ok{when}",
+            counted(self.operations.len(), noun)
+        ))
+    }
+
     fn headline(&self, noun: &str) -> String {
-        let failed = self.failed();
-        let all = counted(failed + self.passed, noun);
+        let all = counted(self.failed() + self.passed, noun);
+        let undecided = self
+            .groups
+            .iter()
+            .filter(|group| is_undecided(&group.message))
+            .map(|group| group.count)
+            .sum::<usize>();
+        let failed = self.failed() - undecided;
+        let undecided = if undecided > 0 {
+            format!(", {undecided} undecided")
+        } else {
+            String::new()
+        };
         let kinds: Vec<String> = self
             .injected
             .iter()
@@ -103,7 +139,7 @@ impl StrategyTrials {
             format!("injected: {}", kinds.join(", "))
         };
         format!(
-            "{}: {failed} of {all} failed; {faults}",
+            "{}: {failed} of {all} failed{undecided}; {faults}",
             OneLine(&self.name)
         )
     }
@@ -127,6 +163,15 @@ impl FailureSummary {
             let id = record.trial_id();
             if let Some(strategy) = failures.strategy_of(results, id).filter(|_| is_own(&id)) {
                 strategy.passed += 1;
+                if record
+                    .tables
+                    .iter()
+                    .any(|name| name == OperationCounts::TABLE)
+                {
+                    strategy.operations.extend(rows::<OperationCounts>(
+                        &directory.path().join("trials").join(&record.id),
+                    ));
+                }
                 if record.tables.iter().any(|name| name == FaultRow::TABLE) {
                     strategy.add_faults(&directory.path().join("trials").join(&record.id));
                 }
@@ -163,7 +208,12 @@ impl FailureSummary {
 
     /// Returns `true` if passing and failing is a result of the run.
     pub(super) fn matter(&self, results: &RunResults) -> bool {
-        self.groups().next().is_some() || results.description.metrics.is_empty()
+        self.groups().next().is_some()
+            || results.description.metrics.is_empty()
+            || self
+                .strategies
+                .iter()
+                .any(|strategy| !strategy.operations.is_empty())
     }
 
     /// Returns a line for each strategy, followed by one for each of its reasons.
@@ -171,6 +221,7 @@ impl FailureSummary {
         let mut lines = Vec::new();
         for strategy in &self.strategies {
             lines.push(strategy.headline(self.noun));
+            lines.extend(strategy.evidence(self.noun).map(|line| format!("  {line}")));
             for group in strategy.groups.iter().take(MAX_LISTED) {
                 let FailureGroup { count, first, .. } = group;
                 let reason = OneLine(&group.reason);
@@ -190,7 +241,13 @@ impl FailureSummary {
         let headlines = self
             .strategies
             .iter()
-            .map(|strategy| strategy.headline(self.noun));
+            .flat_map(|strategy| {
+                [
+                    Some(strategy.headline(self.noun)),
+                    strategy.evidence(self.noun),
+                ]
+            })
+            .flatten();
         let mut blocks = vec![Block::List(headlines.collect())];
         let rows: Vec<Vec<Cell>> = self
             .groups()
@@ -220,7 +277,8 @@ impl FailureSummary {
         let pictures = self.groups().filter_map(|(strategy, group)| {
             let id = group.first;
             let names = nodes(id);
-            let bars = bars(&directory.failure_folder(id), &names);
+            let folder = directory.failure_folder(id);
+            let bars = bars(rows(&folder), rows(&folder), &names);
             let mut message = group.message.lines();
             let picture = SwimlaneChart {
                 title: capital(message.next()?),
@@ -242,11 +300,28 @@ impl FailureSummary {
     }
 }
 
-fn bars(folder: &Path, names: &[String]) -> Vec<LaneBar> {
-    let faults = rows::<FaultRow>(folder)
+/// Draws the operations of a history that belongs to no trial, under the lines of `message`.
+pub fn history_picture(message: &str, operations: Vec<OperationRow>) -> String {
+    let names = Vec::from_iter(
+        operations
+            .iter()
+            .map(|row| row.node.clone())
+            .collect::<BTreeSet<_>>(),
+    );
+    let mut lines = message.lines();
+    lanes(&SwimlaneChart {
+        title: capital(lines.next().unwrap_or_default()),
+        subtitle: lines.map(str::to_owned).collect(),
+        bars: bars(Vec::new(), operations, &names),
+        names,
+    })
+}
+
+fn bars(faults: Vec<FaultRow>, operations: Vec<OperationRow>, names: &[String]) -> Vec<LaneBar> {
+    let faults = faults
         .into_iter()
         .map(|row| (row.node, row.from_s..row.until_s, BarKind::Fault, row.what));
-    let operations = rows::<OperationRow>(folder).into_iter().map(|row| {
+    let operations = operations.into_iter().map(|row| {
         let kind = match row.mark {
             OperationOutcome::Ok => BarKind::Succeeded,
             OperationOutcome::Failed => BarKind::Failed,

@@ -40,7 +40,7 @@ mod trial_counts;
 mod value_format;
 mod verdict;
 
-pub use failed_trials::failure_picture;
+pub use failed_trials::{failure_picture, history_picture};
 pub use figure_input::FigureInput;
 pub use page_blocks::{
     capital, extent, figure, heights, mean_point, picture, share_axis, table, tops, wide_axis,

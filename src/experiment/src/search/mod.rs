@@ -14,7 +14,7 @@ use std::thread;
 use anyhow::{Context, anyhow};
 use tempfile::TempDir;
 
-pub use self::reason::reason;
+pub use self::reason::{UNDECIDED, is_undecided, reason};
 use self::shrink::{FailureOracle, FaultList, shrink};
 use crate::campaign::RerunComparison;
 use crate::lab::InterruptedError;

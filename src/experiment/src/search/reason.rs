@@ -1,16 +1,56 @@
 //! Groups the failures of trials by their reason. Performs no I/O.
 
-/// Reduces the message of a failure to what the failures with the same cause have in common: its
-/// first line without nodes, numbers and details.
+/// The words after a check's name if it has shown neither that the system is right nor wrong.
+pub const UNDECIDED: &str = "is undecided";
+
+/// Returns `true` for the message of a trial that has not passed, but is no failure of the system.
+pub fn is_undecided(message: &str) -> bool {
+    message
+        .split_once(": ")
+        .is_some_and(|(subject, _)| subject.starts_with("check ") && subject.ends_with(UNDECIDED))
+}
+
+/// Reduces the message of a failure to what the failures with the same cause have in common: all
+/// words of its program, but no nodes, numbers, lists or advice.
 pub fn reason(message: &str) -> String {
-    let line = message.lines().next().unwrap_or_default();
-    let line = line.split("; ").next().unwrap_or_default();
-    let mut parts = line.split(": ");
-    let subject = without_nodes(parts.next().unwrap_or_default());
-    match parts.next() {
-        Some(detail) => format!("{subject}: {}", without_numbers(&without_folder(detail))),
-        None => subject,
+    let mut line = message.lines().next().unwrap_or_default();
+    if !line.contains(" has ended with ") {
+        line = line.split("; ").next().unwrap_or_default();
     }
+    line = line.split("; its log is ").next().unwrap_or_default();
+    // The last words of a server name the cause, unless a signal has surprised it.
+    let has_last_words = line.contains(" has ended by itself ")
+        && (!line.contains("(SIG") || line.contains("(SIGABRT"));
+    let last_words = message
+        .split_once("; its last output: ")
+        .filter(|_| has_last_words)
+        .and_then(|(_, words)| words.lines().next());
+    match line
+        .split_once(": ")
+        .or(last_words.map(|words| (line, words)))
+    {
+        Some((subject, detail)) => format!(
+            "{}: {}",
+            without_nodes(subject),
+            without_numbers(&without_lists(&without_folder(detail)))
+        ),
+        None => without_nodes(line),
+    }
+}
+
+/// Replaces the content of brackets with `N` if it has numbers. A long list may lack its end.
+fn without_lists(text: &str) -> String {
+    let parts = text
+        .split_inclusive([']', '}'])
+        .map(|part| match part.split_once(['[', '{']) {
+            Some((before, list))
+                if list.contains(|c: char| c.is_ascii_digit()) && !list.contains(':') =>
+            {
+                format!("{before}[N]")
+            }
+            _ => part.to_owned(),
+        });
+    parts.collect()
 }
 
 fn without_nodes(text: &str) -> String {
@@ -61,7 +101,15 @@ mod tests {
         for (message, expected) in [
             (
                 "load-1 on n2 has ended with exit code 1: lost 15 of 25 writes: [3, 4]",
-                "load-1 has ended with exit code 1: lost N of N writes",
+                "load-1 has ended with exit code 1: lost N of N writes: [N]",
+            ),
+            (
+                "load-1 on a has ended with exit code 1: AssertionError: lost ['a-1', 'b-2']; late",
+                "load-1 has ended with exit code 1: AssertionError: lost [N]; late",
+            ),
+            (
+                "db on b has ended by itself with exit code 1\n  at 1.7 s; its last output: bad term 4",
+                "db has ended by itself with exit code 1: bad term N",
             ),
             (
                 "load-1 on a has ended with exit code 1: lost [3, 4, 17] in 0.5 s",

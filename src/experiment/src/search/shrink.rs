@@ -95,22 +95,33 @@ fn fewer_faults(faults: &[FixedFault]) -> Vec<FaultList> {
 }
 
 /// Returns the variants in which one fault has one victim less. A list of names in an event is one
-/// of victims.
+/// of victims, or a side of a partition.
 fn fewer_nodes(faults: &[FixedFault]) -> Vec<FaultList> {
     let mut variants = Vec::new();
     for (index, fault) in faults.iter().enumerate() {
         for (field, value) in fault.event.as_object().into_iter().flatten() {
-            let names = value.as_array().map_or(&[][..], Vec::as_slice);
-            if names.len() < 2 || !names.iter().all(Value::is_string) {
-                continue;
-            }
-            for dropped in 0..names.len() {
+            for smaller in without_one_name(value) {
                 let mut variant = faults.to_vec();
-                variant[index].event[field] =
-                    [&names[..dropped], &names[dropped + 1..]].concat().into();
+                variant[index].event[field] = smaller;
                 variants.push(variant);
             }
         }
+    }
+    variants
+}
+
+fn without_one_name(value: &Value) -> Vec<Value> {
+    let entries = value.as_array().map_or(&[][..], Vec::as_slice);
+    let mut variants = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        let replaced =
+            |by: &[Value]| Value::from([&entries[..index], by, &entries[index + 1..]].concat());
+        variants.extend((entry.is_string() && entries.len() > 1).then(|| replaced(&[])));
+        variants.extend(
+            without_one_name(entry)
+                .into_iter()
+                .map(|side| replaced(&[side])),
+        );
     }
     variants
 }
@@ -140,6 +151,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn sides_of_a_partition_shrink_but_stay() {
+        let variants = without_one_name(&serde_json::json!([["a"], ["b", "c"]]));
+        assert_eq!(
+            Value::from(variants),
+            serde_json::json!([[["a"], ["c"]], [["a"], ["b"]]])
+        );
+    }
 
     struct Model<F>(F, usize);
 

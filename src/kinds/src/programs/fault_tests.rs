@@ -59,7 +59,10 @@ fn seeds_draw_all_kinds_and_shapes_and_heal_before_the_end() {
     let plan = load(&format!("faults: {ALL}")).unwrap();
     let trials = draws(&plan);
     let counts: BTreeSet<usize> = trials.iter().map(Vec::len).collect();
-    assert_eq!(counts, BTreeSet::from([1, 2, 3, 4]));
+    assert!(
+        (1..=10).all(|count| counts.contains(&count)) && counts.last() <= Some(&16),
+        "{counts:?}"
+    );
     let mut events = BTreeSet::new();
     for ScheduledFault { at, lasts, fault } in trials.iter().flatten() {
         assert!(*lasts >= Span::from_millis(100) && *at + *lasts <= Span::from_secs(6));
@@ -115,10 +118,46 @@ fn long_form_limits_the_faults() {
 
 #[test]
 fn drawn_faults_read_back_from_a_timeline() {
-    let plan = load(&format!(
-        "faults: {{kinds: {ALL}, on: [leader, n1, n2, n5]}}"
-    ))
+    read_back(&format!("{{kinds: {ALL}, on: [leader, n1, n2, n5]}}"), PLAN);
+    read_back(
+        "{kinds: partition, on: leader}",
+        &PLAN.replace("on: [n1, n2, n3, n4], ", ""),
+    );
+}
+
+#[test]
+fn runs_of_release_0_4_keep_their_faults() {
+    let run =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/compat/fixtures/a64db269/search");
+    let default = longhaul_experiment::run::RunDirectory::draw_default(&run);
+    let plan = Plan::load_drawing(
+        default,
+        &run.join("plan.yaml"),
+        &["repetitions=5".parse().unwrap()],
+        |file| Ok(std::fs::read(file).unwrap()),
+    )
     .unwrap();
+    let stored: longhaul_experiment::lab::fault_tables::SampledFaults =
+        serde_json::from_slice(&std::fs::read(run.join("failed/p0-t0-r4-s0/drawn.json")).unwrap())
+            .unwrap();
+    let drawn = draws(&plan)
+        .remove(4)
+        .into_iter()
+        .map(|ScheduledFault { at, lasts, fault }| FixedFault {
+            at,
+            lasts,
+            event: fault.to_event(&programs(&plan).start, &[]),
+        });
+    assert_eq!(drawn.collect::<Vec<_>>(), stored.faults);
+}
+
+fn read_back(faults: &str, head: &str) {
+    let load = |more: &str| {
+        Plan::load(Path::new("plan.yaml"), |_| {
+            Ok(format!("{head}{more}\n").into_bytes())
+        })
+    };
+    let plan = load(&format!("faults: {faults}")).unwrap();
     let ProgramsScenario { start, roles, .. } = programs(&plan);
     for faults in draws(&plan).into_iter().take(100) {
         let mut timeline = "timeline:\n".to_owned();
@@ -196,6 +235,8 @@ fn overlapping_faults_hold_until_the_last_one_ends() {
 fn invalid_faults_and_checks_are_refused() {
     for case in [
         "faults: [crash] => no fault `crash`; expected one of partition, kill, pause, powerLoss, skew",
+        "  faults: [kill] => belongs at the top level",
+        "  workload: {run: adapter} => needs `check: linearizable`",
         "faults: {count: 2} => `faults` needs `kinds`",
         "faults: {kinds: kill, on: n5} => a kill fault needs a program from `start`",
         "faults: {kinds: kill, programs: web} => no program `web`",

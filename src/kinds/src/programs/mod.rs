@@ -46,6 +46,7 @@ pub struct ProgramsScenario {
     duration: Span,
     start: Vec<LongRunningProgram>,
     load: Vec<NodeCommand>,
+    workload: Option<Workload>,
     events: Vec<(Moment, TimelineEvent)>,
     /// The bounds of the faults that each trial draws, if it draws any.
     faults: Option<FaultLimits>,
@@ -59,6 +60,15 @@ pub struct ProgramsScenario {
     metrics: Vec<MetricSpec>,
     /// Files next to the plan that programs need although no command names them.
     files: Vec<PathBuf>,
+}
+
+/// Operations that longhaul generates, and performs through a user's program.
+#[derive(Debug, Clone)]
+struct Workload {
+    adapter: NodeCommand,
+    /// The nodes that are asked; `None` for all.
+    servers: Option<Vec<longhaul_core::topology::NodeName>>,
+    settings: longhaul_external::workload::WorkloadSettings,
 }
 
 /// A program that runs as long as the trial.

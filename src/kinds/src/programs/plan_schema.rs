@@ -46,8 +46,33 @@ pub(super) struct ProgramsDocument {
     pub(super) load: Vec<Located<CommandDocument>>,
     #[serde(default)]
     pub(super) roles: Vec<Located<CommandDocument>>,
+    pub(super) workload: Option<Located<WorkloadDocument>>,
     pub(super) check: Option<Located<CheckDocument>>,
     pub(super) metrics: Option<Located<Vec<Located<MetricDocument>>>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct WorkloadDocument {
+    pub(super) run: Option<Located<String>>,
+    pub(super) on: Option<Located<NodeNameList>>,
+    pub(super) shell: bool,
+    pub(super) env: OrderedMap<Located<String>>,
+    pub(super) user: Option<Located<String>>,
+    pub(super) files: Vec<Located<PathBuf>>,
+    pub(super) servers: Option<Located<NodeNameList>>,
+    pub(super) clients: Option<Located<usize>>,
+    pub(super) keys: Option<Located<usize>>,
+    pub(super) interval: Option<Located<FromStrValue<Span>>>,
+    pub(super) timeout: Option<Located<FromStrValue<Span>>>,
+    pub(super) recovery: Option<Located<FromStrValue<Span>>>,
+}
+
+/// Finds `faults` under `programs`, where users tend to put it.
+#[derive(Deserialize)]
+pub(super) struct MisplacedFaults {
+    pub(super) programs: Option<Box<Self>>,
+    pub(super) faults: Option<Located<de::IgnoredAny>>,
 }
 
 /// The long form of `faults`. A range is one value, or a list of the least and the greatest.

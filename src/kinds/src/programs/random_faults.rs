@@ -1,6 +1,10 @@
 //! Draws the faults of a trial from its seed. Performs no I/O.
 
+mod mix;
+
 use std::ops::RangeInclusive;
+
+pub(super) use self::mix::FaultMix;
 
 use super::fault::{ClockSkew, Fault, FaultEffect, FaultKind, FaultTarget, names};
 use super::{LongRunningProgram, NodeRoleQuery};
@@ -26,6 +30,8 @@ pub(super) struct FaultLimits {
     /// Maximum number of victims of one fault.
     pub(super) max_victims: usize,
     pub(super) may_overlap: bool,
+    /// `None` for the runs of 0.4.0, whose faults are all independent.
+    pub(super) mix: Option<FaultMix>,
     pub(super) max_skew: Span,
 }
 
@@ -110,6 +116,17 @@ impl FaultLimits {
 
     /// Returns faults in the order of their beginnings.
     pub(super) fn draw(
+        &self,
+        layout: FaultCandidates,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<ScheduledFault> {
+        match self.mix {
+            Some(mix) => mix.draw(self, layout, rng),
+            None => self.draw_independent(layout, rng),
+        }
+    }
+
+    fn draw_independent(
         &self,
         layout: FaultCandidates,
         rng: &mut ChaCha8Rng,
@@ -233,6 +250,7 @@ impl FaultLimits {
             ));
         }
         parts.extend((!self.may_overlap).then(|| "one at a time".to_owned()));
+        parts.extend(self.mix.map(|mix| mix.words().to_owned()));
         parts.join("; ")
     }
 }

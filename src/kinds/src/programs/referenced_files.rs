@@ -60,6 +60,7 @@ impl ProgramsScenario {
             }
         }
         all.extend(&self.load);
+        all.extend(self.workload.iter().map(|workload| &workload.adapter));
         all.extend(self.roles.iter().map(|role| &role.command));
         all.extend(&self.checks);
         all.extend(self.events.iter().filter_map(|(_, change)| match change {

@@ -36,6 +36,17 @@ impl ProgramsScenario {
         for load in &self.load {
             words.add("load", load.in_words());
         }
+        if let Some(workload) = &self.workload {
+            words.add("adapter", workload.adapter.in_words());
+            words.add(
+                "workload",
+                format!(
+                    "{}; servers{}",
+                    workload.settings,
+                    on(workload.servers.as_deref())
+                ),
+            );
+        }
         for (at, change) in &self.events {
             words.add(&format!("at {at}"), change.words(self));
         }

@@ -105,6 +105,12 @@ pub fn command() -> ExitCode {
         let code = hold_main(arguments.get(2).map(AsRef::as_ref));
         return ExitCode::from(u8::try_from(code).unwrap_or(2));
     }
+    if arguments
+        .get(1)
+        .is_some_and(|arg| arg == longhaul_external::workload::COMMAND)
+    {
+        return longhaul_external::workload::main();
+    }
     let Cli { command, health } = Cli::parse();
     finish(|_| {
         // This subcommand does not need a cluster connection.

@@ -22,6 +22,8 @@ const MARKED_ROW: f64 = 19.0;
 const MAX_ROWS: usize = 8;
 /// Maximum number of unmarked operations that are drawn.
 const MAX_OPERATIONS: usize = 4_000;
+/// Maximum number of contradicted operations, and of offending ones, that get a label.
+const MAX_LABELS: usize = 4;
 const LABEL_SIZE: f64 = 11.0;
 const MIN_WIDTH: f64 = 1.5;
 const ALARM: Rgb = Rgb(200, 20, 30);
@@ -213,9 +215,23 @@ pub fn lanes(picture: &SwimlaneChart) -> String {
 
     let mut lanes: Vec<Vec<PositionedBar>> = picture.names.iter().map(|_| Vec::new()).collect();
     let labelled = picture.bars.iter().filter(|bar| bar.kind.has_label());
+    let mut counts = [0; BarKind::ALL.len()];
+    let mut drawn = std::collections::BTreeSet::new();
     for bar in labelled.chain(plain.step_by(step)) {
+        let mut placed = PositionedBar::new(bar, &axis);
+        counts[bar.kind as usize] += 1;
+        if matches!(bar.kind, BarKind::Contradicted | BarKind::Offending)
+            && counts[bar.kind as usize] > MAX_LABELS
+        {
+            placed.label.clear();
+            // Further marks on the same pixels would only add to the size of the file.
+            let pixels = [placed.xs.start, placed.xs.end].map(|x| x.round().to_bits());
+            if !drawn.insert((bar.lane, bar.kind as usize, pixels)) {
+                continue;
+            }
+        }
         if let Some(lane) = lanes.get_mut(bar.lane) {
-            lane.push(PositionedBar::new(bar, &axis));
+            lane.push(placed);
         }
     }
     let top = heading.bottom() + 34.0;

@@ -373,8 +373,8 @@ fn stops_old_pod_first(deployment: &Deployment) -> bool {
     unavailable.as_u64() > Some(0) || unavailable == "100%"
 }
 
-/// Returns `true` if two copies of a pod may run no longer than in its own rollout. A single replica
-/// may rely on being the only one, for example to run jobs.
+/// Returns `true` if two copies of a pod may run no longer than in its own rollout. A single
+/// replica may rely on being the only one, for example to run jobs.
 pub(crate) fn needs_brief_overlap(pod: &Pod, deployment: &Deployment) -> bool {
     deployment.spec.replicas == 1 && !has_consent(pod, deployment, OVERLAP)
 }

@@ -88,7 +88,8 @@ impl ClusterSnapshot {
         workloads
     }
 
-    /// Returns the namespace's workloads that are behind a Service, each with the first such Service.
+    /// Returns the namespace's workloads that are behind a Service, each with the first such
+    /// Service.
     pub fn served_workloads(&self) -> BTreeMap<&str, &Service> {
         let mut served = BTreeMap::new();
         for pod in self

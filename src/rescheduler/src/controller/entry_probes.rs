@@ -21,7 +21,8 @@ impl EntryProbes {
         self.0.iter().map(|(_, series)| &**series).collect()
     }
 
-    /// Starts the probes anew if their address or credentials have changed, and then returns `true`.
+    /// Starts the probes anew if their address or credentials have changed, and then returns
+    /// `true`.
     pub(super) fn update(
         &mut self,
         entry: &EntryPoint,

@@ -81,8 +81,8 @@ impl Status {
         self.kept_baseline = round.baseline.map(|window| window.responses);
     }
 
-    /// Returns `true` if the `latest` responses are slower than those before the last kept round, or
-    /// show a burst of failures. During a round, its own moves are the suspects.
+    /// Returns `true` if the `latest` responses are slower than those before the last kept round,
+    /// or show a burst of failures. During a round, its own moves are the suspects.
     pub(super) fn is_kept_in_doubt(
         &self,
         latest: ResponseStats,

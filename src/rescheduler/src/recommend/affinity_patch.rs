@@ -1,8 +1,8 @@
 //! Writes a recommendation as a Kustomize component with preferred affinities. Performs no I/O.
 //!
 //! A gain needs both ends of an edge to stay, so every Deployment with traffic gets a patch. The
-//! patches name nodes: they restart all pods at once, and affinities between those would be drawn to
-//! the old pods.
+//! patches name nodes: they restart all pods at once, and affinities between those would be drawn
+//! to the old pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,7 +1,8 @@
 //! Servers outside the cluster as fixed ends of edges. Performs no I/O.
 //!
 //! The round trip to such a server is known only from the nodes on which a pod calls it. It cannot
-//! be derived from the delays between nodes, since traffic that leaves the cluster has other routes.
+//! be derived from the delays between nodes, since traffic that leaves the cluster has other
+//! routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

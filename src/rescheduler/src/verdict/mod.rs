@@ -140,8 +140,9 @@ impl RoundComparison<'_> {
         }
     }
 
-    /// Returns `true` if the only move made a probe faster by most of the distance moved. This shows
-    /// that the probe reaches the pod even if the users' calls are too many to count those of probes.
+    /// Returns `true` if the only move made a probe faster by most of the distance moved. This
+    /// shows that the probe reaches the pod even if the users' calls are too many to count those of
+    /// probes.
     fn has_probe_followed(&self, moved: &WorkloadCheckpoint) -> bool {
         let distance = self
             .delays

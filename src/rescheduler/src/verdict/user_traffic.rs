@@ -179,7 +179,8 @@ impl UserTraffic {
         } else {
             let remark = "the users' own response times could not be sampled";
             findings.push((RollbackVerdict::Kept, remark.to_owned()));
-            // Without the callees' times, a longer way to them may be the price of a shorter one beyond.
+            // Without the callees' times, a longer way to them may be the price of a shorter one
+            // beyond.
             let is_timed = |entry: &&String| {
                 self.paths
                     .iter()
@@ -349,7 +350,8 @@ impl UserTraffic {
     }
 
     /// Returns the calls and the bytes of responses on each edge of the moved workloads. The
-    /// addresses of nodes and outside servers may depend on a pod's node, so they count as one peer.
+    /// addresses of nodes and outside servers may depend on a pod's node, so they count as one
+    /// peer.
     fn responses_by_edge(&self, moves: &[WorkloadCheckpoint]) -> BTreeMap<[&str; 2], [f64; 2]> {
         let mut edges = BTreeMap::<_, [f64; 2]>::new();
         for path in self.paths.iter().filter(|path| path.touches(moves)) {

@@ -30,7 +30,8 @@ pub(super) struct ProjectNodes {
     pub(super) listed: Vec<Container>,
 }
 
-/// Lists the candidates of a project and all new containers, and adds those of its test to `adopted`.
+/// Lists the candidates of a project and all new containers, and adds those of its test to
+/// `adopted`.
 fn with_adopted(
     project: &str,
     engines: &[Engine],

@@ -39,7 +39,8 @@ pub(crate) struct FaultMeter {
 }
 
 impl FaultMeter {
-    /// Credits the packets since the last call. `receivers` resolves other addresses than the nodes'.
+    /// Credits the packets since the last call. `receivers` resolves other addresses than the
+    /// nodes'.
     pub(crate) fn collect(&mut self, mut receivers: impl FnMut(IpAddr) -> Vec<NodeIndex>) {
         for (from, (_, counter)) in self.counters.iter_mut().enumerate() {
             let counts = counter

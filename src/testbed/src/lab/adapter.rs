@@ -76,6 +76,12 @@ impl TestbedAdapter for LabAdapter {
     }
 
     fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        if !folder(&self.name)?
+            .join(super::job_evidence::MARKER)
+            .exists()
+        {
+            return Ok(None);
+        }
         let evidence = Lab::connect(&self.name)?.evidence()?;
         Ok(evidence.map(|evidence| TrafficEvidence {
             faults: evidence.faults,

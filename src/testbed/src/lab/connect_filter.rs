@@ -1,4 +1,5 @@
-//! A seccomp filter that shows calls of `connect` and `sendto` to another process before they proceed.
+//! A seccomp filter that shows calls of `connect` and `sendto` to another process before they
+//! proceed.
 #![allow(unsafe_code)] // Neither the standard library nor `nix` wraps seccomp.
 
 use std::io;

@@ -26,7 +26,8 @@ pub(super) fn rejections(folder: &Path) -> Result<Vec<RejectRule>, TestbedError>
     }
 }
 
-/// Carries out a request. This moves the calling, single-threaded process into the server's network.
+/// Carries out a request. This moves the calling, single-threaded process into the server's
+/// network.
 pub(super) fn reject(mut lab: Lab, request: &RejectRequest) -> Result<RejectOutcome, RejectError> {
     let (node, port) = match lab.find_node(&request.server) {
         Ok(_) => (request.server.as_str(), None),

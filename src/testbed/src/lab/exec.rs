@@ -120,7 +120,8 @@ impl SignalForwarder {
             }
             let Some(received) = received else { continue };
             let number = received.ssi_signo.cast_signed();
-            // The kernel's own signals have positive codes. A terminal sends its to the program too.
+            // The kernel's own signals have positive codes. A terminal sends its to the program
+            // too.
             let is_from_process = received.ssi_code <= 0 && received.ssi_pid != std::process::id();
             if is_from_process || [libc::SIGHUP, libc::SIGCONT].contains(&number) {
                 // SAFETY: the call accesses no memory. `nix` cannot send real-time signals.

@@ -35,8 +35,6 @@ impl Lab {
     pub(super) fn evidence(&mut self) -> Result<Option<LabEvidence>, TestbedError> {
         match self.exchange(LabRequest::Evidence)? {
             LabResponse::Evidence(evidence) => Ok(evidence),
-            // The labs of earlier versions do not know the request.
-            LabResponse::Failed { .. } => Ok(None),
             other => Err(unexpected(other)),
         }
     }

@@ -18,6 +18,10 @@ use longhaul_network::intended::{NameScope, Regions, Rules};
 use longhaul_shaping::Row;
 use longhaul_tc::nftables::TableLifetime;
 
+/// The file in the folder of a lab that collects evidence. Labs of earlier versions cannot be
+/// asked.
+pub(super) const MARKER: &str = "evidence";
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LabEvidence {
     pub(super) faults: Vec<FaultRecord>,
@@ -41,6 +45,7 @@ impl EvidenceCollector {
         nodes: &[Node],
         networks: &Arc<[OwnedFd]>,
     ) -> io::Result<Self> {
+        std::fs::File::create(folder.join(MARKER))?;
         Ok(Self {
             scope: NameScope::new(nodes, &Regions::default()),
             networks: Arc::clone(networks),

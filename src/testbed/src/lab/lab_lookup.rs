@@ -32,8 +32,8 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     }
 }
 
-/// Checks whether a lab may start here. On a node of another lab, that is an error if either belongs
-/// to a test, and otherwise gives a warning.
+/// Checks whether a lab may start here. On a node of another lab, that is an error if either
+/// belongs to a test, and otherwise gives a warning.
 pub fn check_nesting(is_for_test: bool) -> Result<Option<String>, TestbedError> {
     let Some(outer) = enclosing_lab() else {
         return Ok(None);

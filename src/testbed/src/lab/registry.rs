@@ -174,6 +174,7 @@ impl RegistryEntry {
         }
         let _ = fs::remove_file(folder.join("control"));
         let _ = fs::remove_file(folder.join(super::unix_connections::SOCKET));
+        let _ = fs::remove_file(folder.join(super::job_evidence::MARKER));
         let _ = fs::remove_file(folder.join(super::connection_rejection::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),

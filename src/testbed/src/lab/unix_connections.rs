@@ -42,7 +42,8 @@ pub(super) struct UnixCrossings {
     pub(super) blind_spot: Option<String>,
 }
 
-/// Shows the connections of this thread's future children to the lab in `folder`, if it watches them.
+/// Shows the connections of this thread's future children to the lab in `folder`, if it watches
+/// them.
 pub fn watch_connections(folder: &Path) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
     match socket.connect(folder.join(SOCKET)) {

@@ -235,7 +235,7 @@ impl TrialExecutor for VirtualTimeExecutor<'_> {
             if matches!(error.downcast_ref(), Some(UmlError::Interrupted)) {
                 return ExecuteError::Interrupted;
             }
-            if self.stops_at_failure {
+            if self.stops_at_failure && !crate::search::is_undecided(&error.to_string()) {
                 self.stop.store(true, Ordering::Relaxed);
             }
             failed(error)

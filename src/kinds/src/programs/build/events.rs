@@ -158,7 +158,10 @@ fn partition(
             .filter(|one| matches!(one, FaultTarget::Node(_)));
         nodes.count() == topology.matrix.len()
     });
-    if is_everyone || others.iter().flatten().any(|other| victims.contains(other)) {
+    // The node of a role leaves the first side when the fault begins.
+    if (is_everyone && others.is_none())
+        || others.iter().flatten().any(|other| victims.contains(other))
+    {
         return Err(invalid(
             *spot,
             "the two sides of a partition must be non-empty and must not share a node",

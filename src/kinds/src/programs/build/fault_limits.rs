@@ -7,7 +7,7 @@ use std::str::FromStr;
 use super::super::LongRunningProgram;
 use super::super::fault::{FaultKind, MAX_FAULTS, MAX_SKEW};
 use super::super::plan_schema::{FaultsDocument, NamesOrFields, WordList};
-use super::super::random_faults::{FaultCandidates, FaultLimits};
+use super::super::random_faults::{FaultCandidates, FaultLimits, FaultMix};
 use super::events::targets;
 use super::{EventScope, invalid, service};
 use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
@@ -29,6 +29,7 @@ pub(super) fn limits(
     duration: Span,
     services: &[LongRunningProgram],
     context: &EventScope,
+    is_mixed: bool,
 ) -> Result<Option<FaultLimits>, LocatedPlanError> {
     let short;
     let document = match value {
@@ -63,6 +64,9 @@ pub(super) fn limits(
             }
             victims => victims.as_ref().map_or(usize::MAX, |at| at.value),
         },
+        mix: is_mixed.then_some(FaultMix {
+            may_add: document.count.is_none(),
+        }),
         may_overlap: document.overlap.unwrap_or(true),
         max_skew: skew.map_or(Ok(DEFAULT_SKEW), |at| {
             bounded(at, "skew", (MILLISECOND, MAX_SKEW), "from 1ms to a year")

@@ -7,12 +7,13 @@ mod events;
 mod fault_limits;
 mod measures;
 mod placeholders;
+mod workload;
 
 use super::events::impossible;
 use super::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use super::plan_schema::{
-    CommandDocument, LabProgramsDocument, NodeNameList, PlanSections, ProgramsDocument,
-    ReadinessDocument,
+    CommandDocument, LabProgramsDocument, MisplacedFaults, NodeNameList, PlanSections,
+    ProgramsDocument, ReadinessDocument,
 };
 use super::{LongRunningProgram, NodeRoleQuery, ProgramsScenario, SetupCommand};
 use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
@@ -43,6 +44,18 @@ struct EventScope<'a> {
 
 /// Builds the scenario from a plan. Fails if any topology or strategy does not support it.
 pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBuildError> {
+    if let Ok(MisplacedFaults {
+        programs: Some(section),
+        ..
+    }) = part.parse()
+        && let Some(faults) = section.faults
+    {
+        return Err(invalid(
+            faults.spot,
+            "`faults` belongs at the top level of the plan, beside `programs`",
+        )
+        .into());
+    }
     let own: PlanSections = part.parse()?;
     let Located {
         value: document,
@@ -87,8 +100,10 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
         both(commands, rest)?;
     let ((measures, metrics), (checks, properties)) = judging;
     let limits = own.faults.as_ref();
-    let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &context));
-    let built = ProgramsScenario {
+    let faults =
+        limits.map(|at| fault_limits::limits(at, duration, &start, &context, part.mixes_faults));
+    let mut built = ProgramsScenario {
+        workload: None,
         prepare,
         warm_up,
         duration,
@@ -103,6 +118,9 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
         files,
         start,
     };
+    if let Some(document) = &document.workload {
+        workload::add(&mut built, document, part.topologies)?;
+    }
     both(
         check_order(part, &own, &built),
         placeholders::check(&own, &built),
@@ -198,6 +216,7 @@ pub(super) fn in_lab(
         warm_up: Span::ZERO,
         duration: Span::ZERO,
         load: Vec::new(),
+        workload: None,
         events: Vec::new(),
         faults: None,
         roles: Vec::new(),

@@ -74,6 +74,7 @@ fn follows_start(command: &NodeCommand, built: &ProgramsScenario) -> bool {
         .iter()
         .chain(events)
         .chain(&built.checks)
+        .chain(built.workload.iter().map(|workload| &workload.adapter))
         .chain(built.roles.iter().map(|role| &role.command))
         .any(|other| other.name == command.name)
 }

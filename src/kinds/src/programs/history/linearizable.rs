@@ -1,17 +1,18 @@
 //! Checks that each register of a history is linearizable.
 //!
-//! This is the just-in-time search of Lowe ("Testing for linearizability", 2017). It follows the
-//! history in time, and keeps each way in which the pending operations may have taken effect. The
-//! first operation that ends without one is the offending one.
+//! Registers with [unique values](super::unique_values) need no search.
+//!
+//! For others, this is the just-in-time search of Lowe ("Testing for linearizability", 2017). It
+//! follows the history in time, and keeps each way in which the pending operations may have taken
+//! effect. The first operation that ends without one is the offending one.
 //!
 //! The checkers on crates.io were not usable: they have no operations of unknown outcome, or bound
 //! their search by a wall clock, which stands still in virtual time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    ClientOperation, ConsistencyViolation, JsonValue, KeyHistory, OperationAction, Outcome, is_set,
-};
+use super::order::{self, INITIAL, RegisterOperation, Tick, Ties, ValueId};
+use super::{ConsistencyViolation, KeyHistory, OperationAction, Outcome, is_set, unique_values};
 
 /// Maximum work for one history, in steps of the search, and further steps for each operation.
 const MAX_STEPS: usize = 50_000_000;
@@ -20,24 +21,8 @@ const STEPS_PER_OPERATION: usize = 200;
 /// The number of similar ways that the first attempt keeps.
 const FIRST_WIDTH: usize = 1;
 
-/// The number of a value. A register starts with `null`, which has [`INITIAL`].
-type ValueId = usize;
-const INITIAL: ValueId = 0;
-
-/// An operation that has or may have taken effect.
-struct RegisterOperation<'a> {
-    index: usize,
-    operation: &'a ClientOperation,
-    /// The value that the register must have before, and the one that is written.
-    needs: Option<ValueId>,
-    writes: Option<ValueId>,
-}
-
-impl RegisterOperation<'_> {
-    fn is_optional(&self) -> bool {
-        self.operation.outcome == Outcome::Unknown
-    }
-}
+/// Maximum number of searches for further offending reads of a register.
+const MAX_SEARCHES: usize = 100;
 
 /// One way in which the pending steps may have taken effect.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,117 +33,122 @@ struct Linearization {
     optional: BTreeSet<usize>,
 }
 
-pub(super) fn check(keys: &[KeyHistory]) -> Result<(), ConsistencyViolation> {
+pub(super) fn check(keys: &[KeyHistory]) -> Vec<ConsistencyViolation> {
     let mut budget = budget_for(keys);
+    let mut findings = Vec::new();
     let mut has_evidence = false;
     for operations in keys {
-        if !is_set(operations)? {
-            let steps = steps(operations);
-            check_register(&steps, &mut budget)?;
-            has_evidence |= observes_write(&steps);
+        match is_set(operations) {
+            Ok(true) => {}
+            Ok(false) => {
+                findings.extend(check_key(operations, &mut budget));
+                has_evidence |= observes_write(operations);
+            }
+            Err(mixed) => findings.push(mixed),
         }
     }
-    if has_evidence {
-        Ok(())
-    } else {
-        Err(ConsistencyViolation::NoRead)
-    }
+    findings.extend((!has_evidence).then_some(ConsistencyViolation::NoRead));
+    findings
 }
 
-/// Checks the operations on one register.
-pub(super) fn check_key(
-    operations: &KeyHistory,
-    budget: &mut usize,
-) -> Result<(), ConsistencyViolation> {
-    check_register(&steps(operations), budget)
+/// Checks the operations on one register. It passes only if operations that touch in time may
+/// follow each other, and fails only if it does so although they overlap.
+pub(super) fn check_key(operations: &KeyHistory, budget: &mut usize) -> Vec<ConsistencyViolation> {
+    let mut findings = check_steps(&order::steps(operations, Ties::Overlapping), budget);
+    if findings.is_empty() && order::has_ties(operations) {
+        let strict = check_steps(&order::steps(operations, Ties::Ordered), budget);
+        let first = strict.first().and_then(ConsistencyViolation::offending);
+        return Vec::from_iter(
+            first.map(|operation| ConsistencyViolation::EqualTimes { operation }),
+        );
+    }
+    let mut removed = BTreeSet::new();
+    // A check may stop at its first finding, so it is repeated without the offending reads.
+    for _ in 0..MAX_SEARCHES.min(STEPS_PER_OPERATION * MAX_SEARCHES / operations.len()) {
+        let count = removed.len();
+        removed.extend(
+            findings
+                .iter()
+                .filter(|found| {
+                    matches!(
+                        found,
+                        ConsistencyViolation::Stale { .. } | ConsistencyViolation::Unwritten { .. }
+                    )
+                })
+                .filter_map(ConsistencyViolation::offending),
+        );
+        if removed.len() == count {
+            break;
+        }
+        let rest = operations
+            .iter()
+            .copied()
+            .filter(|(index, _)| !removed.contains(index));
+        findings.extend(check_steps(
+            &order::steps(&rest.collect(), Ties::Overlapping),
+            budget,
+        ));
+    }
+    findings
+}
+
+fn check_steps(steps: &[RegisterOperation], budget: &mut usize) -> Vec<ConsistencyViolation> {
+    unique_values::check(steps)
+        .unwrap_or_else(|| Vec::from_iter(check_register(steps, budget).err()))
 }
 
 pub(super) fn budget_for(keys: &[KeyHistory]) -> usize {
     MAX_STEPS + STEPS_PER_OPERATION * keys.iter().map(Vec::len).sum::<usize>()
 }
 
-/// Returns `true` if an operation has seen the register after a write had begun.
-fn observes_write(steps: &[RegisterOperation]) -> bool {
-    let writes = steps.iter().filter(|step| step.writes.is_some());
-    let first = writes.min_by(|a, b| a.operation.start.total_cmp(&b.operation.start));
-    first.is_some_and(|write| {
-        steps.iter().any(|step| {
-            step.needs.is_some()
-                && !step.is_optional()
-                && step.index != write.index
-                && step.operation.end >= write.operation.start
-        })
-    })
-}
-
-/// Returns the operations that constrain the register, with numbers for their values.
-fn steps<'a>(operations: &KeyHistory<'a>) -> Vec<RegisterOperation<'a>> {
-    let mut numbers: BTreeMap<&JsonValue, ValueId> = BTreeMap::new();
-    let mut steps = Vec::new();
-    for &(index, operation) in operations {
-        let values = match (&operation.action, operation.outcome) {
-            (OperationAction::Read(value, _), Outcome::Ok) => [Some(value), None],
-            (OperationAction::Read(..) | OperationAction::Add(_), _) | (_, Outcome::Failed) => {
-                continue;
-            }
-            (OperationAction::Write(value), _) => [None, Some(value)],
-            (OperationAction::Cas { expected, value }, _) => [Some(expected), Some(value)],
-        };
-        let [needs, writes] = values.map(|datum| {
-            let next = numbers.len() + 1;
-            datum.map(|datum| {
-                if datum.is_null() {
-                    INITIAL
-                } else {
-                    *numbers.entry(datum).or_insert(next)
-                }
+/// Returns `true` if an operation has seen the register after a write was acknowledged.
+fn observes_write(operations: &KeyHistory) -> bool {
+    let writes = operations
+        .iter()
+        .filter(|(_, one)| one.is_acknowledged_write());
+    writes
+        .min_by(|a, b| a.1.end.total_cmp(&b.1.end))
+        .is_some_and(|(first, write)| {
+            operations.iter().any(|(index, one)| {
+                index != first
+                    && one.outcome == Outcome::Ok
+                    && one.start >= write.end
+                    && !matches!(one.action, OperationAction::Write(_))
             })
-        });
-        steps.push(RegisterOperation {
-            index,
-            operation,
-            needs,
-            writes,
-        });
-    }
-    steps
+        })
 }
 
 /// Returns the starts and ends of the steps in order, as `(is_end, step)`. An optional step ends
 /// once nothing can observe its value any more.
 fn events(steps: &[RegisterOperation]) -> Vec<(bool, usize)> {
-    let mut observed_until: BTreeMap<ValueId, f64> = BTreeMap::new();
+    let mut observed_until: BTreeMap<ValueId, Tick> = BTreeMap::new();
     for step in steps {
         if let Some(value) = step.needs {
-            let end = if step.is_optional() {
-                f64::INFINITY
-            } else {
-                step.operation.end
-            };
+            let end = step.end;
             let until = observed_until.entry(value).or_insert(end);
-            *until = until.max(end);
+            *until = end.max(*until);
         }
     }
     let mut events = Vec::new();
     for (number, step) in steps.iter().enumerate() {
-        let ClientOperation { start, end, .. } = *step.operation;
+        let RegisterOperation { start, end, .. } = *step;
         let end = match step.writes.filter(|_| step.is_optional()) {
             Some(value) => observed_until.get(&value).copied(),
             None => Some(end),
         };
-        // Operations that touch in time overlap, and optional ones end last.
+        // Optional steps end last.
         if let Some(end) = end.filter(|end| *end >= start) {
             events.push((start, 0, number));
             events.push((end, 1 + u8::from(step.is_optional()), number));
         }
     }
-    events.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
+    events.sort_unstable();
     let events = events.into_iter();
     events.map(|(_, rank, step)| (rank > 0, step)).collect()
 }
 
 struct LinearizationSearch<'a> {
-    steps: &'a [RegisterOperation<'a>],
+    steps: &'a [RegisterOperation],
     /// The pending steps that must take effect.
     required: BTreeSet<usize>,
     /// The pending steps that may, by the value that they write.
@@ -223,7 +213,7 @@ fn follow(
                 .complete(number, possible)
                 .ok_or(ConsistencyViolation::TooConcurrent { operation })?;
             if possible.is_empty() {
-                return Err(violation(step, steps));
+                return Err(step.explain(steps));
             }
         } else {
             search.required.insert(number);
@@ -233,11 +223,7 @@ fn follow(
 }
 
 impl<'a> LinearizationSearch<'a> {
-    fn new(
-        steps: &'a [RegisterOperation<'a>],
-        width: Option<usize>,
-        budget: &'a mut usize,
-    ) -> Self {
+    fn new(steps: &'a [RegisterOperation], width: Option<usize>, budget: &'a mut usize) -> Self {
         Self {
             steps,
             required: BTreeSet::new(),
@@ -266,10 +252,15 @@ impl<'a> LinearizationSearch<'a> {
         while let Some(mut way) = open.pop() {
             self.spend(1 + self.required.len() + way.optional.len())?;
             // A read that fits now loses nothing by taking effect at once.
-            way.required.extend(self.required.iter().filter(|number| {
-                let step = &self.steps[**number];
-                step.writes.is_none() && step.needs == Some(way.value)
-            }));
+            for &number in &self.required {
+                let step = &self.steps[number];
+                if step.writes.is_none()
+                    && step.needs == Some(way.value)
+                    && self.is_next_of_client(number, &way)
+                {
+                    way.required.insert(number);
+                }
+            }
             if way.required.remove(&ended) {
                 complete.insert(way);
             } else if seen.insert(way.clone()) {
@@ -280,9 +271,19 @@ impl<'a> LinearizationSearch<'a> {
         self.without_wasteful(complete)
     }
 
+    fn is_next_of_client(&self, step: usize, way: &Linearization) -> bool {
+        self.steps[step].after.is_none_or(|earlier| {
+            !self.required.contains(&earlier) || way.required.contains(&earlier)
+        })
+    }
+
     fn add_successors(&mut self, way: &Linearization, open: &mut Vec<Linearization>) -> Option<()> {
         let mut wanted = Vec::new();
-        for &number in self.required.difference(&way.required) {
+        for &number in self
+            .required
+            .difference(&way.required)
+            .filter(|number| self.is_next_of_client(**number, way))
+        {
             let RegisterOperation { needs, writes, .. } = self.steps[number];
             match (needs.filter(|value| *value != way.value), writes) {
                 (Some(needed), _) => wanted.push(needed),
@@ -355,27 +356,5 @@ impl<'a> LinearizationSearch<'a> {
             }
         }
         Some(kept)
-    }
-}
-
-/// Explains why `offending` cannot have taken effect.
-fn violation(offending: &RegisterOperation, steps: &[RegisterOperation]) -> ConsistencyViolation {
-    let ClientOperation { start, end, .. } = *offending.operation;
-    // The last operation before it that shows another value.
-    let newer = steps
-        .iter()
-        .filter(|step| !step.is_optional() && step.operation.end < start)
-        .filter(|step| step.writes.or(step.needs) != offending.needs)
-        .max_by(|a, b| a.operation.end.total_cmp(&b.operation.end))
-        .map(|step| step.index);
-    let was_written = offending.needs == Some(INITIAL)
-        || steps
-            .iter()
-            .any(|step| step.writes == offending.needs && step.operation.start <= end);
-    let index = offending.index;
-    match offending.writes {
-        Some(_) => ConsistencyViolation::WrongCas { cas: index, newer },
-        None if was_written => ConsistencyViolation::Stale { read: index, newer },
-        None => ConsistencyViolation::Unwritten { read: index },
     }
 }

@@ -1,105 +1,289 @@
-//! Checks that the last read of each key has all acknowledged writes.
+//! Checks that each node's last read of a key has all acknowledged writes, and that no read has
+//! anything that was not written.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::linearizable::{self, budget_for};
 use super::{
     ClientOperation, ConsistencyViolation, JsonValue, KeyHistory, OperationAction, Outcome, is_set,
 };
 
-pub(super) fn check(keys: &[KeyHistory]) -> Result<(), ConsistencyViolation> {
+type Indexed<'a> = (usize, &'a ClientOperation);
+
+pub(super) fn check(keys: &[KeyHistory]) -> Vec<ConsistencyViolation> {
     let mut budget = budget_for(keys);
-    let mut undecided = None;
-    for operations in keys {
-        match check_key(operations, &mut budget) {
-            Err(violation @ ConsistencyViolation::NoFinalRead { .. }) => {
-                undecided.get_or_insert(violation);
-            }
-            checked => checked?,
-        }
-    }
-    undecided.map_or(Ok(()), Err)
-}
-
-fn acknowledged<'a>(
-    operations: &KeyHistory<'a>,
-) -> impl Iterator<Item = (usize, &'a ClientOperation)> {
-    let all = operations.iter().copied();
-    all.filter(|(_, operation)| operation.is_acknowledged_write())
-}
-
-fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), ConsistencyViolation> {
-    let is_set = is_set(operations)?;
-    let last = acknowledged(operations).max_by(|a, b| a.1.end.total_cmp(&b.1.end));
-    let Some((write, last_write)) = last else {
-        return Ok(());
-    };
-    let reads = operations
+    let adds = keys
         .iter()
-        .filter(|(_, one)| one.is_successful_read());
-    let latest = reads
-        .clone()
-        .map(|(_, read)| read.start)
-        .reduce(f64::max)
-        .filter(|start| *start >= last_write.end)
-        .ok_or(ConsistencyViolation::NoFinalRead { write })?;
-    for &(index, read) in reads.filter(|(_, read)| read.start >= latest) {
-        let writes = match &read.action {
-            OperationAction::Read(value, _) if !is_set => {
-                replaced(value, (index, read), operations, budget)?
-            }
-            OperationAction::Read(value, elements) if elements.is_some() || value.is_null() => {
-                let elements: BTreeSet<&JsonValue> = elements.iter().flatten().collect();
-                acknowledged(operations)
-                    .filter(|(_, add)| add.written().is_some_and(|one| !elements.contains(one)))
-                    .map(|(index, _)| index)
-                    .collect()
-            }
-            _ => return Err(ConsistencyViolation::NotASet { operation: index }),
-        };
-        if !writes.is_empty() {
-            return Err(ConsistencyViolation::Lost {
-                writes,
-                read: index,
-            });
-        }
-    }
-    Ok(())
+        .flatten()
+        .filter(|(_, one)| matches!(one.action, OperationAction::Add(_)));
+    let lacks_acknowledged_add =
+        adds.map(|(_, add)| add.outcome == Outcome::Ok).max() == Some(false);
+    keys.iter()
+        .flat_map(|operations| {
+            check_key(operations, &mut budget).unwrap_or_else(|invalid| vec![invalid])
+        })
+        .chain(lacks_acknowledged_add.then_some(ConsistencyViolation::NoAdd))
+        .collect()
 }
 
-/// Returns the acknowledged writes that have replaced the `value` of a register's last `read`.
-fn replaced(
-    value: &JsonValue,
-    read: (usize, &ClientOperation),
+/// The writes of one value, and the first end of a read that has returned it.
+#[derive(Default)]
+struct ValueRecord<'a> {
+    writes: Vec<Indexed<'a>>,
+    seen: Option<f64>,
+}
+
+struct KeyCheck<'a> {
+    operations: &'a KeyHistory<'a>,
+    is_set: bool,
+    values: BTreeMap<&'a JsonValue, ValueRecord<'a>>,
+}
+
+fn check_key(
     operations: &KeyHistory,
     budget: &mut usize,
-) -> Result<Vec<usize>, ConsistencyViolation> {
-    let stored = stored_by(value, read.1, operations);
-    let later = acknowledged(operations).filter(|(_, write)| write.start > stored);
-    let later: Vec<usize> = later.map(|(index, _)| index).collect();
-    let mut actions = operations.iter().map(|(_, operation)| &operation.action);
-    if !later.is_empty() || !actions.any(|action| matches!(action, OperationAction::Cas { .. })) {
-        return Ok(later);
-    }
-    // The expected values order the writes further than their times do.
-    let writes = operations.iter().filter(|(_, one)| one.written().is_some());
-    match linearizable::check_key(&writes.copied().chain([read]).collect(), budget) {
-        Err(ConsistencyViolation::Stale { newer, .. }) if newer.is_some() => {
-            Ok(Vec::from_iter(newer))
+) -> Result<Vec<ConsistencyViolation>, ConsistencyViolation> {
+    let mut key = KeyCheck {
+        operations,
+        is_set: is_set(operations)?,
+        values: BTreeMap::new(),
+    };
+    for &(index, write) in operations {
+        if let Some(value) = write.written() {
+            key.values
+                .entry(value)
+                .or_default()
+                .writes
+                .push((index, write));
         }
-        checked => checked.map(|()| Vec::new()),
     }
+    let reads = operations
+        .iter()
+        .copied()
+        .filter(|(_, one)| one.is_successful_read());
+    let mut findings = Vec::new();
+    let mut last_starts = BTreeMap::new();
+    for (index, read) in reads.clone() {
+        findings.extend(key.unexpected((index, read))?);
+        let last = last_starts.entry(&read.node).or_insert(read.start);
+        *last = last.max(read.start);
+    }
+    let Some((write, last_write)) = key
+        .acknowledged()
+        .max_by(|a, b| a.1.end.total_cmp(&b.1.end))
+    else {
+        return Ok(findings);
+    };
+    // Of a client's reads with the same time, only the last counts.
+    let last_reads: BTreeMap<_, _> = reads
+        .filter(|(_, read)| read.start >= last_starts[&read.node])
+        .map(|(index, read)| {
+            (
+                (&read.node, read.client.as_ref().ok_or(index)),
+                (index, read),
+            )
+        })
+        .collect();
+    for (index, read) in last_reads.into_values() {
+        let missing = if key.is_set {
+            key.missing((index, read))?
+        } else {
+            key.replaced((index, read), budget)?
+        };
+        let is_final = read.start >= last_write.end;
+        findings.extend(missing.map(|found| {
+            if is_final {
+                found
+            } else {
+                ConsistencyViolation::EarlyLastRead { read: index }
+            }
+        }));
+    }
+    if last_starts.values().all(|start| *start < last_write.end) {
+        findings.push(ConsistencyViolation::NoFinalRead { write });
+    }
+    Ok(findings)
 }
 
-/// Returns the latest time at which the `value` that `read` has returned can have been stored.
-fn stored_by(value: &JsonValue, read: &ClientOperation, operations: &KeyHistory) -> f64 {
-    let writes = operations.iter().map(|(_, operation)| operation);
-    writes
-        .filter(|write| write.written() == Some(value) && write.start <= read.end)
-        .map(|write| match write.outcome {
-            Outcome::Ok => write.end,
-            Outcome::Unknown => f64::INFINITY,
-            Outcome::Failed => f64::NEG_INFINITY,
+impl<'a> KeyCheck<'a> {
+    fn acknowledged(&self) -> impl Iterator<Item = Indexed<'a>> {
+        self.operations
+            .iter()
+            .copied()
+            .filter(|(_, one)| one.is_acknowledged_write())
+    }
+
+    /// Returns the elements of a set's read, or the value of a register's.
+    fn contents(&self, (operation, read): Indexed) -> Result<Vec<JsonValue>, ConsistencyViolation> {
+        match &read.action {
+            OperationAction::Read(value, length)
+                if self.is_set || (self.values.is_empty() && length.is_some()) =>
+            {
+                value
+                    .elements()
+                    .ok_or(ConsistencyViolation::NotASet { operation })
+            }
+            OperationAction::Read(value, _) => Ok(vec![value.clone()]),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Finds the values that a read should not have, and records when the others were seen.
+    fn unexpected(
+        &mut self,
+        (read, operation): Indexed,
+    ) -> Result<Vec<ConsistencyViolation>, ConsistencyViolation> {
+        let mut contents = self.contents((read, operation))?;
+        contents.retain(|value| self.is_set || !value.is_null());
+        contents.sort_unstable();
+        let [mut failed, mut repeated] = [Vec::new(), Vec::new()];
+        let mut is_unwritten = false;
+        for copies in contents.chunk_by(PartialEq::eq) {
+            let Some(record) = self.values.get_mut(&copies[0]) else {
+                is_unwritten = true;
+                continue;
+            };
+            record.seen = Some(
+                record
+                    .seen
+                    .map_or(operation.end, |seen| seen.min(operation.end)),
+            );
+            let mut begun = record
+                .writes
+                .iter()
+                .filter(|(_, write)| write.start <= operation.end);
+            let possible = begun
+                .clone()
+                .filter(|(_, write)| write.outcome != Outcome::Failed)
+                .take(copies.len())
+                .count();
+            match begun.next() {
+                None => is_unwritten = true,
+                Some((write, _)) if possible == 0 => failed.push(*write),
+                Some((write, _)) if possible < copies.len() => repeated.push(*write),
+                Some(_) => {}
+            }
+        }
+        let mut findings =
+            Vec::from_iter(is_unwritten.then_some(ConsistencyViolation::Unwritten { read }));
+        findings.extend(
+            (!failed.is_empty()).then_some(ConsistencyViolation::FailedPresent {
+                read,
+                writes: failed,
+            }),
+        );
+        findings.extend(
+            (!repeated.is_empty()).then_some(ConsistencyViolation::Duplicate {
+                read,
+                writes: repeated,
+            }),
+        );
+        Ok(findings)
+    }
+
+    /// Judges the last read of a set on a node.
+    fn missing(
+        &self,
+        (read, operation): Indexed,
+    ) -> Result<Option<ConsistencyViolation>, ConsistencyViolation> {
+        let present = BTreeSet::from_iter(self.contents((read, operation))?);
+        let absent = self
+            .values
+            .iter()
+            .filter(|(value, _)| !present.contains(**value))
+            .map(|(_, record)| record);
+        let mut lost: Vec<_> = absent
+            .clone()
+            .flat_map(|record| &record.writes)
+            .filter(|(_, add)| add.outcome == Outcome::Ok && add.end <= operation.start)
+            .collect();
+        lost.sort_by_key(|(index, _)| *index);
+        let is_certain = lost.iter().any(|(index, add)| {
+            add.end < operation.start
+                || (add.client.is_some() && add.client == operation.client && *index < read)
+        });
+        let vanished: Vec<_> = absent
+            .filter(|record| record.seen.is_some_and(|seen| seen < operation.start))
+            .map(|record| record.writes[0].0)
+            .collect();
+        Ok(if is_certain {
+            Some(ConsistencyViolation::Lost {
+                writes: lost.iter().map(|(index, _)| *index).collect(),
+                read,
+            })
+        } else if !vanished.is_empty() {
+            Some(ConsistencyViolation::Vanished {
+                read,
+                writes: vanished,
+            })
+        } else {
+            (!lost.is_empty()).then_some(ConsistencyViolation::EqualTimes { operation: read })
         })
-        .fold(f64::NEG_INFINITY, f64::max)
+    }
+
+    /// Judges the last read of a register on a node.
+    fn replaced(
+        &self,
+        (read, operation): Indexed,
+        budget: &mut usize,
+    ) -> Result<Option<ConsistencyViolation>, ConsistencyViolation> {
+        let contents = self.contents((read, operation))?;
+        let own = contents
+            .iter()
+            .filter_map(|value| self.values.get(value))
+            .flat_map(|record| &record.writes);
+        // The latest time at which the value can have been stored.
+        let stored = own
+            .clone()
+            .filter(|(_, write)| write.start <= operation.end)
+            .map(|(_, write)| match write.outcome {
+                Outcome::Ok => write.end,
+                Outcome::Unknown => f64::INFINITY,
+                Outcome::Failed => f64::NEG_INFINITY,
+            })
+            .fold(f64::NEG_INFINITY, f64::max);
+        let later: Vec<_> = self
+            .acknowledged()
+            .filter(|(_, write)| {
+                write.start >= stored
+                    && write.end <= operation.start
+                    && write.written() != contents.first()
+            })
+            .collect();
+        if later
+            .iter()
+            .any(|(_, write)| write.start > stored && write.end < operation.start)
+        {
+            return Ok(Some(ConsistencyViolation::Lost {
+                writes: later.iter().map(|(index, _)| *index).collect(),
+                read,
+            }));
+        }
+        if later.is_empty()
+            && !self
+                .operations
+                .iter()
+                .any(|(_, one)| matches!(one.action, OperationAction::Cas { .. }))
+        {
+            return Ok(None);
+        }
+        // Clients and expected values order the writes further than their times do.
+        let relevant = self
+            .operations
+            .iter()
+            .copied()
+            .filter(|(index, one)| *index == read || one.written().is_some());
+        Ok(linearizable::check_key(&relevant.collect(), budget)
+            .into_iter()
+            .next()
+            .map(|finding| match finding {
+                ConsistencyViolation::Stale {
+                    newer: Some(write), ..
+                } => ConsistencyViolation::Lost {
+                    writes: vec![write],
+                    read,
+                },
+                other => other,
+            }))
+    }
 }

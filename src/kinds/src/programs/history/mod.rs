@@ -3,6 +3,10 @@
 
 mod linearizable;
 mod lost_writes;
+mod order;
+mod parse;
+mod unique_values;
+mod verdict;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,11 +14,15 @@ use std::fmt;
 use serde::Deserialize;
 use serde_json::Value;
 
-use longhaul_core::sanitize::{OneLine, excerpt, short};
-use longhaul_experiment::plan::plain_text;
+pub use self::parse::{HistoryError, parse};
+pub(super) use self::verdict::FaultPeriod;
+pub use self::verdict::{History, HistoryVerdict};
+use longhaul_core::sanitize::{OneLine, short};
 
 /// Maximum number of operations in a trial.
 pub const MAX_OPERATIONS: usize = 1_000_000;
+/// Maximum size of all histories of a trial.
+pub const MAX_BYTES: u64 = 256_000_000;
 /// Maximum length of a key or value in a message.
 const MAX_SHOWN_CHARS: usize = 40;
 
@@ -28,12 +36,14 @@ pub struct ClientOperation {
     pub outcome: Outcome,
     /// The node that the client has asked, if it says so.
     pub node: Option<String>,
+    /// The client, whose operations follow each other even if their times are equal.
+    pub client: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OperationAction {
-    /// The value, and its elements if it is a list.
-    Read(JsonValue, Option<Vec<JsonValue>>),
+    /// The value, and its length if it is a list.
+    Read(JsonValue, Option<usize>),
     Write(JsonValue),
     /// Compare-and-set: writes `value` if the register has `expected`.
     Cas {
@@ -52,7 +62,7 @@ pub enum Outcome {
     #[serde(alias = "fail")]
     Failed,
     /// The operation may take effect at any time after its start, or never.
-    #[serde(alias = "timeout")]
+    #[serde(alias = "timeout", alias = "info")]
     Unknown,
 }
 
@@ -67,6 +77,12 @@ impl JsonValue {
             Some(number) => Self(number.to_string()),
             None => Self(value.to_string()),
         }
+    }
+
+    /// Returns the elements of a list, which are not stored as they would take much more memory.
+    fn elements(&self) -> Option<Vec<Self>> {
+        let list: Option<Vec<Value>> = longhaul_core::json::from_str(&self.0).ok()?;
+        Some(list.iter().flatten().map(Self::new).collect())
     }
 
     fn is_null(&self) -> bool {
@@ -104,8 +120,8 @@ impl fmt::Display for ClientOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.action {
             OperationAction::Read(..) if self.outcome != Outcome::Ok => f.write_str("read")?,
-            OperationAction::Read(value, Some(elements)) if value.0.len() > MAX_SHOWN_CHARS => {
-                write!(f, "read a list of {}", elements.len())?;
+            OperationAction::Read(value, Some(length)) if value.0.len() > MAX_SHOWN_CHARS => {
+                write!(f, "read a list of {length}")?;
             }
             OperationAction::Read(value, _) => write!(f, "read {value}")?,
             OperationAction::Write(value) => write!(f, "write {value}")?,
@@ -116,125 +132,6 @@ impl fmt::Display for ClientOperation {
             write!(f, " (key {})", self.key)?;
         }
         Ok(())
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum OperationKind {
-    Read,
-    Write,
-    Cas,
-    Add,
-}
-
-#[derive(Deserialize)]
-struct HistoryLine {
-    op: OperationKind,
-    #[serde(default)]
-    key: Value,
-    #[serde(default, deserialize_with = "present")]
-    value: Option<Value>,
-    #[serde(default, deserialize_with = "present")]
-    expected: Option<Value>,
-    start: f64,
-    end: Option<f64>,
-    outcome: Outcome,
-    node: Option<Value>,
-}
-
-/// Tells `null` from an absent field.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("line {line}: {problem}")]
-pub struct HistoryError {
-    pub line: usize,
-    problem: HistoryLineError,
-}
-
-#[derive(Debug, thiserror::Error)]
-enum HistoryLineError {
-    #[error("{}", OneLine(short(&.0.to_string().replace(" at line 1 ", " at "), 160)))]
-    Json(#[from] serde_json::Error),
-    #[error("missing field `{0}`")]
-    Missing(&'static str),
-    #[error("the operation ends before it starts")]
-    Backwards,
-    #[error("a number is too large to be compared exactly; write it as a string")]
-    Inexact,
-    #[error("the history has more than {MAX_OPERATIONS} operations")]
-    TooMany,
-}
-
-/// Parses a history. Blank lines and unknown fields are ignored.
-pub fn parse(text: &str) -> Result<Vec<ClientOperation>, HistoryError> {
-    let mut operations = Vec::new();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    for (line, text) in (1..).zip(text.lines()) {
-        if operations.len() == MAX_OPERATIONS {
-            let problem = HistoryLineError::TooMany;
-            return Err(HistoryError { line, problem });
-        }
-        if !text.trim().is_empty() {
-            operations.push(parse_line(text).map_err(|problem| HistoryError { line, problem })?);
-        }
-    }
-    Ok(operations)
-}
-
-fn parse_line(text: &str) -> Result<ClientOperation, HistoryLineError> {
-    let line: HistoryLine = serde_json::from_str(text)?;
-    let values = line.value.iter().chain(&line.expected);
-    if values.chain([&line.key]).any(is_inexact) {
-        return Err(HistoryLineError::Inexact);
-    }
-    let is_ok = line.outcome == Outcome::Ok;
-    let value = match (&line.op, line.value) {
-        (OperationKind::Read, None) if !is_ok => Value::Null,
-        (_, value) => value.ok_or(HistoryLineError::Missing("value"))?,
-    };
-    let end = line
-        .end
-        .or((!is_ok).then_some(line.start))
-        .ok_or(HistoryLineError::Missing("end"))?;
-    if end < line.start {
-        return Err(HistoryLineError::Backwards);
-    }
-    let datum = JsonValue::new(&value);
-    let action = match line.op {
-        OperationKind::Read => {
-            let elements = value
-                .as_array()
-                .map(|list| list.iter().map(JsonValue::new).collect());
-            OperationAction::Read(datum, elements)
-        }
-        OperationKind::Write => OperationAction::Write(datum),
-        OperationKind::Add => OperationAction::Add(datum),
-        OperationKind::Cas => OperationAction::Cas {
-            expected: JsonValue::new(&line.expected.ok_or(HistoryLineError::Missing("expected"))?),
-            value: datum,
-        },
-    };
-    Ok(ClientOperation {
-        action,
-        key: JsonValue::new(&line.key),
-        start: line.start,
-        end,
-        outcome: line.outcome,
-        node: line.node.as_ref().map(|node| excerpt(&plain_text(node))),
-    })
-}
-
-/// Returns `true` if a value has an integer that was rounded because it needs more than 64 bits.
-fn is_inexact(value: &Value) -> bool {
-    const LIMIT: f64 = 9e18;
-    match value {
-        Value::Array(entries) => entries.iter().any(is_inexact),
-        Value::Object(fields) => fields.values().any(is_inexact),
-        _ => value.is_f64() && value.as_f64().is_some_and(|number| number.abs() > LIMIT),
     }
 }
 
@@ -254,13 +151,35 @@ pub enum ConsistencyViolation {
     Stale { read: usize, newer: Option<usize> },
     #[error("a read returned a value that no write can have stored by then")]
     Unwritten { read: usize },
+    #[error("a read returned the value of a write that had failed")]
+    FailedPresent { read: usize, writes: Vec<usize> },
+    #[error("a read has an element more often than it was added")]
+    Duplicate { read: usize, writes: Vec<usize> },
+    #[error("an element that had been read is lost")]
+    Vanished { read: usize, writes: Vec<usize> },
+    #[error("the system did not recover")]
+    NotRecovered { operation: usize },
+    #[error(
+        "no operation succeeded after the last fault; end the faults earlier, or let the clients run longer"
+    )]
+    NoRecoveryShown,
+    #[error(
+        "the result depends on operations with equal times; record finer times, and the `client` of each operation"
+    )]
+    EqualTimes { operation: usize },
+    #[error(
+        "the last read of a node lacks writes, but others were still writing; read from every node at the end"
+    )]
+    EarlyLastRead { read: usize },
     #[error("a cas succeeded although the register had another value")]
     WrongCas { cas: usize, newer: Option<usize> },
     #[error("the history is empty; clients must write history.jsonl into {{results}}")]
     Empty,
     #[error("the history has no acknowledged write; there is nothing to check")]
     NoWrite,
-    #[error("no register was read after a write; there is nothing to check")]
+    #[error("no add was acknowledged; there is nothing to check in the sets")]
+    NoAdd,
+    #[error("no register was read after an acknowledged write; there is nothing to check")]
     NoRead,
     #[error(
         "no read follows the last acknowledged write; read each key at the end, and retry until the read succeeds"
@@ -270,29 +189,63 @@ pub enum ConsistencyViolation {
         "a key is used as a set and as a register; a set takes `add`, and its reads return lists"
     )]
     NotASet { operation: usize },
-    #[error("too many operations overlap to decide; use fewer clients, or more keys")]
+    #[error("too many operations overlap to decide; write unique values, or use more keys")]
     TooConcurrent { operation: usize },
 }
 
 impl ConsistencyViolation {
+    /// Returns `true` if the history shows neither that the system is right nor that it is wrong.
+    pub const fn is_undecided(&self) -> bool {
+        matches!(
+            self,
+            Self::TooConcurrent { .. }
+                | Self::EqualTimes { .. }
+                | Self::EarlyLastRead { .. }
+                | Self::NoRecoveryShown
+        )
+    }
+
+    /// Orders findings: proof of a bug, an outage, missing evidence, and then doubt.
+    const fn rank(&self) -> u8 {
+        match self {
+            Self::NotRecovered { .. } => 1,
+            Self::Empty | Self::NoWrite | Self::NoAdd | Self::NoRead | Self::NoFinalRead { .. } => {
+                2
+            }
+            _ if self.is_undecided() => 3,
+            _ => 0,
+        }
+    }
+
     /// Returns the operation at which the check has failed.
     pub fn offending(&self) -> Option<usize> {
         match *self {
             Self::Lost { read: index, .. }
             | Self::Stale { read: index, .. }
             | Self::Unwritten { read: index }
+            | Self::FailedPresent { read: index, .. }
+            | Self::Duplicate { read: index, .. }
+            | Self::Vanished { read: index, .. }
+            | Self::NotRecovered { operation: index }
+            | Self::EqualTimes { operation: index }
+            | Self::EarlyLastRead { read: index }
             | Self::WrongCas { cas: index, .. }
             | Self::NoFinalRead { write: index }
             | Self::NotASet { operation: index }
             | Self::TooConcurrent { operation: index } => Some(index),
-            Self::Empty | Self::NoWrite | Self::NoRead => None,
+            Self::Empty | Self::NoWrite | Self::NoAdd | Self::NoRead | Self::NoRecoveryShown => {
+                None
+            }
         }
     }
 
-    /// Returns the acknowledged writes that the offending operation has missed.
+    /// Returns the operations that the offending one contradicts.
     pub fn contradicted(&self) -> &[usize] {
         match self {
-            Self::Lost { writes, .. } => writes,
+            Self::Lost { writes, .. }
+            | Self::FailedPresent { writes, .. }
+            | Self::Duplicate { writes, .. }
+            | Self::Vanished { writes, .. } => writes,
             Self::Stale { newer, .. } | Self::WrongCas { newer, .. } => newer.as_slice(),
             _ => &[],
         }
@@ -316,26 +269,34 @@ fn is_set(operations: &KeyHistory) -> Result<bool, ConsistencyViolation> {
 impl ConsistencyCheck {
     pub const ALL: [Self; 2] = [Self::NoLostWrites, Self::Linearizable];
 
-    /// Checks a history. One that cannot show a violation does not pass.
-    pub fn check(self, history: &[ClientOperation]) -> Result<(), ConsistencyViolation> {
+    /// Returns all findings, the gravest first. A history that cannot show a violation has one too.
+    pub fn findings(self, history: &[ClientOperation]) -> Vec<ConsistencyViolation> {
         if history.is_empty() {
-            return Err(ConsistencyViolation::Empty);
+            return vec![ConsistencyViolation::Empty];
         }
         let mut keys: BTreeMap<&JsonValue, KeyHistory> = BTreeMap::new();
         for (index, operation) in history.iter().enumerate() {
-            let operations = keys.entry(&operation.key).or_default();
-            operations.push((index, operation));
+            keys.entry(&operation.key)
+                .or_default()
+                .push((index, operation));
         }
         let keys: Vec<KeyHistory> = keys.into_values().collect();
-        match self {
-            Self::NoLostWrites => lost_writes::check(&keys)?,
-            Self::Linearizable => linearizable::check(&keys)?,
-        }
-        if history.iter().any(ClientOperation::is_acknowledged_write) {
-            Ok(())
-        } else {
-            Err(ConsistencyViolation::NoWrite)
-        }
+        let has_write = history.iter().any(ClientOperation::is_acknowledged_write);
+        let mut findings = Vec::from_iter((!has_write).then_some(ConsistencyViolation::NoWrite));
+        findings.extend(match self {
+            Self::NoLostWrites => lost_writes::check(&keys),
+            Self::Linearizable => linearizable::check(&keys),
+        });
+        findings.sort_by_key(ConsistencyViolation::rank);
+        findings
+    }
+
+    /// Returns the gravest finding as an error.
+    pub fn check(self, history: &[ClientOperation]) -> Result<(), ConsistencyViolation> {
+        self.findings(history)
+            .into_iter()
+            .next()
+            .map_or(Ok(()), Err)
     }
 }
 

@@ -17,8 +17,8 @@ fn history(text: &str) -> Vec<ClientOperation> {
         let (expected, value) = words[1].split_once('>').unwrap_or(("null", words[1]));
         writeln!(
             lines,
-            r#"{{"op": "{}", "expected": {expected}, "value": {value}, "start": {}, "end": {}, "outcome": "{}", "key": {}}}"#,
-            words[0], words[2], words[3], words[4], words.get(5).unwrap_or(&"null")
+            r#"{{"op": "{}", "expected": {expected}, "value": {value}, "start": {}, "end": {}, "outcome": "{}", "key": {}, "client": {}, "node": {}}}"#,
+            words[0], words[2], words[3], words[4], words.get(5).unwrap_or(&"null"), words.get(6).unwrap_or(&"null"), words.get(7).unwrap_or(&"null")
         )
         .unwrap();
     }
@@ -34,8 +34,7 @@ fn stale(read: usize, newer: usize) -> Result<(), ConsistencyViolation> {
 fn known_histories_get_their_verdict_on_linearizability() {
     for (text, expected) in [
         ("write 1 0 1 ok; read 1.0 2 3 ok", Ok(())),
-        ("write 1 0 5 ok; read null 1 2 ok; read 1 3 4 ok", Ok(())),
-        ("write 1 0 1 ok; read null 1 2 ok", Ok(())),
+        ("write 1 0 5 ok; read null 1 2 ok; read 1 6 7 ok", Ok(())),
         ("write 1 0 1 ok; read null 2 3 ok", stale(1, 0)),
         (
             "write 1 0 9 ok; read 1 1 2 ok; read null 3 4 ok",
@@ -138,7 +137,10 @@ fn known_histories_get_their_verdict_on_lost_writes() {
         ("write 1 0 1 unknown; write 2 2 3 ok; read 1 4 5 ok", Ok(())),
         (
             "write 1 0 1 failed; write 2 2 3 ok; read 1 4 5 ok",
-            lost(1, 2),
+            Err(ConsistencyViolation::FailedPresent {
+                read: 2,
+                writes: vec![0],
+            }),
         ),
         (
             "write 1 0 1 ok 1; write 1 0 1 ok 2; read null 2 3 ok 2",
@@ -155,6 +157,14 @@ fn known_histories_get_their_verdict_on_lost_writes() {
         (
             "add 1 0 1 unknown; read [] 2 3 ok",
             Err(ConsistencyViolation::NoWrite),
+        ),
+        (
+            "write 1 0 1 ok; read 1 2 3 ok; add 1 0 1 fail 2",
+            Err(ConsistencyViolation::NoAdd),
+        ),
+        (
+            "add 1 0 1 ok 0 7; read [] 3 3 ok 0 7; read [1] 3 3 ok 0 7",
+            Ok(()),
         ),
         ("", Err(ConsistencyViolation::Empty)),
     ] {
@@ -215,6 +225,13 @@ fn is_linearizable(rest: &[&ClientOperation], value: &JsonValue) -> bool {
     };
     rest.iter().enumerate().any(|(index, first)| {
         let next = match &first.action {
+            _ if first.client.is_some()
+                && rest[..index].iter().any(|earlier| {
+                    earlier.client == first.client && earlier.outcome == Outcome::Ok
+                }) =>
+            {
+                None
+            }
             _ if first.start > deadline || first.outcome == Outcome::Failed => None,
             OperationAction::Read(read, _) => (read == value).then_some(value),
             OperationAction::Cas { expected, .. } if expected != value => None,
@@ -272,10 +289,10 @@ fn verdicts_agree_with_an_exhaustive_search() {
         let history = history(&text);
         let expected = is_linearizable(&Vec::from_iter(&history), &JsonValue::new(&json!(null)));
         let verdict = ConsistencyCheck::Linearizable.check(&history);
-        let found = matches!(
-            verdict,
-            Ok(()) | Err(ConsistencyViolation::NoRead | ConsistencyViolation::NoWrite)
-        );
+        let found = verdict
+            .as_ref()
+            .err()
+            .is_none_or(|finding| finding.rank() > 0);
         assert_eq!(found, expected, "{text}: {verdict:?}");
         // A lost write is never linearizable.
         let lost = ConsistencyCheck::NoLostWrites.check(&history);
@@ -316,16 +333,137 @@ fn long_histories_with_timeouts_are_decided() {
 
 #[test]
 fn too_many_overlapping_writes_do_not_pass() {
-    let mut text = "read 0 2 3 ok;".to_owned();
+    let mut text = "write 0 0 1 ok; read 0 2 3 ok;".to_owned();
     for value in 0..40 {
         write!(text, "write {value} 0 1 ok;").unwrap();
     }
     let history = history(&text);
     let verdict = linearizable::check_key(&history.iter().enumerate().collect(), &mut 100_000);
     assert!(
-        matches!(verdict, Err(ConsistencyViolation::TooConcurrent { .. })),
+        matches!(verdict[..], [ConsistencyViolation::TooConcurrent { .. }]),
         "{verdict:?}"
     );
+}
+
+#[test]
+fn unique_values_and_clients_agree_with_an_exhaustive_search() {
+    let rng = &mut RandomStreams::new(3).stream("histories", 0);
+    let mut verdicts = [0; 2];
+    for round in 0..30_000 {
+        let is_unique = round % 3 > 0;
+        let mut text = String::new();
+        let mut clocks = [0; 3];
+        let mut values = vec!["null".to_owned()];
+        for number in 0..3 + below(rng, 6) {
+            let op = ["read", "read", "write", "write", "cas"][below(rng, 5)];
+            let old = values[values.len() - 1 - below(rng, values.len().min(2))].clone();
+            let new = if op == "read" {
+                &old
+            } else {
+                values.push(if is_unique { number } else { number % 2 }.to_string());
+                values.last().unwrap()
+            };
+            let client = below(rng, 3);
+            let start = clocks[client] + below(rng, 2);
+            let end = start + below(rng, 3);
+            clocks[client] = end;
+            let outcome = if is_unique && below(rng, 6) == 0 {
+                "info"
+            } else {
+                "ok"
+            };
+            write!(text, "{op} {old}>{new} {start} {end} {outcome} 0 {client};").unwrap();
+        }
+        let history = history(&text);
+        let findings = ConsistencyCheck::Linearizable.findings(&history);
+        let expected = is_linearizable(&Vec::from_iter(&history), &JsonValue::new(&json!(null)));
+        assert_eq!(
+            findings.iter().all(|finding| finding.rank() > 0),
+            expected,
+            "{text}: {findings:?}"
+        );
+        verdicts[usize::from(expected)] += 1;
+    }
+    assert!(verdicts.iter().all(|count| *count > 5_000), "{verdicts:?}");
+}
+
+#[test]
+fn histories_do_not_pass_by_accident() {
+    use ConsistencyCheck::{Linearizable, NoLostWrites};
+    for (check, text, message, count) in [
+        (
+            Linearizable,
+            "write 1 0 1 ok; read null 1 2 ok",
+            "equal times",
+            1,
+        ),
+        (
+            Linearizable,
+            "write 1 0 1 ok 0 7; read null 1 2 ok 0 7",
+            "stale",
+            1,
+        ),
+        (
+            Linearizable,
+            "write 1 0 5 ok; read null 1 2 ok",
+            "nothing to check",
+            1,
+        ),
+        (
+            Linearizable,
+            "write 1 0 1 ok; read null 2 3 ok; read 1 4 5 ok; read null 6 7 ok",
+            "stale",
+            2,
+        ),
+        (
+            NoLostWrites,
+            "write 1 0 1 ok; write 2 1 2 ok; read 1 3 4 ok",
+            "equal times",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; read [] 2 3 ok null 1 1; read [1] 4 5 ok null 2 2",
+            "write is lost",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; read [] 2 3 ok null 1 1; add 2 4 5 ok; read [1,2] 6 7 ok",
+            "still writing",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; read [1,1] 2 3 ok; read [1] 4 5 ok",
+            "more often",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; read [1,2] 2 3 ok",
+            "no write can",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; add 2 0 1 fail; read [1,2] 2 3 ok",
+            "had failed",
+            1,
+        ),
+        (
+            NoLostWrites,
+            "add 1 0 1 ok; add 2 0 1 info; read [1,2] 2 3 ok; read [1] 4 5 ok",
+            "had been read",
+            1,
+        ),
+    ] {
+        let findings = check.findings(&history(text));
+        assert!(
+            findings.len() == count && findings[0].to_string().contains(message),
+            "{text}: {findings:?}"
+        );
+    }
 }
 
 proptest! {
@@ -340,6 +478,7 @@ proptest! {
             end,
             outcome: Outcome::Ok,
             node: None,
+            client: None,
         };
         prop_assert_eq!(parse(&format!("{line}\r\n\n")).unwrap(), [expected]);
     }

@@ -261,6 +261,11 @@ impl TrialEnvironment {
         self.folders[node].own.join("scratch")
     }
 
+    /// Returns the folder of a node's files, as its programs see it.
+    pub(super) fn seen_folder(&self, node: NodeIndex) -> &Path {
+        &self.folders[node].at
+    }
+
     /// Copies the results that all nodes have so far to `{allResults}` on one node.
     pub(super) fn provide_all_results(
         &self,
@@ -276,7 +281,7 @@ impl TrialEnvironment {
     }
 
     /// Returns the node, name and text of each result file `history*.jsonl`, also in subfolders.
-    pub(super) fn histories(&self) -> io::Result<Vec<(String, String, String)>> {
+    pub(super) fn histories(&self) -> io::Result<Vec<(String, String, PathBuf)>> {
         let mut histories = Vec::new();
         for node in &self.names {
             let top = self.results_of(node);
@@ -289,8 +294,7 @@ impl TrialEnvironment {
                         folders.push(path);
                     } else if is_history(&path) {
                         let name = path.strip_prefix(&top).unwrap_or(&path).display();
-                        let text = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
-                        histories.push((node.clone(), name.to_string(), text));
+                        histories.push((node.clone(), name.to_string(), path));
                     }
                 }
             }

@@ -1,16 +1,18 @@
 //! [`FaultInjector`]: applies the events and faults of a trial, and records the faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 
 use super::TrialProcesses;
+use super::data_location::{self, FileStates};
 use super::fault_targets::RoleLookup;
 use crate::programs::active_faults::{ActiveFault, ActiveFaults, ProgramInstance};
 use crate::programs::events::{
     ActionKind, ExpectedProgramState, ProgramEvent, TimelineEvent, fault_kinds,
 };
 use crate::programs::fault::{Fault, FaultEffect, FaultKind};
+use crate::programs::history::FaultPeriod;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::lab::fault_tables::FaultRow;
@@ -21,8 +23,8 @@ use longhaul_uml::{DiskImage, GuestDisk, skewed_clocks};
 const ROLE_TICK: Span = Span::from_millis(2);
 const LEFT_OUT: &str =
     "A fault was skipped: no node had the target role in time, or the target program had exited.";
-const EMPTY_DISK: &str = "A node lost power while {scratch} was empty. A power loss does not \
-    affect files outside that folder.";
+const UNUSED_DISK: &str = "A node lost power, but wrote nothing to {scratch} during the load. A power \
+    loss does not affect files outside that folder.";
 
 /// A fault that waits for the nodes of its roles.
 pub(super) struct PendingFault<'a> {
@@ -40,6 +42,9 @@ pub(super) struct FaultInjector {
     /// The states that the programs are in.
     states: BTreeMap<ProgramInstance, ExpectedProgramState>,
     disks: BTreeMap<NodeIndex, GuestDisk>,
+    /// The files on each disk at the start of the load, until they are seen to change.
+    unchanged_disks: BTreeMap<NodeIndex, FileStates>,
+    without_power: BTreeSet<NodeIndex>,
     rows: Vec<FaultRow>,
     /// The number in `rows` of each numbered fault in force, and of each lasting kill or stop.
     open_faults: BTreeMap<usize, usize>,
@@ -83,7 +88,12 @@ impl FaultInjector {
     }
 
     /// Makes all that the programs have written so far durable.
-    pub(super) fn sync_disks(&self) -> anyhow::Result<()> {
+    pub(super) fn sync_disks(&mut self, stage: &TrialProcesses) -> anyhow::Result<()> {
+        self.unchanged_disks = self
+            .disks
+            .keys()
+            .map(|node| (*node, data_location::list(&stage.site.scratch(*node))))
+            .collect();
         Ok(self.disks.values().try_for_each(GuestDisk::sync)?)
     }
 
@@ -238,6 +248,10 @@ impl FaultInjector {
         // Nothing ends a fault without a number, so it takes one that no event has.
         let key = pending.number.unwrap_or(usize::MAX - recorded);
         self.holds.faults.insert(key, hold.clone());
+        if hold.effect == FaultEffect::PowerLoss {
+            self.without_power.extend(&hold.victims);
+            self.locate_data(stage);
+        }
         self.enforce(stage, lab, &hold.effect)?;
         if hold.effect == FaultEffect::PowerLoss {
             self.cut_power(&hold.victims)?;
@@ -247,19 +261,63 @@ impl FaultInjector {
     }
 
     fn cut_power(&mut self, nodes: &[NodeIndex]) -> anyhow::Result<()> {
-        let mut was_empty = false;
         for (_, disk) in self
             .disks
             .iter_mut()
             .filter(|(node, _)| nodes.contains(node))
         {
-            was_empty |= disk.is_empty();
             disk.lose_power()?;
         }
-        if was_empty {
-            self.add_caveat(EMPTY_DISK);
-        }
         Ok(())
+    }
+
+    fn locate_data(&mut self, stage: &TrialProcesses) {
+        self.unchanged_disks
+            .retain(|node, files| *files == data_location::list(&stage.site.scratch(*node)));
+        if let Some(file) = self
+            .without_power
+            .iter()
+            .find_map(|node| data_location::file_elsewhere(stage.site, *node))
+        {
+            self.add_caveat(&format!("A power loss affects only {{scratch}}, but programs also wrote elsewhere, such as to `{file}`."));
+        }
+    }
+
+    /// Adds a caveat if a power loss cannot have reached any data.
+    pub(super) fn check_disks(&mut self, stage: &TrialProcesses) {
+        self.locate_data(stage);
+        if self
+            .without_power
+            .iter()
+            .any(|node| self.unchanged_disks.contains_key(node))
+        {
+            self.add_caveat(UNUSED_DISK);
+        }
+    }
+
+    /// Returns the nodes that are still down or cut off.
+    pub(super) fn disabled_nodes(&self, stage: &TrialProcesses) -> BTreeSet<NodeIndex> {
+        self.lasting()
+            .filter_map(|row| stage.site.node_called(&row.node))
+            .collect()
+    }
+
+    fn lasting(&self) -> impl Iterator<Item = &FaultRow> {
+        self.rows
+            .iter()
+            .filter(|row| row.until_s.is_nan() && row.kind != FaultKind::Skew.noun())
+    }
+
+    pub(super) fn period(&self) -> FaultPeriod {
+        FaultPeriod {
+            last_change: self
+                .rows
+                .iter()
+                .map(|row| row.from_s.max(row.until_s))
+                .reduce(f64::max),
+            is_lasting: self.lasting().next().is_some(),
+            final_reads: None,
+        }
     }
 
     fn add_caveat(&mut self, caveat: &str) {

@@ -1,6 +1,7 @@
 //! Runs a trial with real programs: preparation, startup, load, events and measurement.
 
 mod apply_events;
+mod data_location;
 mod environment;
 mod fault_injector;
 mod fault_targets;
@@ -11,6 +12,7 @@ mod result_metrics;
 mod running_program;
 mod startup;
 mod trial_run;
+mod workload_clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -132,6 +134,8 @@ struct TrialProcesses<'a> {
     has_unconfirmed_events: bool,
     /// Pause after the first failure of a readiness command. Later pauses are longer.
     first_retry: Duration,
+    /// The seed of the workload's operations.
+    seed: u64,
 }
 
 impl Drop for TrialProcesses<'_> {
@@ -160,6 +164,7 @@ impl<'a> TrialProcesses<'a> {
             pending: Vec::new(),
             has_unconfirmed_events: false,
             first_retry: startup::RETRY_INTERVAL,
+            seed: 0,
         }
     }
 
@@ -183,7 +188,7 @@ impl<'a> TrialProcesses<'a> {
             })?;
             self.loads.push(running);
         }
-        Ok(())
+        self.start_drivers(lab, Some(start_ns), &BTreeSet::new())
     }
 
     /// Waits until a plan time while monitoring all programs.
@@ -316,7 +321,12 @@ impl<'a> TrialProcesses<'a> {
     }
 
     fn finish_loads(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
-        let deadline = Instant::now() + LOAD_GRACE;
+        let workload = self
+            .plan
+            .workload
+            .as_ref()
+            .map(|workload| workload.settings.overtime());
+        let deadline = Instant::now() + LOAD_GRACE + workload.unwrap_or_default();
         loop {
             lab.check_stop()?;
             self.note_ends(lab)?;

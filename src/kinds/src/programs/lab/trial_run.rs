@@ -3,16 +3,17 @@
 use super::TrialProcesses;
 use super::environment::TrialEnvironment;
 use super::fault_injector::FaultInjector;
-use super::post_trial_checks::OperationHistory;
+use super::post_trial_checks::read_history;
 use super::result_metrics::outcome;
 use super::{UnexpectedExitRow, program_versions};
 use crate::programs::ProgramsScenario;
 use crate::programs::events::TimelineEvent;
 use crate::programs::fault::Fault;
+use crate::programs::history::{FaultPeriod, History, HistoryVerdict};
 use crate::programs::random_faults::{FaultCandidates, ScheduledFault};
-use longhaul_core::units::Moment;
+use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::lab::InterruptedError;
-use longhaul_experiment::lab::fault_tables::{OperationRow, SampledFaults};
+use longhaul_experiment::lab::fault_tables::{CLOCK_STARTS, OperationRow, SampledFaults};
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::plan::{FixedFault, Trial};
 use longhaul_experiment::result_table::ResultTable;
@@ -29,6 +30,8 @@ const EVENT_FAILED: &str =
 const UNCONFIRMED: &str = "A node runs an older version of longhaul, which does not confirm that \
     programs start, stop and continue; upgrade it.";
 
+const NOT_READ: &str = "A fault lasted to the end, so its nodes were left out of the last reads.";
+
 /// The number of the first drawn fault, above those of any timeline.
 const FIRST_DRAWN: usize = usize::MAX / 2;
 
@@ -36,7 +39,12 @@ pub(super) struct TrialRun<'a> {
     plan: &'a ProgramsScenario,
     drawn: Vec<ScheduledFault>,
     injector: FaultInjector,
-    history: Option<OperationHistory>,
+    seed: u64,
+    history: Option<(History, HistoryVerdict)>,
+    /// The start of the workload's last reads, in seconds.
+    final_reads: Option<f64>,
+    /// The failure of a command of `check`.
+    failed_check: Option<ProgramFailure>,
     ends: Vec<UnexpectedExitRow>,
     /// The unplanned end that has failed the trial.
     crash: Option<OperationRow>,
@@ -57,7 +65,10 @@ impl<'a> TrialRun<'a> {
             plan,
             drawn: drawn.unwrap_or_default(),
             injector: FaultInjector::new(trial.id.topology),
+            seed: trial.streams.below("workload", 0).seed(),
             history: None,
+            final_reads: None,
+            failed_check: None,
             ends: Vec::new(),
             crash: None,
             end: Moment::START,
@@ -82,6 +93,7 @@ impl<'a> TrialRun<'a> {
         lab: &mut LabTrial,
     ) -> anyhow::Result<TrialOutcome> {
         let mut stage = TrialProcesses::new(self.plan, site);
+        stage.seed = self.seed;
         let played = self.play(&mut stage, lab);
         self.end = lab.now();
         self.ends = std::mem::take(&mut stage.ends);
@@ -96,7 +108,7 @@ impl<'a> TrialRun<'a> {
         }
         // Logs matter most after an error. If fetching them fails too, report the first error.
         let fetched = site.fetch(lab);
-        let judged = played.and(fetched).and_then(|()| self.judge(site));
+        let judged = played.and(fetched).and_then(|()| self.judge(site, lab));
         if judged
             .as_ref()
             .is_err_and(anyhow::Error::is::<ProgramFailure>)
@@ -112,11 +124,11 @@ impl<'a> TrialRun<'a> {
         self.injector.prepare(stage, &events)?;
         stage.start_all(lab)?;
         stage.warm_up(lab)?;
-        self.injector.sync_disks()?;
+        self.injector.sync_disks(stage)?;
         lab.reset_counters()?;
         stage.start_loads(lab)?;
         stage.advance(lab, Moment::START)?;
-        lab.log("the clock of the trial starts");
+        lab.log(CLOCK_STARTS);
         for event in &events {
             self.injector.advance(stage, lab, event.0)?;
             self.injector.apply(stage, lab, event)?;
@@ -126,7 +138,13 @@ impl<'a> TrialRun<'a> {
         self.injector.abandon(stage, lab, None);
         stage.finish_loads(lab)?;
         let have_succeeded = stage.finish_commands()?;
-        stage.run_checks(lab)?;
+        self.read_at_last(stage, lab)?;
+        self.injector.check_disks(stage);
+        self.failed_check = stage
+            .run_checks(lab)
+            .err()
+            .map(anyhow::Error::downcast)
+            .transpose()?;
         stage.note_ends(lab)?;
         let caveats = [
             (!have_succeeded, EVENT_FAILED),
@@ -141,11 +159,87 @@ impl<'a> TrialRun<'a> {
         Ok(())
     }
 
-    fn judge(&mut self, site: &TrialEnvironment) -> anyhow::Result<TrialOutcome> {
-        if !self.plan.properties.is_empty() {
-            let history = self.history.insert(OperationHistory::read(site)?);
-            history.check(&self.plan.properties)?;
+    /// Reads from every server soon after the last write. If some lack writes, they get the rest of
+    /// the time for recovery, and are read again.
+    fn read_at_last(
+        &mut self,
+        stage: &mut TrialProcesses,
+        lab: &mut LabTrial,
+    ) -> anyhow::Result<()> {
+        let Some(workload) = &self.plan.workload else {
+            return Ok(());
+        };
+        let disabled = self.injector.disabled_nodes(stage);
+        self.injector
+            .caveats
+            .extend((!disabled.is_empty()).then(|| NOT_READ.to_owned()));
+        let tenth = u64::try_from(workload.settings.recovery.as_nanos() / 10)?;
+        for tenths in [1, 9] {
+            // The time is taken before the pause, as the clocks of hosts may differ a little.
+            self.final_reads = Some(lab.now().as_secs_f64());
+            stage.advance(lab, lab.now() + Span::from_nanos(tenths * tenth))?;
+            stage.start_drivers(lab, None, &disabled)?;
+            stage.finish_loads(lab)?;
+            stage.site.fetch(lab)?;
+            if !self
+                .check_history(stage.site)
+                .is_ok_and(|(_, verdict)| verdict.may_converge())
+            {
+                break;
+            }
         }
+        Ok(())
+    }
+
+    fn check_history(&self, site: &TrialEnvironment) -> anyhow::Result<(History, HistoryVerdict)> {
+        let mut history = read_history(site)?;
+        history.faults = FaultPeriod {
+            final_reads: self.final_reads,
+            ..self.injector.period()
+        };
+        let verdict = history.judge(&self.plan.properties);
+        Ok((history, verdict))
+    }
+
+    /// Fails with the messages of all checks, a decided one first.
+    fn require_checks(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<()> {
+        let mut messages = Vec::from_iter(self.failed_check.take().map(|failure| failure.why));
+        if !self.plan.properties.is_empty() {
+            let (history, verdict) = self.history.insert(self.check_history(site)?);
+            if let Some(mut message) = history.describe(verdict) {
+                let adapters = self.plan.workload.iter().map(|workload| &workload.adapter);
+                let mut errors = adapters.flat_map(|adapter| {
+                    site.nodes_of(adapter)
+                        .into_iter()
+                        .map(|node| site.last_output(lab, adapter, node))
+                });
+                message.extend(
+                    errors
+                        .find(|output| !output.is_empty())
+                        .map(|output| format!("\n  the workload has logged errors{output}")),
+                );
+                messages.insert(
+                    if verdict.is_undecided() {
+                        messages.len()
+                    } else {
+                        0
+                    },
+                    message,
+                );
+            }
+            self.injector
+                .caveats
+                .extend(history.caveats(&self.plan.properties));
+        }
+        anyhow::ensure!(
+            messages.is_empty(),
+            ProgramFailure::new(messages.join("\n  also, "))
+        );
+        Ok(())
+    }
+
+    fn judge(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<TrialOutcome> {
+        self.require_checks(site, lab)?;
         let mut outcome =
             outcome(self.plan, site).map_err(|error| ProgramFailure::new(format!("{error:#}")))?;
         if !self.ends.is_empty() {
@@ -157,17 +251,24 @@ impl<'a> TrialRun<'a> {
         if !faults.is_empty() {
             outcome.tables.push(ResultTable::from_rows(faults));
         }
+        outcome.tables.extend(
+            self.history
+                .iter()
+                .map(|(history, _)| ResultTable::from_rows(vec![history.counts()])),
+        );
         outcome.caveats = std::mem::take(&mut self.injector.caveats);
         Ok(outcome)
     }
 
     fn keep_failure(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<()> {
         // A client that was stopped may have left half a line. The picture then lacks operations.
-        let history = self
-            .history
-            .take()
-            .or_else(|| OperationHistory::read(site).ok());
-        let mut operations = history.unwrap_or_default().rows();
+        let (history, verdict) = self.history.take().unwrap_or_else(|| {
+            (
+                read_history(site).unwrap_or_default(),
+                HistoryVerdict::default(),
+            )
+        });
+        let mut operations = history.rows(&verdict);
         operations.extend(self.crash.take());
         let tables = [
             ResultTable::from_rows(self.injector.rows(self.end)),

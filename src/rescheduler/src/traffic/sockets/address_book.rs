@@ -71,9 +71,9 @@ impl<'a> AddressBook<'a> {
         }
     }
 
-    /// Returns the addresses from which the kubelets probe, with their nodes. Some networks, such as
-    /// Cilium, use one that the Node does not list. It calls the agent of that node alone, once per
-    /// connection.
+    /// Returns the addresses from which the kubelets probe, with their nodes. Some networks, such
+    /// as Cilium, use one that the Node does not list. It calls the agent of that node alone, once
+    /// per connection.
     fn kubelets(&self, reports: &NodeReports<'a>) -> BTreeMap<IpAddr, &'a str> {
         let mut callers = BTreeMap::<IpAddr, Vec<&str>>::new();
         for (node, report) in reports {

@@ -31,7 +31,8 @@ struct TrackedSocket {
     dump: u64,
     /// The value of `segments_in` at the last sample of a response.
     sampled_at: u64,
-    /// The calls and sent bytes whose mean size has not been sampled, as a response was outstanding.
+    /// The calls and sent bytes whose mean size has not been sampled, as a response was
+    /// outstanding.
     unsampled: [u64; 2],
     /// The calls since the last dump.
     recent_calls: u64,

@@ -1,7 +1,7 @@
 //! The socket file through which the containers of a job cause faults.
 //!
-//! Any user may write to the file, as containers run as any user. Its folder is private, so only the
-//! containers that mount the file can reach it.
+//! Any user may write to the file, as containers run as any user. Its folder is private, so only
+//! the containers that mount the file can reach it.
 
 use std::ffi::OsString;
 use std::fs::{self, Permissions};

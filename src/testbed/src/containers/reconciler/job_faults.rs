@@ -30,7 +30,8 @@ impl Reconciler {
         Some(self.meter.evidence())
     }
 
-    /// Takes note of a change of the nodes or the rules. Call it before new containers are admitted.
+    /// Takes note of a change of the nodes or the rules. Call it before new containers are
+    /// admitted.
     pub(super) fn update_faults(&mut self) -> Result<(), TestbedError> {
         let Some(connected) = &self.connected else {
             return Ok(());

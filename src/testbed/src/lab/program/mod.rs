@@ -61,7 +61,8 @@ pub const PAUSE: Signal = Signal::SIGUSR1;
 /// The signal that makes a holder resume its program.
 pub const RESUME: Signal = Signal::SIGUSR2;
 
-/// The signal that makes a holder send `SIGTERM` to all processes of its program, and wait for them.
+/// The signal that makes a holder send `SIGTERM` to all processes of its program, and wait for
+/// them.
 #[doc(hidden)]
 pub const SHUT_DOWN: Signal = Signal::SIGALRM;
 

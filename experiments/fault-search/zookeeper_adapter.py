@@ -1,14 +1,10 @@
 """Uses the ZooKeeper on this node: the root's data as a register, or its children as a set."""
 
-import random
+import json
 import socket
 import struct
 import sys
-import time
-from functools import partial
 from io import BufferedRWPair
-
-from history import END, insist, read_at_last, record
 
 CREATE, GET_DATA, SET_DATA, GET_CHILDREN, SYNC = 1, 4, 5, 8, 9
 session: list[BufferedRWPair] = []
@@ -41,7 +37,7 @@ def call(verb: int, body: bytes) -> bytes:
     if session:
         file = session.pop()
     else:
-        file = socket.create_connection(("127.0.0.1", 2181), 1).makefile("rwb")
+        file = socket.create_connection(("127.0.0.1", 2181), 0.9).makefile("rwb")
         exchange(file, struct.pack(">iqiqi16s?", 0, 0, 10000, 0, 16, b"", False))
     answer = exchange(file, struct.pack(">ii", 1, verb) + body)
     if answer[12:16] != bytes(4):
@@ -50,31 +46,24 @@ def call(verb: int, body: bytes) -> bytes:
     return answer[16:]
 
 
-def read() -> str | None:
-    return texts(call(GET_DATA, text("/") + b"\0"), 1)[0] or None
-
-
-def children() -> list[str]:
-    call(SYNC, text("/"))
-    answer = call(GET_CHILDREN, text("/") + b"\0")
-    return texts(answer[4:], int.from_bytes(answer[:4]))
-
-
-is_set, number, has_written = sys.argv[3] == "noLostWrites", 0, False
-while time.time() < END or not has_written:
-    number += 1
-    value = f"{socket.gethostname()}-{number}"
-    if is_set:
+def perform(op: dict[str, str]) -> object:
+    if op["op"] == "add":
         access = struct.pack(">ii", 1, 31) + text("world") + text("anyone")
-        body = text("/" + value) + text("") + access + bytes(4)
-        has_written |= record("add", partial(call, CREATE, body), value=value)
-    elif random.random() < 0.5:
-        body = text("/") + text(value) + struct.pack(">i", -1)
-        has_written |= record("write", partial(call, SET_DATA, body), value=value)
+        call(CREATE, text("/" + op["value"]) + text("") + access + bytes(4))
+    elif op["op"] == "write":
+        call(SET_DATA, text("/") + text(op["value"]) + struct.pack(">i", -1))
+    elif op["type"] == "register":
+        return texts(call(GET_DATA, text("/") + b"\0"), 1)[0] or None
     else:
-        record("read", read)
-    time.sleep(random.uniform(0, 0.6))
-if is_set:
-    read_at_last(children)
-else:
-    insist("read", read)
+        call(SYNC, text("/"))
+        answer = call(GET_CHILDREN, text("/") + b"\0")
+        return [name for name in texts(answer[4:], int.from_bytes(answer[:4])) if name != "zookeeper"]
+    return None
+
+
+for op in map(json.loads, sys.stdin):
+    try:
+        result = {"outcome": "ok", "value": perform(op)}
+    except OSError as error:
+        result = {"outcome": "unknown", "error": str(error)}
+    print(json.dumps(result), flush=True)

@@ -1,0 +1,116 @@
+//! `longhaul history`: checks saved histories without a plan.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use serde_json::json;
+
+use super::json_option::JsonOutputArgs;
+use super::output_formatting::json_instead;
+use longhaul_core::{formats, storage};
+use longhaul_experiment::report::history_picture;
+use longhaul_experiment::result_table::ResultTable;
+use longhaul_kinds::programs::history::{ConsistencyCheck, History, MAX_BYTES};
+
+/// Check the operations that clients have recorded.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  longhaul history history.jsonl
+  longhaul history history.jsonl --check noLostWrites --output checked
+
+Exit code: 0 passed, 1 failed, 2 undecided or an input error.")]
+pub(super) struct HistoryArgs {
+    /// Files with one operation on each line, as JSON; they are checked together
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Check to apply; may be given twice [default: linearizable for registers, noLostWrites for
+    /// sets]
+    #[arg(long, value_name = "NAME", value_parser = ["linearizable", "noLostWrites"])]
+    check: Vec<String>,
+    /// New directory for the marked operations, as operations.csv and operations.svg
+    #[arg(long, short, alias = "out", value_name = "DIR")]
+    output: Option<PathBuf>,
+    #[command(flatten)]
+    json: JsonOutputArgs,
+}
+
+fn read(files: &[PathBuf]) -> anyhow::Result<History> {
+    let mut history = History::default();
+    let mut left = MAX_BYTES;
+    for file in files {
+        let name = file.display().to_string();
+        let mut bytes = Vec::new();
+        File::open(file)
+            .and_then(|file| file.take(left + 1).read_to_end(&mut bytes))
+            .with_context(|| format!("cannot read {name}"))?;
+        left = left.checked_sub(bytes.len() as u64).with_context(|| {
+            format!(
+                "{name}: the histories may have at most {MAX_BYTES} bytes; check each key by itself"
+            )
+        })?;
+        history
+            .add(&String::from_utf8_lossy(&bytes), &name, |node| {
+                Some(node.to_owned())
+            })
+            .context(name)?;
+    }
+    Ok(history)
+}
+
+pub(super) fn run(args: &HistoryArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let history = read(&args.files)?;
+    let mut checks = ConsistencyCheck::ALL.to_vec();
+    checks.retain(|check| args.check.contains(&check.to_string()));
+    if checks.is_empty() {
+        checks = history.default_checks();
+    }
+    let names: Vec<_> = checks.iter().map(ToString::to_string).collect();
+    let verdict = history.judge(&checks);
+    let counts = history.counts();
+    let (outcome, code, message) = match history.describe(&verdict) {
+        None => (
+            "passed",
+            0,
+            format!(
+                "check {} passed\n  operations: {counts}",
+                names.join(" and ")
+            ),
+        ),
+        Some(message) if verdict.is_undecided() => ("undecided", 2, message),
+        Some(message) => ("failed", 1, message),
+    };
+    if let Some(folder) = &args.output {
+        storage::output_directory::make(folder)?;
+        ensure!(
+            storage::output_directory::is_empty(folder)?,
+            "{} has files; name a new folder",
+            folder.display()
+        );
+        let rows = history.rows(&verdict);
+        storage::write(
+            &folder.join("operations.csv"),
+            ResultTable::from_rows(rows.clone()).to_csv(),
+        )?;
+        storage::write(
+            &folder.join("operations.svg"),
+            history_picture(&message, rows),
+        )?;
+    }
+    let notes = history.caveats(&checks);
+    if !json_instead(&args.json, out, formats::HISTORY, || {
+        let operations =
+            json!({ "ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown });
+        json!({ "outcome": outcome, "checks": names, "message": message, "operations": operations, "notes": notes })
+    })? {
+        writeln!(out, "{message}")?;
+        for note in notes {
+            writeln!(out, "note: {note}")?;
+        }
+    }
+    Ok(ExitCode::from(code))
+}

@@ -1,0 +1,129 @@
+//! Prints how a run has ended.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::ExitCode;
+
+use super::RunArgs;
+use longhaul_core::shell_quoting::quoted;
+use longhaul_experiment::lab::virtual_time::RecordingMode;
+use longhaul_experiment::plan::{Plan, TestbedKind};
+use longhaul_experiment::run::{FailedTrial, RunDirectory, RunSummary};
+use longhaul_experiment::search::is_undecided;
+
+/// Prints the number of trials and what to do next, and returns the exit code.
+pub(super) fn finish(
+    ended: &RunSummary,
+    folder: &Path,
+    args: &RunArgs,
+    plan: &Plan,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let is_virtual = plan.testbed == TestbedKind::Virtual;
+    // In virtual time a failure is a result, which another attempt would only repeat.
+    let failures = if is_virtual { ended.failed.len() } else { 0 };
+    let count = ended.run + ended.failed.len();
+    writeln!(
+        out,
+        "{count} trials run; results are in {}",
+        folder.display()
+    )?;
+    if ended.left == 0 {
+        if args.until_failure {
+            writeln!(out, "no trial failed")?;
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    let common = args.as_flags(plan);
+    let first = ended
+        .failed
+        .iter()
+        .min_by_key(|trial| is_undecided(&trial.why));
+    if let Some(first) = first.filter(|_| is_virtual) {
+        let what = if is_undecided(&first.why) {
+            "undecided trial"
+        } else {
+            "failure"
+        };
+        let copy = quoted(&folder.join("plan.yaml").to_string_lossy());
+        let record = if args.recording() == RecordingMode::None {
+            ""
+        } else {
+            " --record"
+        };
+        writeln!(
+            out,
+            "replay the first {what} with: longhaul run {copy}{common}{record} --trial {}",
+            first.id
+        )?;
+        if args.until_failure || ended.left == failures {
+            return Ok(ExitCode::from(1));
+        }
+    }
+    let flags = [
+        (args.record, " --record"),
+        (args.until_failure, " --until-failure"),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter(|(is_given, _)| *is_given)
+        .map(|(_, flag)| flag.to_owned());
+    let more: String = flags
+        .chain(
+            args.only
+                .iter()
+                .map(|name| format!(" --only {}", quoted(name))),
+        )
+        .chain(args.workers.map(|count| format!(" --workers {count}")))
+        .chain(args.trial.iter().map(|id| format!(" --trial {id}")))
+        .chain(args.shard.map(|shard| format!(" --shard {shard}")))
+        .chain(
+            args.until_decided
+                .map(|limit| format!(" --until-decided {limit}")),
+        )
+        .collect();
+    let action = if ended.left == ended.failed.len() {
+        "as they did not pass, try them again"
+    } else {
+        "continue"
+    };
+    writeln!(
+        out,
+        "{} trials left; {action} with longhaul run {}{common}{more} --output {} --resume",
+        ended.left - failures,
+        quoted(&args.plan.to_string_lossy()),
+        quoted(&folder.to_string_lossy())
+    )?;
+    Ok(ExitCode::from(1))
+}
+
+/// Prints the first failure of each strategy, and the number of further failures.
+pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
+    let mut reported: Vec<&str> = Vec::new();
+    for first in failed {
+        let strategy = first.strategy.as_str();
+        if reported.contains(&strategy) {
+            continue;
+        }
+        reported.push(strategy);
+        let all = failed
+            .iter()
+            .filter(|trial| trial.strategy == strategy)
+            .count();
+        let folder = directory.failure_folder(first.id);
+        let others = match all - 1 {
+            0 => String::new(),
+            more if failed.iter().any(|trial| is_undecided(&trial.why)) => {
+                format!("\n  {more} more trials of {strategy} did not pass")
+            }
+            more => format!("\n  {more} more trials of {strategy} failed"),
+        };
+        let _ = writeln!(
+            crate::cli::terminal::errors(),
+            "trial {} ({strategy}): {}\n  details: {}{others}",
+            first.id,
+            first.why,
+            folder.display()
+        );
+    }
+}

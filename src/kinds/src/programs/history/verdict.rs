@@ -1,0 +1,390 @@
+//! The histories of all clients, their verdict and its evidence. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use super::{
+    ClientOperation, ConsistencyCheck, ConsistencyViolation, HistoryError, MAX_OPERATIONS,
+    OperationAction, Outcome, order, parse,
+};
+use longhaul_experiment::lab::fault_tables::{OperationCounts, OperationOutcome, OperationRow};
+use longhaul_experiment::search::UNDECIDED;
+
+/// Maximum distance of an operation from the start of the load, in seconds.
+const MAX_DISTANCE_S: f64 = 1e7;
+
+/// The number of unanswered operations at the end of a history from which it may show an outage.
+const MIN_OUTAGE: usize = 10;
+
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidHistory {
+    #[error(transparent)]
+    Line(#[from] HistoryError),
+    #[error(
+        "the time {0} is too far from the start of the load ({1:.0}); use Unix times in seconds"
+    )]
+    Time(f64, f64),
+    #[error("all histories together may have at most {MAX_OPERATIONS} operations")]
+    TooMany,
+}
+
+/// The times by which a trial's recovery is judged, in seconds since the start of the load.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::programs) struct FaultPeriod {
+    /// The last start or end of a fault.
+    pub(in crate::programs) last_change: Option<f64>,
+    /// True if a fault never ended.
+    pub(in crate::programs) is_lasting: bool,
+    /// The start of the built-in workload's last reads, all of which must succeed in the end.
+    pub(in crate::programs) final_reads: Option<f64>,
+}
+
+#[derive(Debug, Default)]
+pub struct History {
+    operations: Vec<ClientOperation>,
+    /// The Unix time at which the load started; `None` outside a trial.
+    start: Option<f64>,
+    /// The lane in which the operations on each server are drawn.
+    lanes: BTreeMap<String, String>,
+    files: usize,
+    pub(in crate::programs) faults: FaultPeriod,
+}
+
+/// All findings of some checks, the gravest first.
+#[derive(Debug, Default)]
+pub struct HistoryVerdict(Vec<(ConsistencyCheck, ConsistencyViolation)>);
+
+impl HistoryVerdict {
+    pub fn is_undecided(&self) -> bool {
+        self.0
+            .first()
+            .is_some_and(|(_, first)| first.is_undecided())
+    }
+
+    /// Returns `true` if nodes lack writes, which they may still receive, and nothing else is
+    /// wrong.
+    pub(in crate::programs) fn may_converge(&self) -> bool {
+        !self.0.is_empty()
+            && self.0.iter().all(|(_, finding)| {
+                matches!(
+                    finding,
+                    ConsistencyViolation::Lost { .. } | ConsistencyViolation::Vanished { .. }
+                )
+            })
+    }
+
+    /// Returns the findings that are as grave as the first.
+    fn decisive(&self) -> impl Iterator<Item = &ConsistencyViolation> {
+        self.0
+            .iter()
+            .map(|(_, finding)| finding)
+            .take_while(|finding| finding.rank() == self.0[0].1.rank())
+    }
+}
+
+impl History {
+    pub(in crate::programs) fn starting_at(start: f64) -> Self {
+        Self {
+            start: Some(start),
+            ..Self::default()
+        }
+    }
+
+    /// Adds a file that was written on the node `origin`. `lane` returns the node of a server's
+    /// name.
+    pub fn add(
+        &mut self,
+        text: &str,
+        origin: &str,
+        lane: impl Fn(&str) -> Option<String>,
+    ) -> Result<(), InvalidHistory> {
+        let mut operations = parse(text)?;
+        if self.operations.len() + operations.len() > MAX_OPERATIONS {
+            return Err(InvalidHistory::TooMany);
+        }
+        let mut times = operations.iter().flat_map(|one| [one.start, one.end]);
+        if let Some(start) = self.start
+            && let Some(time) = times.find(|time| (time - start).abs() > MAX_DISTANCE_S)
+        {
+            return Err(InvalidHistory::Time(time, start));
+        }
+        self.files += 1;
+        for operation in &mut operations {
+            let node = operation.node.get_or_insert_with(|| origin.to_owned());
+            match lane(node) {
+                Some(known) => *node = known,
+                None => {
+                    self.lanes
+                        .entry(node.clone())
+                        .or_insert_with(|| origin.to_owned());
+                }
+            }
+            // The clients of different files are different, even if they have the same number.
+            if let Some(client) = &mut operation.client {
+                let _ = write!(client, "/{}", self.files);
+            }
+        }
+        if self.operations.is_empty() {
+            self.operations = operations;
+        } else {
+            self.operations.append(&mut operations);
+        }
+        Ok(())
+    }
+
+    /// Returns `noLostWrites` if there are sets, and `linearizable` unless there are only sets.
+    pub fn default_checks(&self) -> Vec<ConsistencyCheck> {
+        let mut checks = Vec::from_iter(self.has_sets().then_some(ConsistencyCheck::NoLostWrites));
+        if checks.is_empty()
+            || self.operations.iter().any(|one| {
+                matches!(
+                    one.action,
+                    OperationAction::Write(_) | OperationAction::Cas { .. }
+                )
+            })
+        {
+            checks.push(ConsistencyCheck::Linearizable);
+        }
+        checks
+    }
+
+    fn has_sets(&self) -> bool {
+        self.operations
+            .iter()
+            .any(|one| matches!(one.action, OperationAction::Add(_)))
+    }
+
+    pub fn judge(&self, checks: &[ConsistencyCheck]) -> HistoryVerdict {
+        let mut findings = Vec::new();
+        for check in checks {
+            findings.extend(
+                check
+                    .findings(&self.operations)
+                    .into_iter()
+                    .map(|finding| (*check, finding)),
+            );
+        }
+        // Clients that never got an answer show a wrong set-up rather than an outage.
+        if self
+            .operations
+            .iter()
+            .any(ClientOperation::is_acknowledged_write)
+        {
+            findings.extend(checks.first().copied().zip(self.check_recovery()));
+        }
+        findings.sort_by_key(|(_, finding)| finding.rank());
+        HistoryVerdict(findings)
+    }
+
+    /// Returns the operations that started at or after a time of the trial, or all.
+    fn since(
+        &self,
+        seconds: Option<f64>,
+    ) -> impl Iterator<Item = (usize, &ClientOperation)> + Clone {
+        let time = seconds
+            .zip(self.start)
+            .map(|(seconds, start)| start + seconds);
+        self.operations
+            .iter()
+            .enumerate()
+            .filter(move |(_, one)| time.is_none_or(|time| one.start >= time))
+    }
+
+    fn check_recovery(&self) -> Option<ConsistencyViolation> {
+        let after = self.since(self.faults.last_change);
+        let mut outage = last_if_none_succeeded(after.clone()).or_else(|| self.final_outage());
+        if self.faults.final_reads.is_some() {
+            let mut reads = BTreeMap::<_, Vec<_>>::new();
+            for (index, read) in self.since(self.faults.final_reads) {
+                reads
+                    .entry((&read.node, &read.key))
+                    .or_default()
+                    .push((index, read));
+            }
+            outage = outage
+                .or_else(|| {
+                    reads
+                        .into_values()
+                        .find_map(|attempts| last_if_none_succeeded(attempts.into_iter()))
+                })
+                .or_else(|| {
+                    last_if_none_succeeded(after.clone().filter(|(_, one)| one.written().is_some()))
+                });
+        }
+        match outage {
+            Some(operation) if !self.faults.is_lasting => {
+                Some(ConsistencyViolation::NotRecovered { operation })
+            }
+            None if after.count() > 0 => None,
+            _ => Some(ConsistencyViolation::NoRecoveryShown),
+        }
+    }
+
+    /// Returns the last operation if none was answered in the second half of the history.
+    fn final_outage(&self) -> Option<usize> {
+        let starts = self.operations.iter().map(|one| one.start);
+        let middle = f64::midpoint(starts.clone().reduce(f64::min)?, starts.reduce(f64::max)?);
+        let half = self.since(None).filter(|(_, one)| one.start >= middle);
+        let is_refused_cas = |one: &ClientOperation| {
+            one.outcome == Outcome::Failed && matches!(one.action, OperationAction::Cas { .. })
+        };
+        let count = half.clone().filter(|(_, one)| !is_refused_cas(one)).count();
+        last_if_none_succeeded(half).filter(|_| count >= MIN_OUTAGE)
+    }
+
+    pub fn counts(&self) -> OperationCounts {
+        let [ok, failed, unknown] =
+            [Outcome::Ok, Outcome::Failed, Outcome::Unknown].map(|outcome| {
+                self.operations
+                    .iter()
+                    .filter(|one| one.outcome == outcome)
+                    .count()
+            });
+        let ok_after_faults = self
+            .since(self.faults.last_change)
+            .filter(|(_, one)| one.outcome == Outcome::Ok)
+            .count();
+        OperationCounts {
+            ok,
+            failed,
+            unknown,
+            ok_after_faults,
+        }
+    }
+
+    /// Describes what a pass of `checks` does not cover.
+    pub fn caveats(&self, checks: &[ConsistencyCheck]) -> Vec<String> {
+        let writes = self
+            .since(self.faults.last_change)
+            .filter(|(_, one)| one.written().is_some());
+        let mut is_written = BTreeMap::<_, bool>::new();
+        for write in self.operations.iter().filter(|one| one.written().is_some()) {
+            *is_written.entry(&write.key).or_default() |= write.outcome == Outcome::Ok;
+        }
+        let caveats = [
+            (
+                is_written.values().any(|is| !is),
+                "A key had no acknowledged write, so it proves nothing.",
+            ),
+            (
+                self.has_sets() && !checks.contains(&ConsistencyCheck::NoLostWrites),
+                "Sets were not checked; add the check noLostWrites.",
+            ),
+            (
+                !order::concurrent_clients(self.operations.iter()).is_empty(),
+                "The operations of one `client` overlap, so its order was ignored; give each thread its own name.",
+            ),
+            (
+                self.faults.last_change.is_some() && last_if_none_succeeded(writes).is_some(),
+                "No write succeeded after the last fault.",
+            ),
+        ];
+        caveats
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| text.to_owned())
+            .collect()
+    }
+
+    /// Returns the message of a verdict, or `None` for a pass.
+    pub fn describe(&self, verdict: &HistoryVerdict) -> Option<String> {
+        let (check, first) = verdict.0.first()?;
+        let outcome = if first.is_undecided() {
+            UNDECIDED
+        } else {
+            "failed"
+        };
+        let mut text = format!("check {check} {outcome}: {first}");
+        // Writing to a string cannot fail.
+        if let Some(offending) = first.offending() {
+            let _ = write!(text, "\n  {}", self.describe_operation(offending));
+        }
+        if let [one, more @ ..] = first.contradicted() {
+            let _ = write!(text, " contradicts {}", self.describe_operation(*one));
+            if !more.is_empty() {
+                let _ = write!(text, " and {} more", more.len());
+            }
+        }
+        let marked: BTreeSet<_> = verdict
+            .decisive()
+            .filter_map(ConsistencyViolation::offending)
+            .collect();
+        let _ = write!(text, "\n  operations: {}", self.counts());
+        if first.rank() == 0 {
+            let _ = write!(text, "; {} marked as offending", marked.len());
+        }
+        Some(text)
+    }
+
+    /// Returns the time from which rows count.
+    fn origin(&self) -> f64 {
+        self.start
+            .or_else(|| self.operations.iter().map(|one| one.start).reduce(f64::min))
+            .unwrap_or_default()
+    }
+
+    fn describe_operation(&self, index: usize) -> String {
+        let row = self.row(&self.operations[index], self.origin());
+        let OperationRow { what, node, .. } = &row;
+        let [from, until] = [row.from_s, row.until_s].map(|time| format!("{time:.3}"));
+        if from == until {
+            format!("{what} on {node} at {from} s")
+        } else {
+            format!("{what} on {node} from {from} to {until} s")
+        }
+    }
+
+    fn row(&self, operation: &ClientOperation, origin: f64) -> OperationRow {
+        let node = operation
+            .node
+            .as_ref()
+            .map(|node| self.lanes.get(node).unwrap_or(node));
+        OperationRow {
+            node: node.cloned().unwrap_or_default(),
+            what: operation.to_string(),
+            from_s: operation.start - origin,
+            until_s: operation.end - origin,
+            mark: match operation.outcome {
+                Outcome::Ok => OperationOutcome::Ok,
+                Outcome::Failed => OperationOutcome::Failed,
+                Outcome::Unknown => OperationOutcome::Unknown,
+            },
+        }
+    }
+
+    /// Returns the operations in the order of time, with the marks of a verdict.
+    pub fn rows(&self, verdict: &HistoryVerdict) -> Vec<OperationRow> {
+        let origin = self.origin();
+        let mut rows: Vec<_> = self
+            .operations
+            .iter()
+            .map(|one| self.row(one, origin))
+            .collect();
+        for index in verdict
+            .decisive()
+            .flat_map(ConsistencyViolation::contradicted)
+        {
+            rows[*index].mark = OperationOutcome::Contradicted;
+        }
+        for index in verdict
+            .decisive()
+            .filter_map(ConsistencyViolation::offending)
+        {
+            rows[index].mark = OperationOutcome::Offending;
+        }
+        rows.sort_by(|a, b| a.from_s.total_cmp(&b.from_s));
+        rows
+    }
+}
+
+fn last_if_none_succeeded<'a>(
+    operations: impl Iterator<Item = (usize, &'a ClientOperation)> + Clone,
+) -> Option<usize> {
+    let has_success = operations
+        .clone()
+        .any(|(_, one)| one.outcome == Outcome::Ok);
+    operations
+        .max_by(|a, b| a.1.start.total_cmp(&b.1.start))
+        .filter(|_| !has_success)
+        .map(|(index, _)| index)
+}
