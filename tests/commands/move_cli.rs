@@ -1,6 +1,8 @@
 //! Tests of `longhaul move`, with a stand-in for `kubectl`.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -128,5 +130,30 @@ fn nothing_moves_without_the_proxy_for_probes() {
     cluster.write("services", &json!({"items": [service]}));
     cluster.write("proxy", &"echo unknown flag >&2");
     cluster.assert_move("redis n2 n1 --probe front/", 2, "unknown flag");
+    assert_eq!(cluster.requested(), None);
+}
+
+#[test]
+fn probes_send_the_secret_and_need_the_given_status() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let options = format!(
+        "redis n2 n1 --probe http://{}/ --probe-secret login --probe-status 202",
+        listener.local_addr().unwrap()
+    );
+    std::thread::spawn(move || {
+        for stream in listener.incoming().map_while(Result::ok) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let status = if head.contains("Bearer abc") {
+                204
+            } else {
+                401
+            };
+            let _ = write!(&stream, "HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+        }
+    });
+    let cluster = Cluster::with_consent("True");
+    cluster.write("login", &json!({"data": {"token": "YWJj"}}));
+    cluster.assert_move(&options, 2, "status 204");
     assert_eq!(cluster.requested(), None);
 }

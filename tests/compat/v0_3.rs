@@ -154,6 +154,12 @@ fn saved_traffic_gives_a_recommendation_with_released_fields() {
     let by_bytes = folder.assert_fields(&format!("{line} --by bytes --save saved"), released);
     assert_eq!(by_bytes["moves"][0]["pod"], "cart-abc-1");
     assert_eq!(read(&folder.join("saved/recommendation.json")), by_bytes);
+    folder.run(0, &format!("{line} --by bytes --patch patch"));
+    let patch = std::fs::read_to_string(folder.join("patch/cart-affinity.yaml")).unwrap();
+    assert!(
+        patch.contains(by_bytes["moves"][0]["to"].as_str().unwrap()),
+        "{patch}"
+    );
 }
 
 #[test]

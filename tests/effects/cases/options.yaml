@@ -96,8 +96,8 @@ subjects:
       matrix: {setup: echo text > foreign.svg, settings: MATRIX=abc.csv --output=out.svg, samples: [--output=out.svg --scale=1]}
       links: {setup: echo text > foreign.svg, settings: MATRIX=links.yaml --output=out.svg}
   - name: history
-    samples: [FILE=stale.jsonl, --check=noLostWrites]
-    forms: {plain: {settings: FILE=history.jsonl}}
+    samples: [FILES=stale.jsonl, --check=noLostWrites]
+    forms: {plain: {settings: FILES=history.jsonl}}
 
   - name: matrix diff
     samples:
@@ -245,6 +245,7 @@ subjects:
     exempt:
       --outside: changes the machine's routes; see tests/lab
       --user: needs root; see tests
+      --require-traffic: needs a fault without traffic; see tests/lab
       --timeout: takes time; see tests
       --interval --seed --ipv6: changes only the probes, as for `verify`
     elsewhere:
@@ -515,7 +516,7 @@ subjects:
 
   - name: place
     elsewhere:
-      --prometheus --metrics --names --over --by --pin --save --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
+      --prometheus --metrics --names --over --by --pin --save --patch --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
     samples:
       - --traffic=less.csv
       - --matrix=trade-heavy.csv
@@ -543,6 +544,7 @@ subjects:
       - --by=bytes
       - --pin=web
       - --save=saved
+      - --patch=patch
       - --prometheus-credentials=formats
       - --prometheus-cluster=cluster=one
     forms:
