@@ -255,7 +255,8 @@ mod tests {
     /// Output options with their own overwrite protection: directories, which
     /// [`longhaul_core::storage::output_directory`] checks, and the page that `longhaul claims`
     /// checks itself.
-    const FOLDERS: [(&str, &str); 12] = [
+    const FOLDERS: [(&str, &str); 13] = [
+        ("place", "patch"),
         ("history", "output"),
         ("merge", "output"),
         ("place", "save"),
