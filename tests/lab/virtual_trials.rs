@@ -82,11 +82,11 @@ fn healed_partition_counts_no_drops() {
 fn event_does_not_hide_changes_by_other_commands() {
     let event = "timeline: [{at: 900ms, do: {link: {delay: 5ms}}}]";
     let name = "--name $(longhaul lab list | grep -o 'run-[0-9a-f-]*')";
-    let set = "longhaul set a b --delay 1ms";
-    let user = with_plan("", &format!("{set} || {set} {name}"), event);
+    // On a node, the command selects that node's lab.
+    let user = with_plan("", "longhaul set a b --delay 1ms", event);
     let changed = output(&user, &[], 0);
     let log = trial_file(&user, "logs/load-1-a.log");
-    assert!(log.contains("choose one with --name, or change"), "{log}");
+    assert!(log.contains("set on lab `run-"), "{log}");
     assert!(
         changed.contains("`longhaul set` changed paths"),
         "{changed}"
