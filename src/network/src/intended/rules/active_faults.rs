@@ -30,7 +30,7 @@ pub struct ActiveFault {
 }
 
 impl Rules {
-    /// Returns the faults on top of the base of `rows`. A rule that restores the base is none.
+    /// Returns the faults on top of the base of `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
         for (index, setting) in self.settings.iter().enumerate() {
@@ -109,10 +109,15 @@ impl Rules {
                 rules.row(scope, from, row)
             });
             let others = without.set_paths(&scope.nodes, from);
+            let dropping: BTreeSet<_> = others
+                .iter()
+                .filter(|path| path.now.all.expected_loss() >= 1.0 && path.now.services.is_empty())
+                .map(|path| path.to)
+                .collect();
             let changed = with.set_paths(&scope.nodes, from).into_iter();
             paths.extend(
                 changed
-                    .filter(|path| !others.contains(path))
+                    .filter(|path| !others.contains(path) && !dropping.contains(&path.to))
                     .map(|path| (from, path.to)),
             );
             if with.downlink != without.downlink {
