@@ -89,6 +89,15 @@ fn log_uniform(rng: &mut ChaCha8Rng, low: usize, high: usize) -> usize {
     (low as f64 * factor) as usize
 }
 
+/// Draws so that timeouts of any size meet faults that are somewhat longer.
+fn draw_length(rng: &mut ChaCha8Rng, shortest: usize, longest: usize) -> usize {
+    if below(rng, 2) == 0 {
+        uniform(rng, shortest, longest)
+    } else {
+        log_uniform(rng, shortest, longest)
+    }
+}
+
 /// Picks one of `items` half of the time, and else any number up to `max`. Keeps their order.
 fn some<T: Clone>(rng: &mut ChaCha8Rng, items: &[T], max: usize) -> Vec<T> {
     let most = if below(rng, 2) == 0 { 1 } else { max };
@@ -146,12 +155,11 @@ impl FaultLimits {
                 let slot = (end - start + 1) / count;
                 (start + index * slot, slot - 1)
             };
-            // Timeouts of any size should meet faults that are somewhat longer.
-            let length = if below(rng, 2) == 0 {
-                uniform(rng, shortest, longest.min(room))
-            } else {
-                log_uniform(rng, shortest, longest.min(room))
-            };
+            let mut length = draw_length(rng, shortest, longest.min(room));
+            if self.mix.is_some() {
+                // Bursts supply the short faults, and need long ones to fall into.
+                length = length.max(draw_length(rng, shortest, longest.min(room)));
+            }
             faults.push(ScheduledFault {
                 at: span(uniform(rng, first, first + room - length)),
                 lasts: span(length),

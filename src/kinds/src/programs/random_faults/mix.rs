@@ -94,6 +94,10 @@ impl FaultLimits {
         rng: &mut ChaCha8Rng,
     ) -> ScheduledFault {
         let mut fault = self.fault(layout, rng);
+        // Timeouts absorb most short faults, whereas even the shortest restart loses state.
+        if !matches!(fault.effect, FaultEffect::Kill(_) | FaultEffect::PowerLoss) {
+            fault = self.fault(layout, rng);
+        }
         let mut related = self.candidates(fault.kind(), layout);
         match fault.effect {
             FaultEffect::Partition { .. } => related.clear(),
