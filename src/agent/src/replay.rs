@@ -54,6 +54,11 @@ fn nanos(time: Duration) -> u64 {
 }
 
 /// The replay state of a node: idle, waiting for its start, or running.
+///
+/// `accept` stores a timeline in `accepted`, and `begin` moves it to `schedule` and starts
+/// `thread`. After a missed start it is in `accepted` again. The previous thread is always joined
+/// first, so at most one applies steps. `stop` keeps `schedule` and the log for later queries, and
+/// `forget` discards them.
 #[derive(Default)]
 pub struct Replay {
     accepted: Option<ReplayRequest>,

@@ -64,10 +64,16 @@ impl<T> Default for DropCounts<T> {
     }
 }
 
+/// A queue and the transmitter that empties it, one packet at a time.
+///
+/// The packet in `current` has left `queue`, so the discipline can no longer drop or mark it. Its
+/// unsent part counts towards a limit in bytes or time, but not towards one in packets. During an
+/// outage it has no departure time and blocks the queue.
 #[derive(Debug)]
 pub(crate) struct Bottleneck<T> {
     settings: QueueConfig,
     seed: u64,
+    /// The length of a full-sized frame, in bytes.
     full_frame: usize,
     queue: Box<dyn QueueDiscipline<T>>,
     server: Transmitter,

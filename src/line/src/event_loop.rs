@@ -38,6 +38,17 @@ pub(crate) enum LineMode {
     Central,
 }
 
+/// The state of a delay line's thread.
+///
+/// Each iteration sleeps, executes at most one command, reads the capture sockets if necessary, and
+/// sends one batch of due packets. Between iterations:
+///
+/// - `events` has one entry for each sender whose `listed` is set, under that time. Every change to
+///   a sender must therefore be followed by `update`.
+/// - `complete` is at most `emptied`. It is earlier if a socket had more packets than were read.
+///
+/// `links` is advanced only up to `complete`, because an unread packet may have to enter a shared
+/// queue before those that are already known.
 #[derive(Debug)]
 pub(crate) struct EventLoop {
     role: LineMode,
@@ -56,6 +67,7 @@ pub(crate) struct EventLoop {
     alarm: DeadlineTimer,
     /// Next wake-up conditions of the thread.
     plan: WaitPlan,
+    /// Determines how early the timer is set for an exact wake-up. The thread spins for the rest.
     lead: WakeupLatency,
     niceness: i32,
     /// The shortest delay of any captured packet.
@@ -64,6 +76,7 @@ pub(crate) struct EventLoop {
     emptied: MonotonicTime,
     /// All packets captured up to this time are in their schedules.
     complete: MonotonicTime,
+    /// True if the last read returned at least `MIN_FLOW` packets, and none without a path.
     flowing: bool,
     trimmed: MonotonicTime,
     /// The reason why the only sender has ended.

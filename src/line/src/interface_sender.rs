@@ -59,6 +59,12 @@ impl SentBatch {
     }
 }
 
+/// The packets of one interface, from their capture until they are sent.
+///
+/// A held packet is in exactly one place: in `schedule`, on the shared links, or in `emit`. The
+/// links return every packet through `deliver` or `lose`, which keeps `on_links`, `before_cut` and
+/// the schedule's memory account correct. The event loop removes a retired sender once it holds no
+/// packets.
 #[derive(Debug)]
 pub(crate) struct InterfaceSender {
     pub(crate) id: SenderId,

@@ -44,6 +44,12 @@ pub(crate) enum DropReason {
     Early,
 }
 
+/// A discrete-event simulation of all shared links.
+///
+/// Each of the `len` packets is in `arrivals`, in the bottleneck of one direction, or in
+/// `deliveries`. It leaves through `pop_due` or `dropped`. `clock` never goes back, and at equal
+/// times a departure precedes an arrival. Directions are never removed, so the indices in a
+/// packet's route stay valid when the network changes.
 #[derive(Debug)]
 pub(crate) struct SharedLinks<T> {
     directions: Vec<LinkDirectionState<T>>,
@@ -57,13 +63,15 @@ pub(crate) struct SharedLinks<T> {
     deliveries: BinaryHeap<ScheduledPacket<T>>,
     /// The time of the latest step.
     clock: MonotonicTime,
-    /// The shortest delay of any link.
+    /// The shortest delay that any link has ever had.
     shortest: Delay,
     /// Number of packets for which links may take less than their delay.
     hurried: usize,
     len: usize,
+    /// Orders packets with equal times by their insertion into a heap.
     sequence: u64,
     next_seed: u64,
+    /// Receives the drops of a bottleneck. They move to `dropped` within the same step.
     drops: DropCounts<PacketInTransit<T>>,
     /// The dropped packets, until the caller takes them.
     pub(crate) dropped: Vec<(DropReason, PacketInTransit<T>)>,

@@ -220,13 +220,20 @@ impl ProbeBurst {
     }
 }
 
+/// One node's part of a measurement: it sends all probes on schedule, waits for the outstanding
+/// packets, and becomes a report.
+///
+/// Pacing uses the monotonic clock, whereas `ledger` holds real times, which other nodes can
+/// compare with theirs.
 struct ProbeRun<'a> {
     order: &'a ProbeRequest,
     sockets: Vec<IcmpSocket>,
     ledger: ProbeLog,
     stop: &'a StopSignal,
     phase: MeasurementPhase,
+    /// The start time that all nodes share, on this node's monotonic clock.
     start: Instant,
+    /// True if a probe may leave early, together with the previous one to another peer.
     is_batched: bool,
 }
 

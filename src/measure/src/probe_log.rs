@@ -17,6 +17,10 @@ struct OutgoingProbe {
 }
 
 /// The records of one run on one node. All times are nanoseconds of the real-time clock.
+///
+/// `arrived` and `answered` are the sums of the same fields in `peers`. They count each probe once,
+/// so a duplicate cannot make up for a loss. A run with losses is never complete; `awaits` and
+/// `unnotified` then tell whether waiting is still useful.
 pub(super) struct ProbeLog {
     me: NodeIndex,
     nodes: usize,
@@ -24,12 +28,13 @@ pub(super) struct ProbeLog {
     /// Sent probes by receiver and sequence number. Filled on demand, because initialising all
     /// entries up front could make the run miss its start time.
     own: Vec<Vec<Option<OutgoingProbe>>>,
-    /// Arrival counts by sender and sequence number.
+    /// Arrival counts, at the index `sender * probes + sequence_number`.
     seen: Vec<u32>,
     received: Vec<ReceivedProbe>,
     /// Number of distinct probes received, not counting duplicates.
     arrived: usize,
     answered: usize,
+    /// Number of copies without a record: replies after the first, and probes after the second.
     duplicates: u32,
     first_refusal: Option<String>,
     peers: Vec<PeerProgress>,
@@ -42,6 +47,7 @@ pub(super) struct ProbeLog {
 struct PeerProgress {
     arrived: u32,
     answered: u32,
+    /// True if the peer's last probe or its `Finished` message has arrived, or it is left out.
     finished: bool,
     /// True if the peer has acknowledged this node's `Finished` message.
     notified: bool,

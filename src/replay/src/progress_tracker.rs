@@ -48,6 +48,10 @@ pub enum ReplayEndReason {
 }
 
 /// The observed progress of a replay on all nodes.
+///
+/// A node is in `silent` from a failed poll until it answers again. It is lost if that takes longer
+/// than `TIMEOUT`, or if the testbed loses it. A lost node is never polled again, and switches no
+/// longer wait for it.
 pub struct ReplayTracker<'a> {
     timeline: &'a Timeline,
     /// The start time of the replay, according to each node's clock.

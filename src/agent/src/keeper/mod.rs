@@ -89,13 +89,24 @@ pub(crate) struct DaemonConfig {
     pub ends_with_interface: bool,
 }
 
+/// The state of the keeper's single-threaded event loop.
+///
+/// The guardian starts before the worker, and learns of each worker before that gets a request. If
+/// a worker is lost, the keeper clears the node, fails the requests in `pending`, and lets a new
+/// worker restore the desired state in `upkeep`.
+///
+/// `lock` and `holds` refer only to open sessions, whereas a detached lease outlives its session.
+/// When no lease remains, the keeper clears the node and exits, unless a session joins meanwhile.
 pub(crate) struct AgentDaemon<'a> {
     config: DaemonConfig,
     user: String,
+    /// The keeper's start time in RFC 3339 format.
     since: String,
+    /// The origin of every `LeaseTime`.
     clock: Instant,
     host: &'a mut dyn HostKernel,
     listener: UnixListener,
+    /// True from a failed `accept` until a session closes. The listener is not polled meanwhile.
     is_out_of_files: bool,
     sessions: BTreeMap<u64, Session>,
     next_session: u64,

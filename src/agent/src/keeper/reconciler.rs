@@ -18,6 +18,10 @@ use crate::worker_restarts;
 const ATTEMPTS: u32 = 3;
 
 /// The node's desired impairments, and the progress of applying or clearing them.
+///
+/// A request becomes the desired state only after the worker has confirmed it, so a rejected one is
+/// never reapplied. Reapplying is retried for as long as the worker returns errors, but is
+/// abandoned once `ATTEMPTS` workers in a row have been lost during it.
 #[derive(Debug, Default)]
 pub(super) struct Reconciler {
     /// The impairments that sessions have requested, if any.
@@ -26,7 +30,9 @@ pub(super) struct Reconciler {
     ordered: Option<String>,
     /// The interface's index at the last check.
     pub(super) index: Option<u32>,
+    /// True if an interface has changed or an apply request has failed since the last check.
     pub(super) needs_check: bool,
+    /// The time of the next attempt to reapply `wanted`.
     pub(super) retry_at: Option<LeaseTime>,
     /// The reasons for the latest worker restarts, oldest first.
     restarts: Vec<String>,

@@ -39,11 +39,17 @@ struct InstallMode {
 
 pub(super) type OpenTcFn = fn(&str) -> Result<KernelTc, TcError>;
 
+/// An interface and the impairments that it should have.
+///
+/// `applied` is set only after a change has succeeded. It holds the row as requested, without a
+/// lab's extensions, and `status` compares the kernel with it. A replay fixes `replay_mode` for all
+/// steps in `accept` or `take_up`, and then calls `prepare` and `switch` for each.
 pub(super) struct ShapedInterface {
     pub(super) name: String,
     /// The network link shared by all lab nodes, or `None` outside a lab.
     pub(super) link: Option<LabLink>,
     open: OpenTcFn,
+    /// Opened on first use.
     tc: Option<KernelTc>,
     abilities: Option<KernelCapabilities>,
     applied: Option<AppliedImpairments>,
@@ -52,6 +58,7 @@ pub(super) struct ShapedInterface {
     replay_mode: Option<InstallMode>,
     /// True if netem's drop counters include intended losses of any row since the last clear.
     drops_unknown: bool,
+    /// The step that the next `switch` applies.
     prepared: Option<(Row, PreparedChange)>,
 }
 

@@ -38,6 +38,12 @@ impl<T: SchedulablePacket> QueueablePacket for QueuedPacket<T> {
     }
 }
 
+/// One lane of a scheduler. All lanes are rebuilt when the path table is replaced.
+///
+/// A lane is created after its parent, so its indices refer to itself or to earlier lanes, and the
+/// chain of `next_stage` always ends. It has a `bottleneck` exactly if `first_stage` is its own
+/// index. The scheduler lists the lane under the time of `next_event`, and must reschedule it after
+/// each change to the bottleneck.
 #[derive(Debug)]
 pub(super) struct PathState<T> {
     /// The lane's first selector, by which it is recognised in the next table.

@@ -11,6 +11,12 @@ use crate::monotonic_time::MonotonicTime;
 /// rate.
 const MEMORY_INTERVALS: u64 = 16;
 
+/// The `CoDel` state machine of RFC 8289, section 5, which runs when a packet is dequeued.
+///
+/// The queue enters the dropping state once the queueing delay has stayed at or above `target` for
+/// more than `interval`. It then drops or marks a packet every `interval / sqrt(count)`, until the
+/// delay falls below `target` or at most one full frame is left. `count` and `next_drop` outlive
+/// that state, so that congestion which soon returns resumes near the previous drop rate.
 #[derive(Debug)]
 pub(super) struct Codel<T> {
     pub(super) fifo: Fifo<T>,
@@ -22,8 +28,9 @@ pub(super) struct Codel<T> {
     tolerated_until: Option<MonotonicTime>,
     is_dropping: bool,
     next_drop: MonotonicTime,
-    /// The drop count of the current congestion period, and its value at the start of the period.
+    /// The RFC's `count`, which rises with each drop or mark. At least 1 in the dropping state.
     count: u32,
+    /// The value of `count` on entering the dropping state, which is the RFC's `lastcount`.
     first_count: u32,
 }
 

@@ -18,15 +18,22 @@ const MAX_BATCH: usize = 64;
 #[derive(Debug)]
 struct FlowQueue<T> {
     codel: Codel<T>,
+    /// The bytes that the flow may still send in its turn. Its last packet may overdraw them.
     credit: isize,
     /// True if the flow is in the list of new or old flows.
     is_listed: bool,
 }
 
+/// The deficit round-robin scheduler of RFC 8290, section 4, with a quantum of one full frame.
+///
+/// A flow with packets is in exactly one of `new` and `old`. An empty flow stays listed until its
+/// turn comes, and keeps its `CoDel` state in `flows` afterwards. `backlog` is the sum over all
+/// flows. An arrival is never rejected: on overflow, the flow with the most bytes loses packets.
 #[derive(Debug)]
 pub(super) struct FqCodel<T> {
     settings: AqmSettings,
     full_frame: usize,
+    /// The queue of each hash bucket that has been used.
     flows: BTreeMap<u64, FlowQueue<T>>,
     new: VecDeque<u64>,
     old: VecDeque<u64>,

@@ -21,6 +21,11 @@ const MAX_STEP: f64 = 0.02;
 /// A queueing delay above this raises the probability by an extra step.
 const EXCESSIVE_WAIT: Span = Span::from_millis(250);
 
+/// A queue whose drop probability follows the controller of RFC 8033, section 4.2.
+///
+/// The RFC updates the probability on a timer. This queue has none, so `enqueue` and `dequeue`
+/// first run the updates that were due, one per `interval`. The queueing delay comes from
+/// timestamps instead of an estimated departure rate.
 #[derive(Debug)]
 pub(super) struct Pie<T> {
     fifo: Fifo<T>,
@@ -32,9 +37,12 @@ pub(super) struct Pie<T> {
     probability: f64,
     /// Sum of the drop probabilities since the last drop, used to space drops evenly.
     accumulated: f64,
-    /// The queueing delay of the last packet, and its value at the previous update.
+    /// The queueing delay of the last dequeued packet, or zero if it left the queue empty.
     wait: Span,
+    /// The value of `wait` at the previous update.
     previous_wait: Span,
+    /// The remaining time without early drops. It runs down between dequeues, and is restored when
+    /// `probability` is 0 and both delays are below half of `target`.
     allowance: Span,
     last_dequeue: Option<MonotonicTime>,
     next_update: MonotonicTime,

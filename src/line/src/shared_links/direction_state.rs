@@ -16,6 +16,10 @@ use longhaul_shaping::{Hop, Impairment};
 /// Number of flows above which those without a packet on the wire are forgotten.
 const MAX_ORDERED_FLOWS: usize = 65_536;
 
+/// One direction of a link. It has a `bottleneck` exactly if `hop` has a rate and has not failed.
+///
+/// The counters outlast all changes of the settings. A failure resets `last_arrival` and
+/// `ordered_flows`, because the packets on the wire are lost.
 #[derive(Debug)]
 pub(super) struct LinkDirectionState<T> {
     pub(super) hop: Arc<Hop>,

@@ -74,6 +74,8 @@ pub struct LinkUsage {
     pub history: Vec<LinkLoad>,
 }
 
+/// The load of a link in consecutive intervals, of which number `i` begins at `start + i * step`.
+/// Merging neighbours and doubling `step` bounds the memory without losing any count.
 #[derive(Debug, Clone)]
 pub(super) struct UsageHistory {
     start: MonotonicTime,

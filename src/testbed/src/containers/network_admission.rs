@@ -44,6 +44,10 @@ enum UnmonitoredReason {
     Cleared,
 }
 
+/// Holds back new containers until they have their delays.
+///
+/// For each lookup, the owner calls `prepare`, applies the delays, and calls `admit`, which
+/// releases the containers in `listed`. Once `guard` is an error, it stays one.
 pub(super) struct NetworkAdmission {
     gate: StartGate,
     guard: Result<BridgeMonitor, UnmonitoredReason>,

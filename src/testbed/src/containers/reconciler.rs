@@ -61,6 +61,10 @@ pub(super) enum DelayOwner {
     Until(Instant),
 }
 
+/// The delays of one project, and the containers that have them.
+///
+/// A new connection replaces the old one only after the rows have been sent through it, and
+/// starting containers are admitted after that. `is_cleared` is never reset.
 pub(super) struct Reconciler {
     project: String,
     host_region: Option<String>,
@@ -71,6 +75,7 @@ pub(super) struct Reconciler {
     engines: Vec<Engine>,
     /// The nodes of the current connection; `None` before the first one.
     connected: Option<ConnectionSnapshot>,
+    /// The manual changes on top of `delays`.
     layers: RuleState,
     server: Server,
     redirects: PortRedirects,
@@ -80,6 +85,7 @@ pub(super) struct Reconciler {
     next_lookup: Instant,
     /// The time of the first failure since the last success, and the number of failures.
     failures: Option<(Instant, u32)>,
+    /// True until `delays` has been applied.
     has_new_table: bool,
     /// True if the connected nodes matched the project's containers at the last lookup. False
     /// during a replay.

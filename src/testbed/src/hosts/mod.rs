@@ -98,6 +98,9 @@ struct TimedResponse {
 }
 
 /// A testbed of hosts. Dropping it closes the sessions and waits for them to end.
+///
+/// All vectors are indexed by node, and a lost host keeps its index. Request IDs are unique across
+/// hosts and never reused, so a late answer cannot be taken for that of another request.
 pub struct HostTestbed {
     nodes: Vec<Node>,
     /// The interface and addresses that each responding host reported.

@@ -59,11 +59,15 @@ impl Lab {
 }
 
 /// Reports each finding of a lab once.
+///
+/// The lab returns all findings since its start, so the checker counts those that it has reported
+/// and skips as many the next time.
 pub struct LabHealthChecker {
     lab: Lab,
     evidence: LabEvidence,
     reported_gaps: usize,
     reported_crashes: usize,
+    /// True once a query for crashes has failed. That is a finding, and ends these queries.
     has_lost_programs: bool,
 }
 

@@ -39,6 +39,11 @@ pub(super) trait NodeOperations {
 }
 
 /// The sockets of a lab and its in-flight requests.
+///
+/// Clients choose their request IDs independently, so the relay renumbers each request and restores
+/// the ID in the response. When a client disconnects, its entries in `pending` are cancelled, and
+/// when an agent exits, they fail. An agent is never restarted: its node is cleared, and `journal`
+/// records the gap.
 pub(super) struct RequestRelay<'a> {
     info: LabInfo,
     host: &'a dyn NodeOperations,
@@ -57,10 +62,12 @@ pub(super) struct RequestRelay<'a> {
     turns: LockQueue,
     /// How long an agent, or a client that holds the lab's lock, may be silent.
     lease: Duration,
+    /// The origin of every `LeaseTime`.
     clock: Instant,
     /// Time of the next check for silent agents and an expired lab lock.
     next_check: LeaseTime,
     is_out_of_files: bool,
+    /// True if the lab outlives the client that started it.
     detached: bool,
     stopping: bool,
 }
