@@ -6,10 +6,15 @@ use super::lease::LeaseTime;
 
 const BEATS: u32 = 3;
 
+/// A failure detector for one process.
+///
+/// A ping is due after a third of the limit without a message. The process counts as hung if that
+/// ping stays unanswered for the other two thirds, and never without a ping.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
     limit: Duration,
     heard: LeaseTime,
+    /// The time of the first ping since the last message.
     asked: Option<LeaseTime>,
     last_check: LeaseTime,
 }

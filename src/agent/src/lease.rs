@@ -10,6 +10,11 @@ pub type LeaseTime = Duration;
 /// Maximum time that delays may outlive their session: one year.
 const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
 
+/// The leases of one node.
+///
+/// An expired session keeps the delays in place until the caller removes it with
+/// [`leave`](Self::leave). A detached lease begins only when its session leaves, and the one that
+/// ends last counts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LeaseTable {
     sessions: BTreeMap<u64, Lease>,

@@ -122,6 +122,10 @@ pub(crate) enum GossipOutput {
 }
 
 /// One manager's view of the group's membership.
+///
+/// `present` is a copy of the live members of `foca`, and the differences between two copies become
+/// the outputs. A new incarnation counts as a join, even if the old one was never reported as gone.
+/// A configured address takes precedence over a discovered one.
 pub(crate) struct GossipMembership {
     foca: Foca<GossipIdentity, DomainCheckingCodec, ChaCha8Rng, NoCustomBroadcast>,
     own: DomainIndex,
@@ -134,6 +138,7 @@ pub(crate) struct GossipMembership {
     present: BTreeMap<DomainIndex, u64>,
     timers: Vec<(Moment, Timer<GossipIdentity>)>,
     next_announcement: Moment,
+    /// Number of rounds of announcements so far, by which the seeds take turns.
     announcements: usize,
 }
 

@@ -134,6 +134,7 @@ pub struct DomainManager {
     consensus: RaftNode,
     members: GossipMembership,
     codec: VersionedCodec,
+    /// With `ledger`, the replicated state, which only committed entries and snapshots change.
     agreed: CommittedMigrations,
     ledger: MigrationLedger,
     /// State for carrying out migrations. `None` if migrations are only recorded, not carried out.

@@ -100,6 +100,12 @@ struct PendingPackets {
 }
 
 /// A sans-I/O member of a Raft group.
+///
+/// Raft requires a member to persist its term, vote and entries before it answers (Ongaro and
+/// Ousterhout, "In Search of an Understandable Consensus Algorithm", figure 2). Packets that depend
+/// on a [`RaftOutput::Keep`] are therefore held until [`kept`](Self::kept) has confirmed that
+/// record and all earlier ones. An entry counts as applied as soon as it is reported as committed.
+/// The members are fixed, and pre-vote and the leader's quorum check are enabled.
 pub struct RaftNode {
     node: RawNode<RaftLogStorage>,
     own: RaftMemberId,
@@ -111,7 +117,9 @@ pub struct RaftNode {
     /// Number of ticks so far. Only one in every `stretch` ticks is passed to the `raft` crate.
     ticks: u64,
     stretch: u64,
+    /// One element for each unreleased `Ready` of the `raft` crate, oldest first.
     pending: VecDeque<PendingPackets>,
+    /// The leader that was last reported to the caller.
     leader: Option<RaftMemberId>,
     /// Number of invalid packets that were dropped.
     refused: u64,

@@ -44,11 +44,21 @@ pub struct LiveBalancerConfig {
 /// A reply from the program and the time that it took.
 type TimedReply = (String, Duration);
 
+/// A balancer that leaves its decisions to an external program.
+///
+/// The program chooses one of two modes in its handshake. If it picks instances, each request waits
+/// for a reply until the timeout, and goes to the nearest instance without one. If it sets weights,
+/// requests never wait: at most one query is outstanding, and the previous weights stay in force
+/// unless its reply is valid and on time.
+///
+/// Changes to the instances are buffered, and always sent before the next query. Callers pass real
+/// times, and the program sees plan time.
 pub struct LiveBalancer {
     node: String,
     /// Quality target in plan time.
     qos: Qos,
     pace: TimeScaling,
+    /// The program's mode, or `Picks` if it could not be started.
     asks: QueryKind,
     connection: Option<ProgramConnection>,
     /// The error message if the connection to the program could not be set up.
@@ -66,10 +76,13 @@ pub struct LiveBalancer {
     is_open: bool,
     /// Instance changes that have not been sent to the program yet.
     pending: PendingInstanceChanges,
-    /// True if instances have changed since the last weight query.
+    /// True if a removal has flushed earlier changes, so that the next request must query weights.
     is_due: bool,
+    /// Number of queries, including those that were not sent because the program was behind.
     questions: u64,
+    /// Number of queries without a timely reply, and of invalid picks.
     late: u64,
+    /// The timeout for a reply, in real time.
     limit: Duration,
 }
 
@@ -80,6 +93,7 @@ const MAX_REMOVED: usize = 256;
 struct BalancerInstance {
     name: String,
     rtt: Option<Rtt>,
+    /// The requests that have ended since the last weight query.
     done: CompletionStats,
 }
 

@@ -66,6 +66,10 @@ enum SpawnError {
 pub(crate) const UNSOLICITED_OUTPUT: &str = "it printed a line although no question was pending";
 
 /// A running external policy program.
+///
+/// Replies are matched to questions by their order alone, so a surplus line is an error.
+/// Notifications are buffered until the next question or until the buffer is full. Dropping the
+/// value kills the program and its descendants.
 pub struct PolicyProcess {
     name: String,
     child: Child,

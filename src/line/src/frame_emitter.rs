@@ -35,6 +35,10 @@ const BUSY_TIMEOUT: Span = Span::from_millis(20);
 /// any time.
 const REPROBE_INTERVAL: Span = Span::from_millis(1_000);
 
+/// A first-in, first-out send queue.
+///
+/// The frames of a split packet are adjacent in `queue`. Each packet is counted once: as emitted if
+/// all its frames were sent, and otherwise as dropped.
 #[derive(Debug)]
 pub(crate) struct FrameEmitter {
     interface: String,
@@ -53,6 +57,7 @@ pub(crate) struct FrameEmitter {
     /// Socket addresses for IPv4 and IPv6, which specify the protocol of packets that have no
     /// link-layer header.
     protocols: [libc::sockaddr_ll; 2],
+    /// The time of the driver's first refusal since it last accepted a frame.
     refused_since: Option<MonotonicTime>,
     /// For each kind of large segment, the time until which it is split without trying the driver.
     split_until: [MonotonicTime; SegmentKind::COUNT],

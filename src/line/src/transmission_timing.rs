@@ -23,6 +23,9 @@ pub(crate) struct Transmission {
     work: u128,
 }
 
+/// The timing of one link. With a `trace`, `rate` serves only to estimate waiting times, and each
+/// transmission uses up delivery opportunities, so packets must begin in the order of their
+/// departure.
 #[derive(Debug)]
 pub(crate) struct Transmitter {
     /// The link rate, or the mean rate if the link follows a trace.
@@ -39,6 +42,7 @@ struct DeliveryCursor {
     times: DeliveryTimes,
     origin: MonotonicTime,
     index: u64,
+    /// The bytes already taken from the opportunity at `index`; always less than `DELIVERY`.
     used: usize,
 }
 

@@ -37,6 +37,11 @@ const WRITE_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of migrations listed in a warning.
 const MAX_LISTED_MIGRATIONS: usize = 20;
 
+/// A manager with its socket and its state file.
+///
+/// A record is confirmed to `manager` only after it has been appended to `disk`. If that fails, it
+/// stays at the front of `records` and is retried. The loop keeps running meanwhile, but Raft holds
+/// back the packets that depend on the record.
 struct Daemon<'a> {
     config: &'a Config,
     domains: &'a DomainModel,

@@ -6,6 +6,9 @@ use std::collections::BinaryHeap;
 use longhaul_core::units::{Moment, Span};
 
 /// Pending events in time order. The simulation clock is the time of the last dequeued event.
+///
+/// The clock never goes back. Events with equal times leave in the order in which they were
+/// scheduled, which makes simulations reproducible.
 #[derive(Debug)]
 pub struct EventQueue<E> {
     heap: BinaryHeap<ScheduledEvent<E>>,

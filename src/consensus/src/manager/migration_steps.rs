@@ -19,12 +19,17 @@ const RETRY_INTERVAL: Span = Span::from_secs(2);
 /// Identifies a step by its migration ID and stage.
 type StepKey = (u64, MigrationStage);
 
+/// A manager's part in the open migration. None of it is persisted, so a manager that restarts
+/// before a step's outcome is committed may run the step again.
 #[derive(Debug)]
 pub(super) struct StepExecutor {
     timeout: Span,
     /// The Unix time in seconds at `Moment::START`.
     epoch: u64,
+    /// At most one step runs at a time. Its outcome is kept to answer the leader's repeated
+    /// requests.
     job: LocalStepProgress,
+    /// Valid for one step in one term, so each new leader starts the step's timeout afresh.
     supervision: Option<LeaderStepState>,
     /// Committed steps that [`DomainManager::take_steps`] has not returned yet.
     committed: Vec<MigrationStep>,
@@ -52,6 +57,7 @@ struct LeaderStepState {
     since: Moment,
     next_order: Moment,
     outcome: Option<bool>,
+    /// True once Raft has accepted the entry for the next stage, which ends the requests.
     is_proposed: bool,
 }
 

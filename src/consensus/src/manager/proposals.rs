@@ -11,6 +11,9 @@ use crate::{DomainIndex, Migration};
 use longhaul_core::units::Moment;
 
 /// The votes collected for a proposal.
+///
+/// `yes` includes the leader from the start. Repeated votes, and those for another round's
+/// `number`, are ignored. A change of leader discards the tally.
 #[derive(Debug)]
 pub(super) struct VoteTally {
     number: u64,

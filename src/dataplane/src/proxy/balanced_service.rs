@@ -56,6 +56,11 @@ impl DerefMut for InstanceSelector {
     }
 }
 
+/// The mutable part of a service.
+///
+/// `balancer`, `upstreams` and `known` have the same instances whenever the lock is free. An entry
+/// that changes or returns gets a new ID, so the results of its earlier requests are not attributed
+/// to it.
 struct BalancerState {
     balancer: InstanceSelector,
     upstreams: HashMap<InstanceId, Arc<UpstreamInstance>>,
@@ -65,6 +70,7 @@ struct BalancerState {
     retired: Vec<Arc<UpstreamInstance>>,
     /// Version number of the instance file from which the instances were loaded.
     generation: Option<u64>,
+    /// Number of picks so far, which is also the latest request ID.
     requests: u64,
 }
 

@@ -103,6 +103,9 @@ struct InFlightExchange {
 }
 
 /// A client connection on the fast path.
+///
+/// It forwards one request at a time. The request stays in `input` until its whole response has
+/// been read, so that hyper can parse it again after a handover at any earlier point.
 struct FastPathConnection {
     proxy: Arc<ProxyState>,
     client: ClientConnection,

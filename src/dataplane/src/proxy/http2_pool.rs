@@ -48,6 +48,10 @@ pub(super) struct Http2Pool {
     opening: tokio::sync::Mutex<()>,
 }
 
+/// The connections that may take new requests, oldest first.
+///
+/// Each `StreamGuard` keeps its connection alive, so removing one from `open` interrupts no
+/// request. Such connections no longer count towards `MAX_CONNECTIONS`.
 #[derive(Debug, Default)]
 struct PoolState {
     open: Vec<Arc<PooledConnection>>,

@@ -25,6 +25,9 @@ pub(super) enum ResponseBody {
 }
 
 /// A response body that is streamed from an instance.
+///
+/// `sender` and `account` are taken when the body ends normally. After an error, a timeout or an
+/// early drop, an HTTP/1.1 connection is therefore never returned to the pool with unread data.
 pub(super) struct UpstreamBody {
     /// The first frame, if it arrived together with the head.
     first: Option<Result<Frame<Bytes>, BodyError>>,
@@ -33,6 +36,7 @@ pub(super) struct UpstreamBody {
     /// The connection that delivers the body.
     sender: Option<RequestSender>,
     timeout: Duration,
+    /// Limits the wait for the next frame to `timeout`. Each frame resets it.
     timer: Option<Pin<Box<Sleep>>>,
     _slot: Arc<InFlightRequestGuard>,
     /// The request's traffic accounting and the response status, which are recorded when the body

@@ -282,6 +282,7 @@ struct MaintenanceTask {
     ids: InstanceIdAllocator,
     prober: Prober,
     sockets: (UdpSocket, Option<UdpSocket>),
+    /// Time of the next probe, which is before `next_round` only for recently added peers.
     next_probe: Moment,
     /// Time of the next round of probes to all peers.
     next_round: Moment,

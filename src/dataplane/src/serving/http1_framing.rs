@@ -65,6 +65,10 @@ enum ParserState {
     LastEnd,
 }
 
+/// An incremental validator for the requests of one connection.
+///
+/// It must see every byte once and in order, in pieces of any size. Only an incomplete head is
+/// buffered, and a head is validated when it is complete.
 #[derive(Debug, Default)]
 pub struct FramingParser {
     part: ParserState,

@@ -27,6 +27,10 @@ struct Operation {
     is_read: bool,
 }
 
+/// A sequential client, which appends one line to `history` for each operation.
+///
+/// If the adapter times out or exits, the outcome is recorded as unknown, and the next operation
+/// starts a new adapter. A late reply therefore cannot answer another operation.
 pub(super) struct WorkloadClient<'a> {
     config: &'a DriverConfig,
     command: &'a [String],
@@ -36,6 +40,7 @@ pub(super) struct WorkloadClient<'a> {
     /// The extra time for a new adapter. It grows until one has answered.
     startup: Duration,
     has_answered: bool,
+    /// Number of attempted writes. It is part of each written value, so even a retry has its own.
     writes: usize,
 }
 

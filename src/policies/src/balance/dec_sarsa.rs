@@ -171,12 +171,17 @@ impl StateBins {
 }
 
 /// The learner of one balancer. Balancers share no information.
+///
+/// A request is in `flights` from its pick until it completes, and then in `pending` until the next
+/// pick supplies the action a′. The update applies to the cell that the instance had when it was
+/// picked. If the instance was removed meanwhile, only a shared table is updated.
 #[derive(Debug)]
 struct DecSarsa {
     instances: Roster<InstanceState>,
     /// Shared action values; empty if each instance has its own table.
     values: Vec<f64>,
     shared: bool,
+    /// The estimate of the average reward (R̄).
     average: f64,
     /// Instance and action-value index of each in-flight request. The instance's index may change
     /// before the request ends.

@@ -90,6 +90,8 @@ impl InstanceLoad {
     }
 }
 
+/// An instance's `outstanding` equals the number of its tickets in `flights`. Requests to an
+/// instance that has been removed complete without changing any estimate.
 #[derive(Debug)]
 struct P2cEwma {
     instances: Roster<InstanceLoad>,

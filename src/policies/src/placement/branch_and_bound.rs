@@ -134,6 +134,10 @@ fn order(problem: &Problem) -> Vec<ServiceIndex> {
 type CheapestNode = (f64, Option<NodeIndex>);
 
 /// State of the depth-first search.
+///
+/// At depth `d`, the services `order[..d]` are placed, and `loads`, `rows` and `bounds` account for
+/// exactly those. `descend` restores the three before it returns. `best` begins as the caller's
+/// placement and only improves, so the search has a result whenever it stops.
 struct SearchState<'a> {
     problem: &'a Problem,
     order: Vec<ServiceIndex>,
@@ -155,6 +159,7 @@ struct SearchState<'a> {
     loads: Loads<'a>,
     best: Placement,
     best_rank: Rank,
+    /// True if `bounds` considers only nodes with room for the service.
     needs_capacity: bool,
     steps_left: u64,
     checkpoints: Option<[u64; 2]>,

@@ -15,6 +15,12 @@ use super::QEdgeConfig;
 use super::exploit_explore_pool::{PoolRole, SuccessEstimate};
 use super::instance_stats::{InstanceStats, drop_before};
 
+/// The balancer of one node.
+///
+/// `records` and `swrr` use the same indices, and every change of the shares is passed on by
+/// `publish`. Some instance always has a share, if there is any: when none is usable, the last
+/// resort gets all requests. Each maintenance run with recent `results` lets `epsilon` decay if
+/// they meet the target, and resets it otherwise.
 #[derive(Debug)]
 pub(super) struct QEdge {
     pub(super) records: Roster<InstanceStats>,

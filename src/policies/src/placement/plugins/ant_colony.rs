@@ -91,6 +91,9 @@ const PHEROMONE_BOUNDS: (f64, f64) = (0.01, 10.0);
 /// Lower bound of the heuristic, so that every node can be chosen.
 const MIN_HEURISTIC: f64 = 1e-6;
 
+/// The colony's parameters and memory. `trails` persists between calls, so earlier services of a
+/// group influence later ones. Every level stays within `PHEROMONE_BOUNDS`, so evaporation never
+/// rules out a node.
 #[derive(Debug)]
 struct AntColony {
     objectives: Objectives,
@@ -100,6 +103,7 @@ struct AntColony {
     evaporation: f64,
     ants: u64,
     iterations: u64,
+    /// True if the best ant chooses a single service's node, instead of the final pheromone levels.
     answers_ant: bool,
     rng: ChaCha8Rng,
     /// Pheromone by group and node.

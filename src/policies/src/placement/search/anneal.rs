@@ -23,6 +23,10 @@ pub(super) struct CoolingSchedule {
 }
 
 /// The state of an annealing run, including the best placement so far.
+///
+/// `members`, `positions` and `remaining` mirror the placement in `evaluator`, and `transfer`
+/// changes all four together: `members[node][positions[service]]` is `service`. `best` is updated
+/// only between batches, so it can miss a better placement within one.
 #[derive(Debug)]
 pub(super) struct Annealer<'a> {
     problem: &'a Problem,

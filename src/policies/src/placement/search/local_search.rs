@@ -12,6 +12,10 @@ use longhaul_core::topology::NodeIndex;
 const PARTNERS: usize = 16;
 
 /// The state of a local search.
+///
+/// `members` mirrors the placement in `evaluator`, and `queued` marks exactly the services in
+/// `queue`. A move queues only the service and its peers, so an empty queue does not prove a local
+/// optimum: an unrelated service might now fit on the node that was left.
 #[derive(Debug)]
 pub(super) struct LocalSearch<'a> {
     evaluator: Evaluator<'a>,
@@ -22,6 +26,7 @@ pub(super) struct LocalSearch<'a> {
     queued: Vec<bool>,
     /// Moves since the last `keep`: service and former node.
     undo_log: Vec<(ServiceIndex, NodeIndex)>,
+    /// A reusable buffer for a service's traffic cost on each node, as is `other_row`.
     row: Vec<f64>,
     other_row: Vec<f64>,
     /// Number of moves since the traffic cost was last recomputed.
