@@ -1,5 +1,5 @@
-//! Runs the policy programs and protocol transcripts in `docs/guides/custom-policies.md` exactly as
-//! printed.
+//! Runs the policy programs and protocol transcripts that `docs/guides/custom-policies.md` prints
+//! or links to.
 
 use std::fs;
 use std::path::Path;
@@ -30,7 +30,12 @@ fn text(output: &Output) -> String {
 /// Creates a temporary directory with all programs from `docs/guides/custom-policies.md`.
 fn folder() -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
-    for (name, program) in PROGRAMS.iter().zip(blocks("python")) {
+    let programs = [
+        blocks("python")[0],
+        include_str!("../../examples/first/policies/place.py"),
+        blocks("python")[1],
+    ];
+    for (name, program) in PROGRAMS.iter().zip(programs) {
         assert!(program.lines().count() <= 30, "{name} is long");
         fs::write(folder.path().join(name), program).expect("written");
     }
@@ -44,7 +49,7 @@ fn example_files_match_docs() {
         fs::read_to_string(folder.join(name)).expect("a file")
     };
     assert_eq!(file("mine.py"), blocks("python")[0]);
-    assert_eq!(file("place.py"), blocks("python")[1]);
+    assert!(PAGE.contains("(../../examples/first/policies/place.py)"));
     assert_eq!(file("talk.txt"), blocks("text")[0]);
 }
 

@@ -62,5 +62,5 @@ pub use node::Node;
 pub use verification::{PathReport, Verdict, Verification};
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/guides/rust-tests.md")]
+#[doc = include_str!("../../../docs/guides/test-runners.md")]
 struct Manual;
