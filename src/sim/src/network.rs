@@ -18,9 +18,14 @@ const MAX_RETRANSMIT_TIMEOUT: Span = Span::from_secs(120);
 const PROBES: usize = 5;
 
 /// Delays between nodes, including from each node to itself.
+///
+/// The network holds no packets: it decides a packet's fate when that is sent, and the caller
+/// schedules the arrival. A later change or partition therefore does not affect packets in flight,
+/// unless the caller checks [`connects`](Self::connects) again.
 #[derive(Debug, Clone)]
 pub struct SimulatedNetwork {
     nodes: usize,
+    /// The mean delays at the index `from * nodes + to`. Each change also updates `round_trips`.
     delays: Vec<Delay>,
     /// Precomputed round-trip times, so that a load balancer that scans all instances reads
     /// contiguous memory.

@@ -142,9 +142,14 @@ fn balancers(plan: &BalancingScenario, policy: &Policy, trial: &Trial) -> Vec<Bo
 }
 
 /// The state of a simulated trial.
+///
+/// Events refer to a request by its slot in `requests`. Several of them may try to end it, such as
+/// its timeout and its response, but only the first counts in `tally` and reaches the balancer. The
+/// slot is reused only when no event or instance refers to it any more.
 struct SimulationState<'a> {
     plan: &'a BalancingScenario,
     trial: &'a Trial<'a>,
+    /// The time at which clients stop sending.
     end: Moment,
     now: Moment,
     queue: EventQueue<SimulationEvent>,

@@ -28,6 +28,9 @@ enum SimulationEvent {
 }
 
 /// A simulated manager and the records on its disk.
+///
+/// `manager` is `None` while it is down, and it restarts from `disk` alone. A record reaches `disk`
+/// only after the plan's disk time, so a kill loses the writes in progress.
 #[derive(Debug)]
 struct SimulatedManager {
     manager: Option<DomainManager>,

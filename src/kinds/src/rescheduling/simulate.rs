@@ -122,6 +122,11 @@ pub(super) fn simulate(
     })
 }
 
+/// An application whose requests are trees of calls.
+///
+/// Every call ends with exactly one `Answered` event, even after a timeout, and only after all its
+/// children. Its parent's and its request's slots therefore stay valid for as long as it needs
+/// them. `servers` only grows, and a withdrawn instance becomes idle when its last call has ended.
 struct SimulatedApplication<'a> {
     plan: &'a ReschedulingScenario,
     /// Number of calls per service, for round-robin over its replicas.
@@ -143,6 +148,7 @@ struct SimulatedApplication<'a> {
     calls: Slab<InFlightCall>,
     sends: RequestGenerator<'a>,
     works: ChaCha8Rng,
+    /// The running totals that the rescheduler observes.
     counted: LoadCounters,
     /// Services whose next new instance is made to fail.
     to_fail: BTreeSet<usize>,

@@ -110,6 +110,10 @@ impl<'a> PlacementDecider<'a> {
     }
 }
 
+/// The timeline, periodic checks and migrations of one trial.
+///
+/// `placement` and `instances` are indexed by replica. They change together, and only when a
+/// migration is done, so a failed move leaves both as they were.
 pub(super) struct TrialDriver<'a, 'p> {
     plan: &'a ReschedulingScenario,
     site: ServicesAndNodes<'a>,
@@ -121,6 +125,7 @@ pub(super) struct TrialDriver<'a, 'p> {
     placement: Placement,
     /// The ID of the current instance of each replica.
     instances: Vec<ServiceInstanceId>,
+    /// The unfinished moves, each with the ID of its new instance.
     in_flight: Vec<(ServiceMove, ServiceInstanceId, Migration)>,
     history: Vec<HistoryEntry>,
 }

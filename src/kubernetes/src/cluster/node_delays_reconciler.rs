@@ -106,6 +106,10 @@ pub(super) fn version(object: &impl ResourceExt) -> (Option<String>, i64) {
 }
 
 /// State of the reconciler for this node's delays.
+///
+/// The delays are applied only while the object asks for them and `contact` allows them, so that
+/// they cannot keep the node cut off from the API server. A change of the object cancels
+/// `reconcile` at any `await`, so all lasting state belongs in these fields.
 struct NodeDelaysReconciler<'a> {
     api: Api<DynamicObject>,
     node: &'a str,
@@ -120,6 +124,7 @@ struct NodeDelaysReconciler<'a> {
     /// UID and generation of the object that the `contact`, `gaps` and `proof` fields refer to.
     current_version: Option<(Option<String>, i64)>,
     gaps: DelayInterruptions,
+    /// The time at which `contact` had the delays removed. It is added to `gaps` when they return.
     off_since: Option<(SystemTime, Instant)>,
     proof: Option<(Instant, VerificationOutcome)>,
     /// True until this agent has applied delays for the first time.

@@ -100,6 +100,8 @@ pub(super) struct NamespaceMonitor<'a> {
     api: &'a dyn ApiClient,
     namespace: &'a str,
     observer: &'a dyn TrafficAndDelaySource,
+    /// The start of the observation, or the last change of the probes. A window is full only if it
+    /// begins no earlier.
     since: Timestamp,
     probes: EntryProbes,
     /// The time of the last query of a mesh, and the responses that it reported.

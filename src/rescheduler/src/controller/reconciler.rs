@@ -36,6 +36,11 @@ const RECOVERY_PROBES: usize = 20;
 /// The time for which a moved pod may be unready before its round is rolled back.
 const MAX_UNREADY: Duration = Duration::from_secs(10);
 
+/// The controller of one namespace.
+///
+/// Each step reads the round's progress from the object's status, so a restarted controller
+/// continues the round. Observations and timers are kept only in memory, and start afresh when the
+/// object's UID or generation changes.
 pub struct Controller<'a> {
     api: &'a dyn ApiClient,
     namespace: &'a str,

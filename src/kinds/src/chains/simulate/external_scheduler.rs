@@ -21,6 +21,9 @@ use crate::placement::program_seed;
 use longhaul_experiment::plan::Trial;
 
 /// The external program and the names used in its messages.
+///
+/// As the central scheduler, the program decides one path at a time, in the order of `waiting`.
+/// Slots are reused, so messages identify a request by a number that is not.
 pub(super) struct ExternalScheduler<'a> {
     partner: &'a mut dyn PolicyConnection,
     asks: QueryKind,
@@ -32,7 +35,7 @@ pub(super) struct ExternalScheduler<'a> {
     sent: u64,
     /// Slots of the requests that are waiting for the program to choose their path.
     waiting: VecDeque<u32>,
-    /// True if a decision is pending.
+    /// True while the virtual time of a path decision elapses, until its `Chosen` event.
     is_busy: bool,
     /// The error that stopped the program.
     error: Option<ReplyError>,

@@ -147,6 +147,11 @@ fn events(steps: &[RegisterOperation]) -> Vec<(bool, usize)> {
     events.map(|(_, rank, step)| (rank > 0, step)).collect()
 }
 
+/// One pass over a register's history.
+///
+/// With a `width`, every way that is kept is valid, so success proves linearizability, whereas a
+/// failure is conclusive only if `has_dropped_ways` is false. Without one, optional steps may take
+/// effect repeatedly, so only a failure is conclusive.
 struct LinearizationSearch<'a> {
     steps: &'a [RegisterOperation],
     /// The pending steps that must take effect.

@@ -34,6 +34,11 @@ pub(super) struct PendingFault<'a> {
     lookup: RoleLookup<'a>,
 }
 
+/// The faults of one trial.
+///
+/// Faults may overlap, so ending one does not simply undo it. Each change updates `holds`, from
+/// which `enforce` derives the partitions, clocks or program states that all remaining faults
+/// require.
 #[derive(Default)]
 pub(super) struct FaultInjector {
     /// The index of the trial's topology.
@@ -44,7 +49,9 @@ pub(super) struct FaultInjector {
     disks: BTreeMap<NodeIndex, GuestDisk>,
     /// The files on each disk at the start of the load, until they are seen to change.
     unchanged_disks: BTreeMap<NodeIndex, FileStates>,
+    /// The nodes that have lost power at any time in the trial.
     without_power: BTreeSet<NodeIndex>,
+    /// One row per fault and node, sorted by fault. `until_s` is NaN while the fault is in force.
     rows: Vec<FaultRow>,
     /// The number in `rows` of each numbered fault in force, and of each lasting kill or stop.
     open_faults: BTreeMap<usize, usize>,

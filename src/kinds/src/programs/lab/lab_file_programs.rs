@@ -77,6 +77,11 @@ impl ProgramsScenario {
     }
 }
 
+/// The programs of a running lab.
+///
+/// `state` derives an instance's state in this order: it has ended if it is in `exit_codes`, was
+/// killed if `stage` does not run it, and otherwise is paused or running. The exit of an instance
+/// in `stopped` is never a crash.
 struct LabFileSupervisor<'a> {
     stage: TrialProcesses<'a>,
     lab_folder: &'a Path,

@@ -33,6 +33,10 @@ type PodDelaysObject = watch::Receiver<Option<DynamicObject>>;
 /// The namespaces in which each `PodDelays` object currently delays pods.
 pub(super) type DelayedNamespaces = Arc<Mutex<BTreeMap<ObjectKey, Vec<String>>>>;
 
+/// This node's part of one `PodDelays` object.
+///
+/// `interruption`, `proof` and `has_applied` start afresh with each generation. `held` carries
+/// over, so that a new valid spec changes the delays without removing them first.
 pub(super) struct PodDelaysReconciler {
     client: Client,
     node: String,
@@ -42,6 +46,7 @@ pub(super) struct PodDelaysReconciler {
     writer: StatusWriter,
     /// The generation of the `PodDelays` object that is being reconciled.
     generation: i64,
+    /// Describes the latest period in which the pods had no delays.
     interruption: Option<String>,
     proof: Option<(Instant, VerificationResult)>,
     /// True if the current generation's delays have been applied at least once.

@@ -41,8 +41,10 @@ pub(super) struct OutputPublisher {
     config_maps: Api<ConfigMap>,
     recorder: Recorder,
     nodes: Vec<PartialObjectMeta<Node>>,
+    /// `None` if `nodes` must be listed again, as after a change of their labels.
     nodes_listed_at: Option<Instant>,
     label_cache_ttl: Duration,
+    /// The nodes without measurements at the last refresh. Only changes to this list cause events.
     missing: Option<Vec<String>>,
     /// The metrics text shared with the metrics server; `None` until the server has been started.
     metrics: Option<Arc<Mutex<Option<String>>>>,

@@ -121,6 +121,10 @@ fn read_clocks(start: Instant) -> ClockReading {
     }
 }
 
+/// Counts the TCP traffic in the network namespace of each pod.
+///
+/// Within a time slot, a tick reads only the closed and the busiest sockets. All open sockets are
+/// read before the slot is closed. A failed read is recorded as a gap and does not stop the agent.
 pub struct TrafficAgent {
     /// The directory in which the container runtime bind-mounts network namespaces.
     folder: PathBuf,
