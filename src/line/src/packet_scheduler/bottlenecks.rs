@@ -3,6 +3,10 @@
 //! Packets wait in the capture socket for a fraction of their delay. Bottlenecks are therefore
 //! advanced only when an arrival or a due packet requires it, so that they see all arrivals at
 //! their true times. Those that feed another one are advanced together, in the order of time.
+//!
+//! Each held packet is either in a bottleneck, where `waiting` counts it, or in `heap`. `bytes`
+//! covers both, so every `start_waiting` needs a `stop_waiting`, also for a dropped packet. A lane
+//! with a next event is listed under that time in exactly one of `feeders` and `last_stages`.
 
 use super::path_state::{PathStateIndex, QueuedPacket};
 use super::{PacketScheduler, SchedulablePacket};
