@@ -2,6 +2,9 @@
 //!
 //! Each parser gets its stored corpus, seeded mutations of it, and large adversarial inputs.
 //! `docs/internals/testing.md` describes longer, coverage-guided runs.
+//!
+//! A target takes any bytes and panics when a property is violated. It reaches a crate's private
+//! parsers through a hidden module, usually called `fuzzing`.
 #![allow(clippy::unwrap_used)]
 
 mod bounds;

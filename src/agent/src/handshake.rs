@@ -1,5 +1,8 @@
 //! The handshake between a session's client process and the keeper (the agent's daemon): one line
 //! in each direction.
+//!
+//! Its protocol number is separate from that of sessions. Keeper and worker need none, because the
+//! worker is a fork of its keeper.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Cluster access for the CLI through the user's own `kubectl`, with its contexts and credentials.
+//!
+//! Only the programs inside a cluster use `kube`. `kubectl` already has the user's login and
+//! `exec`, whereas `kube` would add about 80 packages to the command and need a newer Rust.
 
 mod error;
 

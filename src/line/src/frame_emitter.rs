@@ -4,6 +4,9 @@
 //! rejected segment is therefore split here, which works in both cases: its frames are either sent
 //! or wait until the queue has room. Once the driver is known to lack segmentation, later segments
 //! are sent through the interface's egress path, if that is allowed.
+//!
+//! That is the case on a veth without a queue under the BPF capture, which recognises these
+//! segments by their priority. They are the only delayed packets that the interface's taps see.
 #![allow(unsafe_code)] // `sendmmsg` has no safe wrapper that takes buffers of many owners.
 #![allow(clippy::cast_possible_truncation)] // Constants of the kernel and sizes of small structures.
 

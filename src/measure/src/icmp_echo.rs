@@ -1,5 +1,8 @@
 //! Wire format of probes: ICMP or `ICMPv6` echo requests that identify their run and probe.
 //! Performs no I/O.
+//!
+//! A reply counts only if it has longhaul's mark, a correct checksum (IPv4), the ID of this
+//! measurement and the indices of two of its nodes.
 
 use std::net::IpAddr;
 

@@ -3,6 +3,8 @@
 //! The peer's kernel answers each request, which gives the round trip, and passes a timestamped
 //! copy to the peer's prober, which gives the one-way delay. The send timestamp is taken before the
 //! qdisc, so that the injected delay is included.
+//!
+//! `surge-ping` is not used because it takes timestamps in user space, and only for round trips.
 
 use std::io;
 use std::net::IpAddr;

@@ -4,6 +4,9 @@
 //! The kernel only does a longest-prefix match, so each prefix's entry must be complete: its rule
 //! set also includes the selectors of enclosing prefixes, for packets that its own selectors do not
 //! match.
+//!
+//! Identical rule sets are shared and never change. A prefix switches to another in a single write,
+//! so a destination that is impaired before and after a change is impaired throughout.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

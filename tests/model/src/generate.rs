@@ -1,4 +1,15 @@
 //! Generates scenarios from a seed.
+//!
+//! It leaves out TCP, `spread`, correlations, `states`, `gap`, distributions other than uniform and
+//! normal, delivery traces and changes of a queue, and in labs also corruption. Networks with
+//! shared links have no random effects.
+//!
+//! The model takes random decisions from the run and tests their frequencies, except for PIE's drop
+//! probability. After a decision that is too close to call it stops judging that node, so the tests
+//! require a minimum share of compared packets.
+//!
+//! A new impairment needs a field in `scenario.rs`, and its part of this file, `files.rs`,
+//! `features.rs` and `model/`.
 
 mod links;
 

@@ -1,8 +1,8 @@
 //! [`EdgeBatches`]: splits the edges of a GraphML file into small documents to limit DOM memory
 //! use.
 //!
-//! The streaming reader only locates the edges. It tolerates malformed XML, so the DOM parser still
-//! checks every byte.
+//! The streaming reader, `quick-xml`, only locates the edges. It tolerates malformed XML, so
+//! `roxmltree` still checks every byte.
 
 use std::borrow::Cow;
 use std::iter::repeat_n;

@@ -3,6 +3,9 @@
 //!
 //! The SVG is written directly, because chart libraries do not support hatched cells, text fitted
 //! to cells, merged rectangles for thousands of nodes, or tooltips.
+//!
+//! `plotters` also lacks text outlines and notes below labels. It ignores the stroke width of
+//! rectangles, writes each dash as an element, and makes invalid SVG from a control character.
 
 mod arcs;
 mod axes;

@@ -1,6 +1,9 @@
 //! Converts a `usvg` tree to PDF, keeping text selectable.
 //!
 //! Only the shapes that the plots use are supported: no images, clips or filters.
+//!
+//! `svg2pdf` and `krilla-svg` need a second, older `usvg`. That adds 35 packages, among them the
+//! abandoned `rustybuzz` and `ttf-parser`, whereas `pdf-writer` and `subsetter` add two.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! Student's t distribution for integer degrees of freedom: the closed-form CDF (Abramowitz and
-//! Stegun 26.7.3 and 26.7.4), and quantiles by bisection. A statistics crate would pull in a linear
-//! algebra library.
+//! Stegun 26.7.3 and 26.7.4), and quantiles by bisection. `statrs` would add seven packages for
+//! this one distribution.
 
 use std::f64::consts::{FRAC_2_PI, FRAC_PI_2};
 

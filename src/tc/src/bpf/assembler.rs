@@ -1,6 +1,8 @@
 //! A small assembler for BPF: typed instructions, labels, and their bytes. Performs no I/O.
 //!
 //! It covers only what the capture program needs, and leaves validation to the kernel's verifier.
+//!
+//! `aya` is not used because it loads programs from ELF files, for which a build would need clang.
 
 use std::collections::BTreeMap;
 use std::os::fd::RawFd;

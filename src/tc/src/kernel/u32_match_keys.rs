@@ -4,6 +4,9 @@
 //! header without options (except in later fragments) or directly after an IPv6 header. Header
 //! fields are compared first, because a key that reads past the end of a packet makes the kernel
 //! skip the rest of the filter list. Exclusion rules rely on this behaviour.
+//!
+//! An excluded packet thus still reaches the later filters of other programs. The verdict `ok`
+//! would skip those too, and `continue` would proceed to longhaul's next rule.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -11,6 +11,9 @@
 //!   [`schedule_group`]).
 //!
 //! [`Objectives`] defines the score, and [`worth`] rates the placement of a whole group.
+//!
+//! The sum of the delays from each node to each group is cached, so the time per pod does not
+//! depend on the size of its group. `cargo bench --bench scheduler_plugins` measures it.
 
 pub(super) mod annealing;
 pub(super) mod ant_colony;

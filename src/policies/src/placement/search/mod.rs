@@ -21,6 +21,10 @@
 //!
 //! All phases stop by counting trials, never by an own clock, and parallel work does not depend on
 //! the number of CPUs. The result is therefore the same on every machine.
+//!
+//! Regions and merged services gain the most. To judge a stage, disable it, give its trials to the
+//! others, and compare the costs on the same problems and seeds. Use many seeds, as they alone can
+//! change the cost of a small problem by a factor of two.
 
 mod anneal;
 mod best_placement;
