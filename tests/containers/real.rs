@@ -75,7 +75,8 @@ fn podman_starts_leave_no_gaps() {
 
 #[test]
 fn testcontainers_and_test_services_run_on_the_intended_network() {
-    assert!(include_str!("../../docs/guides/compose.md").contains(include_str!("test_cache.py")));
+    let page = include_str!("../../docs/testbeds/containers.md");
+    assert!(page.contains(include_str!("test_cache.py")));
     let packages = concat!(env!("CARGO_TARGET_TMPDIR"), "/testcontainers-4.13.2");
     // The test runs again in namespaces without a network, and finds the packages then.
     if !fs::exists(packages).unwrap() {
