@@ -6,6 +6,15 @@
 //!
 //! The other modules are internal to the command and hidden from the documentation. Those that were
 //! public in an earlier release keep working.
+//!
+//! ```
+//! use longhaul::matrix::{self, ReadOptions};
+//!
+//! let csv = b",paris,tokyo\nparis,0,115\ntokyo,117,0\n";
+//! let delays = matrix::parse("net.csv", csv, ReadOptions::default())?;
+//! assert_eq!(delays.round_trip(0, 1).as_millis_f64(), 232.0);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 #![warn(missing_docs)]
 

@@ -1,7 +1,16 @@
-//! The agent of a node: the session [`protocol`], the [`session`] server, and timeline [`replay`].
+//! The agent of a node, which applies its delays, sends its probes and replays timelines.
 //!
-//! On shared hosts, a daemon (the keeper) admits sessions, tracks leases and clears the node. A
-//! client process (the front) connects each session to it.
+//! [`session::serve`] answers each [`protocol::Request`] with a [`protocol::Response`], as lines of
+//! JSON. On shared hosts, a client process (the front) connects each session to a daemon (the
+//! keeper). The keeper clears the node once its [`lease::LeaseTable`] has no lease left.
+//!
+//! ```
+//! use longhaul_agent::protocol::{Request, RequestMessage};
+//!
+//! let message = RequestMessage { id: 1, request: Request::Clear };
+//! assert_eq!(serde_json::to_string(&message)?, r#"{"id":1,"request":"clear"}"#);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 // Only the command line starts a keeper.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]

@@ -1,5 +1,20 @@
 //! Application models: services, their demands and traffic, and the call trees of requests.
 //! Performs no I/O.
+//!
+//! A [`ServiceGraph`] lists each [`GraphService`] and the traffic between them. A [`RequestKind`]
+//! describes the calls that one kind of request causes.
+//!
+//! ```
+//! use longhaul_application::{KILOBYTE, ServiceGraph};
+//!
+//! let yaml = b"apiVersion: longhaul/v1
+//! services: [{name: front, cpu: 1, memory: 1}, {name: cart, cpu: 1, memory: 1}]
+//! calls: [{from: front, to: cart, request: 1, response: 4}]
+//! ";
+//! let graph = ServiceGraph::parse("shop.yaml", yaml)?;
+//! assert_eq!(graph.edges[0].response, 4 * KILOBYTE);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod call_tree_builder;
 mod graph_document;

@@ -1,4 +1,21 @@
 //! `longhaul bench`: benchmarks of longhaul on this machine, with baselines from the same run.
+//!
+//! [`BenchArgs`] selects a benchmark, and [`run()`] runs it and prints its measurements.
+//!
+//! ```no_run
+//! use clap::Parser;
+//! use longhaul_bench::BenchArgs;
+//!
+//! #[derive(Parser)]
+//! struct Cli {
+//!     #[command(flatten)]
+//!     bench: BenchArgs,
+//! }
+//!
+//! let cli = Cli::parse_from(["bench", "sim", "--quick"]);
+//! longhaul_bench::run(&cli.bench, &mut std::io::stdout())?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod files;
 mod inject;

@@ -4,11 +4,29 @@
 //! - [`DomainModel`]: services, their affinities and their locations.
 //! - [`DomainLimits`]: what each domain may hold and must keep.
 //! - [`manager`]: the manager of a domain; [`EventRecord`] is an entry of its event log.
-//! - `members`: membership by gossip.
+//! - `gossip_membership`: membership by gossip.
 //! - [`voting_rules`]: the rules for proposals and votes.
 //! - [`raft`]: fault-tolerant replication of decisions.
 //! - [`saga_placement`]: the central placement that serves as a baseline.
 //! - [`simulated_voting`]: proposals and votes without a network, to compute the final placement.
+//!
+//! A migration pays off if it lowers the affinity between different domains:
+//!
+//! ```
+//! use longhaul_consensus::{DomainModel, Migration};
+//!
+//! let yaml = b"apiVersion: longhaul/v1
+//! services: [{name: front, domain: edge}, {name: cart, domain: cloud}]
+//! affinities: [{between: [front, cart], strength: 5}]
+//! ";
+//! let model = DomainModel::parse("shop.yaml", yaml, &["edge".into(), "cloud".into()])?;
+//! let mut locations = model.homes.clone();
+//! assert_eq!(model.cut(&locations), 5);
+//!
+//! locations.apply(&model.links, Migration { service: 1, from: 1, to: 0 });
+//! assert_eq!(model.cut(&locations), 0);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod committed_migrations;
 mod domain_limits;

@@ -1,4 +1,22 @@
 //! Shared parts of the command line: the options `--json` and `--backend`, and progress lines.
+//!
+//! A command includes [`json_option::JsonOutputArgs`] or [`backend_option::BackendArgs`] in its
+//! arguments, and shows its steps with [`progress::Progress`].
+//!
+//! ```
+//! use clap::Parser;
+//! use longhaul_console::backend_option::BackendArgs;
+//! use longhaul_shaping::BackendChoice;
+//!
+//! #[derive(Parser)]
+//! struct Cli {
+//!     #[command(flatten)]
+//!     backend: BackendArgs,
+//! }
+//!
+//! let cli = Cli::parse_from(["apply", "--backend", "netem"]);
+//! assert_eq!(cli.backend.choice(), BackendChoice::Netem);
+//! ```
 
 pub mod backend_option;
 pub mod json_option;

@@ -1,19 +1,20 @@
-//! Units, names, text and file handling shared by all longhaul crates. Nothing here depends on
-//! networks or experiments.
+//! Units, names, text and file handling shared by all longhaul crates.
 //!
-//! - [`sanitize`]: sanitizes untrusted text for messages (pure).
-//! - [`formats`]: identifiers of the output formats (pure).
-//! - [`storage`]: atomic file writes, and the policy for output directories.
-//! - [`limited_reader`]: size-limited reading of user-supplied files, pipes and devices.
-//! - [`csv_escape`]: escapes spreadsheet formulas in CSV cells (pure).
-//! - [`yaml`]: YAML parsing that tracks source positions (pure).
-//! - [`json`], [`decode`]: reading JSON, and the deserializer that all parsers share (pure).
-//! - [`units`], [`topology`]: quantities, and node names and addresses (pure).
-//! - [`host_info`]: kernel, CPU, load and steal time of this machine.
-//! - `log`: logging, controlled by `RUST_LOG`.
-//! - [`random`], [`percentiles`]: seeded random streams, and percentiles (pure).
-//! - [`program`], [`terminal`]: shared command-line code and terminal output.
-//! - [`sheet`]: a lenient parser for user-supplied tables (pure).
+//! - [`units::Delay`], [`units::Rtt`] and [`units::Rate`] are quantities, stored as integers.
+//! - [`topology::Node`] has the name and addresses of a node.
+//! - [`random::RandomStreams`] derives independent random streams from one seed.
+//! - [`yaml`] parses with source positions, and [`sanitize`] makes untrusted text fit for messages.
+//! - [`limited_reader`] reads users' files up to a size limit, and [`storage`] writes atomically.
+//!
+//! One-way delays and round-trip times are different types, so they cannot be confused:
+//!
+//! ```
+//! use longhaul_core::units::{Delay, Rtt};
+//!
+//! let outbound: Delay = "115ms".parse()?;
+//! assert_eq!(outbound.round_trip(Delay::from_millis(117)), Rtt::from_millis(232));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub mod csv_escape;
 #[doc(hidden)]

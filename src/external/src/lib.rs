@@ -10,6 +10,17 @@
 //!
 //! Simulations see a program only as a [`PolicyConnection`], so they never start processes
 //! themselves.
+//!
+//! A reply is checked against its query, and a wrong one is a [`ReplyError`]:
+//!
+//! ```
+//! use longhaul_external::balancing_protocol::picked;
+//!
+//! let instances = ["near", "far"];
+//! assert_eq!(picked(r#"{"instance":"far"}"#, instances.into_iter())?.decided, 1);
+//! assert!(picked(r#"{"instance":"gone"}"#, instances.into_iter()).is_err());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub mod balancing_protocol;
 pub mod chains_protocol;

@@ -1,4 +1,18 @@
 //! Readers, writers and generators of delay matrices. Pure, except [`read()`].
+//!
+//! [`parse()`] detects the format and returns a [`DelayMatrix`](longhaul_matrix::DelayMatrix), or a
+//! [`ReadError`] with the position of the fault. [`ReadOptions`] settles what a file leaves open.
+//! [`generate`] makes matrices from a seed, and [`to_json`] is one of the writers.
+//!
+//! ```
+//! use longhaul_core::units::Delay;
+//! use longhaul_formats::{ReadOptions, parse};
+//!
+//! let csv = b",paris,tokyo\nparis,0,115\ntokyo,117,0\n";
+//! let matrix = parse("net.csv", csv, ReadOptions::default())?;
+//! assert_eq!(matrix.delay(0, 1), Delay::from_millis(115));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod address_list;
 mod cloud;

@@ -1,7 +1,14 @@
-//! The kinds of experiment.
+//! The kinds of experiment that a plan can run.
 //!
-//! Each kind is a module with its own plan section, simulation, lab and figures. Add a new one to
-//! [`KINDS`]; nothing else refers to it.
+//! Each kind is a module that implements [`ExperimentKind`], with its own plan section, simulation,
+//! lab and figures. Add a new one to [`KINDS`]; nothing else refers to it. A program registers the
+//! kinds with the engine by naming this crate, at least with `use longhaul_kinds as _`.
+//!
+//! ```
+//! let kind = longhaul_kinds::KINDS.iter().find(|kind| kind.name() == "balancing");
+//! let policies = kind.expect("a built-in kind").policies();
+//! assert!(policies.iter().any(|policy| policy.name == "round-robin"));
+//! ```
 
 pub mod balancing;
 pub mod chains;

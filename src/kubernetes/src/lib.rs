@@ -1,7 +1,20 @@
-//! Latencies between the nodes of a Kubernetes cluster.
+//! Measures and adds latencies in a Kubernetes cluster.
 //!
-//! ```text
-//! refresh ─► NodeLatencies/n1 … nN (peers) ─► agent of each node ─► status (round trips) ─► refresh ─► ConfigMap longhaul-matrix
+//! [`manifests()`] renders a [`ManifestSet`]. Its agents apply a [`NodeDelaysSpec`] or
+//! [`PodDelaysSpec`], or each report their round trips in a [`LatenciesObject`]. Commands reach
+//! these objects through [`kubectl::Kubectl`]. The feature `cluster` adds the programs that run in
+//! the cluster.
+//!
+//! ```no_run
+//! use std::time::SystemTime;
+//!
+//! use longhaul_kubernetes::{kubectl::Kubectl, latencies};
+//!
+//! let objects = Kubectl::default().latencies()?;
+//! if let Some(matrix) = latencies(&objects, SystemTime::now()).matrix {
+//!     println!("{}", matrix.round_trip(0, 1));
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 #[cfg(feature = "cluster")]

@@ -15,6 +15,20 @@
 //! Disable the tunnel, VLAN and SCTP offloads on `lh0`, and before Linux 6.2 also
 //! `tx-udp-segmentation`. If the line's thread hangs or its process dies, redirected packets are
 //! lost until the filters are removed.
+//!
+//! A [`DelayLine`] runs on the devices of its [`LineConfig`], and reports [`LineCounters`].
+//!
+//! ```no_run
+//! use std::collections::BTreeMap;
+//!
+//! use longhaul_line::{DelayLine, LineConfig};
+//! use longhaul_shaping::{Impairment, PacketSelector};
+//!
+//! let line = DelayLine::start(&LineConfig::default())?;
+//! let tokyo: PacketSelector = "10.77.0.4".parse()?;
+//! line.set_paths(&BTreeMap::from([(tokyo, Impairment::delay("115ms".parse()?))]))?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod bottleneck;
 mod capture;

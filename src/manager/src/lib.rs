@@ -2,6 +2,16 @@
 //! service migrations.
 //!
 //! `longhaul-consensus` makes the decisions. This crate provides the socket, clock and files.
+//!
+//! [`run()`] runs the daemon that a [`Config`] describes, and prints its events as lines of JSON.
+//!
+//! ```no_run
+//! use std::path::Path;
+//!
+//! let config = longhaul_manager::Config::read(Path::new("manager.yaml"))?;
+//! longhaul_manager::run(&config, &mut std::io::stdout())?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod config;
 mod disk;

@@ -1,5 +1,24 @@
 //! Delay measurement: probe schedule, kernel-timestamped probes, and comparison with the intended
 //! network.
+//!
+//! Each node's [`IcmpProber`] follows the same [`ProbePlan`] and returns a [`ProbeReport`].
+//! [`collect()`] joins the reports, and [`compare()`] gives each path a [`Verdict`].
+//!
+//! ```
+//! use longhaul_core::units::Span;
+//! use longhaul_measure::{ProbePattern, ProbePlan};
+//!
+//! let plan = ProbePlan {
+//!     nodes: 4,
+//!     probes: 10,
+//!     warm_up: 0,
+//!     interval: Span::from_millis(5),
+//!     pattern: ProbePattern::Rounds,
+//! };
+//! // A node probes its three peers one after the other.
+//! assert_eq!(plan.slots_of(0).count(), 30);
+//! assert_eq!(plan.duration(), Span::from_millis(150));
+//! ```
 
 mod chernoff_bounds;
 pub mod clock_offset;

@@ -1,5 +1,24 @@
 //! Follows a replay on a testbed, measures it, and judges each of its steps. Also records the
 //! traces that replays play.
+//!
+//! A [`ReplayTracker`] reports each step while a [`BackgroundMeasurement`] probes the paths, and
+//! [`MeasuredReplay`] has the result. A [`TraceRecorder`] appends measurements to a trace:
+//!
+//! ```no_run
+//! use std::path::Path;
+//! use std::time::SystemTime;
+//!
+//! use longhaul_replay::{PathSample, TraceRecorder};
+//!
+//! let sample = PathSample {
+//!     from: "paris".into(),
+//!     to: "tokyo".into(),
+//!     delay_ms: Some(115.2),
+//!     loss: Some(0.0),
+//! };
+//! TraceRecorder::new(Path::new("day.csv"))?.append(SystemTime::now(), &[sample])?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod error;
 mod measurement;

@@ -1,5 +1,20 @@
 //! Renders the tables, plots and files of a run as text and bytes. Pure: no file, clock or terminal
 //! access.
+//!
+//! A [`RunRecord`] describes a measurement, and a [`page::Page`] holds the tables and figures of a
+//! report. [`plot`] draws figures such as a [`HeatMap`], and [`statistics`] computes their
+//! confidence intervals.
+//!
+//! ```
+//! use longhaul_formats::{ReadOptions, parse};
+//! use longhaul_report::{HeatMap, plot};
+//!
+//! let csv = b",paris,tokyo\nparis,0,115\ntokyo,117,0\n";
+//! let matrix = parse("net.csv", csv, ReadOptions::default())?;
+//! let svg = plot::heat_map(&HeatMap::from_matrix("Delays", "one-way", &matrix));
+//! assert!(svg.contains("<svg") && svg.contains("tokyo"));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod heat_map;
 pub mod impairment_table;

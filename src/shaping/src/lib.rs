@@ -1,8 +1,21 @@
-//! Pure shaping: what a node must do (its row) becomes the desired state of its kernel.
+//! Computes the kernel state that impairs the packets of a node. Pure.
 //!
-//! ```text
-//! row + backend + abilities + current state ──desired──► wanted state
-//! current state + wanted state ──diff──► operations, in an order that never drops a packet
+//! A node's [`Row`] has an [`Impairment`] for each destination. [`desired()`] turns it into a
+//! [`KernelState`] for a [`Backend`]. [`diff()`] lists each [`KernelOperation`] that leads there,
+//! in an order that never drops a packet.
+//!
+//! ```
+//! use longhaul_shaping::{
+//!     Backend, Impairment, KernelCapabilities, KernelState, Row, RowPath, desired, diff,
+//! };
+//!
+//! let tokyo = RowPath::to(&["10.77.0.4/32".parse()?], Impairment::delay("115ms".parse()?));
+//! let row = Row::from_iter([tokyo]);
+//! let current = KernelState::default();
+//! let wanted = desired(&row, Backend::Netem, &KernelCapabilities::all(), &current)?;
+//! assert!(!diff(&current, &wanted).is_empty());
+//! assert!(diff(&wanted, &wanted).is_empty());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 mod backend_choice;

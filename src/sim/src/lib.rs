@@ -7,6 +7,19 @@
 //! - [`SimulatedNetwork`]: packet delays from a matrix, with jitter and loss from
 //!   [`JitterAndLoss`].
 //! - [`PathRates`]: the time that messages take on paths with a rate limit.
+//!
+//! ```
+//! use longhaul_core::units::{Moment, Span};
+//! use longhaul_sim::EventQueue;
+//!
+//! let mut events = EventQueue::new();
+//! events.after(Span::from_millis(500), "timeout");
+//! events.after(Span::from_millis(232), "reply");
+//!
+//! let end = Moment::from_millis(300);
+//! assert_eq!(events.next_until(end), Some((Moment::from_millis(232), "reply")));
+//! assert_eq!(events.next_until(end), None);
+//! ```
 
 mod event_queue;
 mod fifo_server;

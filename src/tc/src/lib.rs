@@ -1,5 +1,22 @@
-//! Traffic control: the [`TrafficControl`] trait, its implementations, and `apply`, which reaches
-//! a desired state or rolls back.
+//! Applies impairments to the traffic control of a node, by netlink and BPF.
+//!
+//! [`impair()`] brings a [`TrafficControl`] to the state that a row asks for, or rolls back and
+//! returns an [`ApplyError`]. [`KernelTc`] changes the real kernel, and starts a delay line where
+//! one is needed. [`FakeTc`] replaces it in tests.
+//!
+//! ```
+//! use longhaul_shaping::{Backend, Impairment, KernelCapabilities, Row, RowPath};
+//! use longhaul_tc::{FakeTc, impair};
+//!
+//! let tokyo = RowPath::to(&["10.77.0.4/32".parse()?], Impairment::delay("115ms".parse()?));
+//! let row = Row::from_iter([tokyo]);
+//! let capabilities = KernelCapabilities::all();
+//! let mut tc = FakeTc::new();
+//! assert!(impair(&mut tc, &row, Backend::Netem, &capabilities)?.operations > 0);
+//! // Applying the same row again writes nothing.
+//! assert_eq!(impair(&mut tc, &row, Backend::Netem, &capabilities)?.operations, 0);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub mod abilities;
 mod apply;

@@ -4,6 +4,20 @@
 //! [`hosts`] reached by ssh, [`containers`], and, in another crate, the nodes and pods of a
 //! cluster. Each provides a [`Testbed`]: a set of nodes whose agents handle requests. Operations on
 //! top of that are implemented once, as methods of `dyn Testbed`.
+//!
+//! This applies a matrix to a running [`lab::Lab`], with the default backend on each node:
+//!
+//! ```no_run
+//! use std::path::Path;
+//!
+//! use longhaul_formats::ReadOptions;
+//! use longhaul_testbed::{Testbed, lab::Lab};
+//!
+//! let matrix = longhaul_formats::read(Path::new("net.csv"), ReadOptions::default())?;
+//! let mut testbed: Box<dyn Testbed> = Box::new(Lab::connect("net")?);
+//! testbed.apply_matrix(&matrix, &[])?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod apply;
 #[doc(hidden)]

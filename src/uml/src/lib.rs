@@ -5,9 +5,30 @@
 //! powers off.
 //!
 //! ```text
-//! host: Machine::run ── a temporary folder ── guest: init ─► longhaul …
+//! host: UmlMachine ──── a temporary folder ── guest: init ─► longhaul …
 //!        job.json, in/                 ──►     /run/job
 //!        stdout, stderr, exit.json, out/ ◄──   /run/job/out
+//! ```
+//!
+//! ```no_run
+//! use std::io::{stderr, stdout};
+//! use std::sync::atomic::AtomicBool;
+//!
+//! use longhaul_uml::{GuestJob, GuestSettings, Kernel, UmlMachine};
+//!
+//! let machine = UmlMachine::new(Kernel::find()?, GuestSettings::inherited())?;
+//! let job = GuestJob {
+//!     arguments: vec!["verify".into(), "--example".into()],
+//!     directory: "/".into(),
+//!     inputs: Vec::new(),
+//!     returns_changes: false,
+//!     seed: 7,
+//!     time_limit: "60s".parse()?,
+//! };
+//! let stop = AtomicBool::new(false);
+//! let finished = machine.run(&job, [&mut stdout(), &mut stderr()], &stop)?;
+//! assert_eq!(finished.code, 0);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 mod clock_watchdog;
