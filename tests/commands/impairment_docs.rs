@@ -1,14 +1,16 @@
-//! Checks that the examples in `docs/network/impairments.md` parse and give the documented results.
+//! Checks that the impairment files in `docs/network` parse and give the documented results.
 
 use std::fs;
 use std::process::Command;
 
 const PAGE: &str = include_str!("../../docs/network/impairments.md");
+const MATRICES: &str = include_str!("../../docs/network/matrices.md");
+const VERDICTS: &str = include_str!("../../docs/network/verdicts.md");
 
-/// Returns the contents of the `language` code blocks in `docs/network/impairments.md`, in order.
-fn blocks(language: &str) -> Vec<&'static str> {
+/// Returns the contents of the `language` code blocks in `page`, in order.
+fn blocks(page: &'static str, language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
-    PAGE.split(&fence)
+    page.split(&fence)
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap())
         .collect()
@@ -37,18 +39,17 @@ fn examples_give_documented_results() {
         .map(|n| 20.0 + f64::from(n * n) / 1000.0)
         .map(|ms| ms.to_string() + "\n")
         .collect();
-    write("net.csv", blocks("csv")[0]);
+    write("net.csv", blocks(MATRICES, "csv")[0]);
     write("wan.txt", &samples);
-    let [whole, regions, links, queues, two] = blocks("yaml")[..] else {
+    let [whole, regions, links] = blocks(PAGE, "yaml")[..] else {
         panic!("the page has other examples")
     };
     write("net.yaml", whole);
     write("regions.yaml", regions);
     write("links.yaml", links);
-    write("queues.yaml", queues);
     write("two.csv", "a,b\n0,10\n10,0\n");
-    write("two.yaml", two);
-    let printed = blocks("text")[0]
+    write("two.yaml", blocks(VERDICTS, "yaml")[0]);
+    let printed = blocks(PAGE, "text")[0]
         .strip_prefix("$ longhaul matrix check net.yaml --show\n")
         .unwrap();
     assert_eq!(check(folder.path(), "net.yaml"), printed);
@@ -57,13 +58,12 @@ fn examples_give_documented_results() {
     assert!(
         links.contains("rate 10mbit queue 20ms") && links.contains("uplink 100mbit queue 50ms")
     );
-    let queues = check(folder.path(), "queues.yaml");
     for shown in [
         "uplink 5mbit queue fq_codel",
         "downlink 20mbit queue fq_codel",
         "rate 10mbit queue pie limit 200 target 20ms",
     ] {
-        assert!(queues.contains(shown), "{queues}");
+        assert!(links.contains(shown), "{links}");
     }
     assert!(check(folder.path(), "two.yaml").contains("jitter 2ms pareto loss 5%"));
 }
