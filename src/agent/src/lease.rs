@@ -85,6 +85,11 @@ impl LeaseTable {
             .collect()
     }
 
+    /// Removes a detached lease that has ended, so that [`next`](Self::next) lies in the future.
+    pub(crate) fn expire_detached(&mut self, now: LeaseTime) {
+        self.detached.take_if(|until| *until <= now);
+    }
+
     pub fn wanted(&self, now: LeaseTime) -> bool {
         !self.sessions.is_empty() || self.detached.is_some_and(|until| until > now)
     }
@@ -160,6 +165,19 @@ mod tests {
         leases.leave(3, at(41));
         // The longer detached lease wins.
         assert_eq!(leases.detached_until(), Some(at(65)));
+    }
+
+    #[test]
+    fn ended_detached_lease_is_no_deadline() {
+        let mut leases = LeaseTable::default();
+        leases.join(1, at(10), at(0));
+        leases.join(2, at(10), at(0));
+        leases.detach(1, at(3));
+        leases.leave(1, at(0));
+        leases.expire_detached(at(2));
+        assert_eq!(leases.next(), Some(at(3)));
+        leases.expire_detached(at(3));
+        assert_eq!(leases.next(), Some(at(10)));
     }
 
     #[test]

@@ -180,20 +180,28 @@ impl AgentDaemon<'_> {
             // A write failure shows up as the worker's exit in the next iteration.
             let _ = worker.lines.write_json(&line);
             self.pending.insert(self.next_request, pending);
-        } else if let PendingRequest::Forwarded { session, id, .. } = pending {
+        } else {
             let why = "the agent's subprocess is not running and could not be restarted";
-            self.answer(session, id, Response::Failed(why.into()));
+            self.fail(pending, why);
         }
+    }
+
+    /// Completes a request that no worker will answer.
+    pub(super) fn fail(&mut self, pending: PendingRequest, why: &str) {
+        let response = serde_json::json!(Response::Failed(why.into()));
+        self.complete(pending, response, self.now());
     }
 
     pub(super) fn handle_response(&mut self, line: &[u8], now: LeaseTime) {
         let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(line) else {
             return;
         };
-        let Some(pending) = self.pending.remove(&line.id) else {
-            return;
-        };
-        let mut response = line.response;
+        if let Some(pending) = self.pending.remove(&line.id) {
+            self.complete(pending, line.response, now);
+        }
+    }
+
+    fn complete(&mut self, pending: PendingRequest, mut response: Value, now: LeaseTime) {
         match pending {
             PendingRequest::Reapply => self.upkeep.reapplied(&response, now + self.limit),
             PendingRequest::Check => self.handle_check(&response),

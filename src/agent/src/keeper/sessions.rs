@@ -238,6 +238,7 @@ impl AgentDaemon<'_> {
     }
 
     pub(super) fn expire(&mut self, now: LeaseTime) {
+        self.leases.expire_detached(now);
         for number in self.leases.expired(now) {
             self.leases.leave(number, now);
             if self.sessions.contains_key(&number) {

@@ -75,6 +75,12 @@ impl AgentDaemon<'_> {
         self.notify_guardian(self.limit.max(SLOW_STEP_TIMEOUT));
         // There is nowhere to report an error, and the next keeper clears the node again.
         let _ = self.host.sweep();
+        for request in std::mem::take(&mut self.pending).into_values() {
+            self.fail(
+                request,
+                "the agent's subprocess was stopped during this request",
+            );
+        }
     }
 
     /// Replaces the worker: clears the node, fails pending requests, and schedules reapplying the
