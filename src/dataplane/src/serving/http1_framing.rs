@@ -221,7 +221,10 @@ impl FramingParser {
                     size,
                 }
             }
-            (ParserState::SizeEnd(0), b'\n') => ParserState::Trailer(0),
+            (ParserState::SizeEnd(0), b'\n') => {
+                self.small_chunks = 0;
+                ParserState::Trailer(0)
+            }
             (ParserState::SizeEnd(size), b'\n') => {
                 self.small_chunks = if size <= SMALL_CHUNK {
                     self.small_chunks + 1
@@ -378,6 +381,20 @@ mod tests {
              GET / HTTP/1.0\r\n\r\n";
         assert_eq!(framing.feed(requests.as_bytes()), Ok(()));
         assert!(!framing.is_in_head() && !framing.is_in_body());
+    }
+
+    #[test]
+    fn small_chunks_are_limited_for_each_request() {
+        let head = "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
+        let chunks = "1\r\nx\r\n".repeat(MAX_SMALL_CHUNKS as usize);
+        assert_eq!(
+            rejection(&format!("{head}{chunks}0\r\n\r\n").repeat(2)),
+            None
+        );
+        assert_eq!(
+            rejection(&format!("{head}{chunks}1\r\n")),
+            Some("too many small chunks")
+        );
     }
 
     #[test]
