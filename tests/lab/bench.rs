@@ -20,7 +20,7 @@ fn accuracy_benchmark_writes_table_and_json() {
         ]);
         assert_eq!(Host::look(), before, "as {}", user.name());
         assert!(
-            printed.contains("userspace: one-way |error| p50") && printed.contains("≤ 20 µs"),
+            printed.contains("userspace: one-way |error| p50") && !printed.contains('≤'),
             "{printed}"
         );
         let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();

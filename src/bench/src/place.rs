@@ -37,7 +37,7 @@ much longer searches; for 1,000 services it is the lowest on record. Small cases
 are compared with the optimum, which branch and bound finds.
 Use a release build on an otherwise idle machine.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct PlaceBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use super::results::{
-    BaselineComparison, PerformanceTarget, ResultRow, ResultUnit, TargetDirection, TargetQuantity,
-    Verdict, median, sorted,
+    BaselineComparison, PerformanceTarget, ResultRow, ResultUnit, Verdict, median, sorted,
 };
 use longhaul_report::{HostNoise, MachineInfo};
 
@@ -79,15 +78,7 @@ pub(super) fn header(run: &BenchRunInfo) -> String {
 pub(super) fn table(rows: &[ResultRow], peer: &str) -> String {
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING);
-    table.set_header([
-        "MEASUREMENT",
-        "WHAT",
-        "LONGHAUL",
-        peer,
-        "COMPARED",
-        "TARGET",
-        "VERDICT",
-    ]);
+    table.set_header(["MEASUREMENT", "WHAT", "LONGHAUL", peer, "COMPARED"]);
     let mut previous = "";
     for row in rows {
         let is_repeated = row.measurement == previous;
@@ -99,8 +90,6 @@ pub(super) fn table(rows: &[ResultRow], peer: &str) -> String {
             &spread(row.unit, &row.longhaul),
             &spread(row.unit, &row.plain),
             &compared(row),
-            &target(row),
-            &verdict(row),
         ]);
     }
     table.trim_fmt() + "\n"
@@ -121,6 +110,9 @@ fn spread(unit: ResultUnit, values: &[f64]) -> String {
 }
 
 fn compared(row: &ResultRow) -> String {
+    if row.verdict() == Verdict::NotMeasured {
+        return format!("not measured: {}", problem(row).unwrap_or_default());
+    }
     let Some(value) = row.compared() else {
         return "-".to_owned();
     };
@@ -152,56 +144,9 @@ fn times(ratio: f64) -> String {
     format!("{ratio:.decimals$} ×")
 }
 
-/// Formats a target without trailing zeros: `≤ 5 Gbit/s`, not `≤ 5.00 Gbit/s`.
-fn target(row: &ResultRow) -> String {
-    let Some(target) = row.target else {
-        return "-".to_owned();
-    };
-    let sign = match target.bound {
-        TargetDirection::AtMost => "≤",
-        TargetDirection::AtLeast => "≥",
-    };
-    let value = target.value;
-    match (target.of, row.relation, row.unit) {
-        (TargetQuantity::Relation, BaselineComparison::Ratio, _) => {
-            format!("{sign} {} %", value * 100.0)
-        }
-        (TargetQuantity::Relation, BaselineComparison::Speedup, _) => format!("{sign} {value} ×"),
-        (TargetQuantity::Value, _, ResultUnit::Packets | ResultUnit::Writes) => {
-            format!("{sign} {value}")
-        }
-        _ => format!("{sign} {value} {}", row.unit.name()),
-    }
-}
-
-fn verdict(row: &ResultRow) -> String {
-    match row.verdict() {
-        Verdict::Met => "met".to_owned(),
-        Verdict::NotMet => "NOT MET".to_owned(),
-        Verdict::Unclear => "unclear: too few or too noisy repetitions".to_owned(),
-        Verdict::NoTarget => "-".to_owned(),
-        Verdict::NotMeasured => format!("not measured: {}", problem(row).unwrap_or_default()),
-    }
-}
-
 fn problem(row: &ResultRow) -> Option<&str> {
     let nothing = (row.verdict() == Verdict::NotMeasured).then_some("no values were recorded");
     row.problem.as_deref().or(nothing)
-}
-
-/// Formats the numbers of targets that were met, are unclear or could not be measured.
-pub(super) fn summary(rows: &[ResultRow]) -> String {
-    let met = count_verdict(rows, Verdict::Met);
-    let unclear = count_verdict(rows, Verdict::Unclear);
-    let judged = met + unclear + count_verdict(rows, Verdict::NotMet);
-    format!(
-        "{met} of {judged} targets met, {unclear} unclear; {} not measured\n",
-        count_verdict(rows, Verdict::NotMeasured)
-    )
-}
-
-fn count_verdict(rows: &[ResultRow], verdict: Verdict) -> usize {
-    rows.iter().filter(|row| row.verdict() == verdict).count()
 }
 
 #[derive(Serialize)]
@@ -323,20 +268,19 @@ mod tests {
 
     #[test]
     fn text_report_matches_snapshot() {
-        let text = header(&run_info()) + &table(&rows(), "PLAIN KERNEL PATH") + &summary(&rows());
+        let text = header(&run_info()) + &table(&rows(), "PLAIN KERNEL PATH");
         insta::assert_snapshot!(text, @r"
         longhaul 0.1.0 (0123456789ab), 2026-11-21T10:00:00Z, as an ordinary user (uid 65534)
         machine   2 × Example CPU, Linux 6.18.0
         run       load average 0.50 at the end, 1.2 % CPU steal time; 12 s
         backend   userspace (asked for)
         values    median (min–max) of 3 repetitions
-         MEASUREMENT  WHAT              LONGHAUL                 PLAIN KERNEL PATH    COMPARED  TARGET      VERDICT
-         accuracy     |error| p50       41.0 µs (38.0–44.0)      12.0 µs (10.0–14.0)  +29.0 µs  ≤ 100 µs    met
-                      |error| max       900.0 µs (800.0–1000.0)  -                    -         -           -
-         tcp          10 ms             4.00 Gbit/s              20.00 Gbit/s         20.0 %    ≥ 5 Gbit/s  NOT MET
-         apply        100 destinations  26.30 ms                 132596 ms            5042 ×    -           -
-         unmatched    TCP               -                        -                    -         -           not measured: iperf3 is not installed
-        1 of 2 targets met, 0 unclear; 1 not measured
+         MEASUREMENT  WHAT              LONGHAUL                 PLAIN KERNEL PATH    COMPARED
+         accuracy     |error| p50       41.0 µs (38.0–44.0)      12.0 µs (10.0–14.0)  +29.0 µs
+                      |error| max       900.0 µs (800.0–1000.0)  -                    -
+         tcp          10 ms             4.00 Gbit/s              20.00 Gbit/s         20.0 %
+         apply        100 destinations  26.30 ms                 132596 ms            5042 ×
+         unmatched    TCP               -                        -                    not measured: iperf3 is not installed
         ");
         let debug = BenchRunInfo {
             debug_build: true,

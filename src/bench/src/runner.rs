@@ -131,10 +131,9 @@ impl<'a> BenchRun<'a> {
         let json = &self.options.json;
         write!(
             json.text(out),
-            "{}\n{}\n{}",
+            "{}\n{}",
             result_output::header(&run),
-            table(&self.rows),
-            result_output::summary(&self.rows)
+            table(&self.rows)
         )?;
         json.write(|| result_output::json(&run, &self.rows))?;
         Ok(ExitCode::from(if self.has_failed { 2 } else { 0 }))

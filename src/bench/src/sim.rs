@@ -33,7 +33,7 @@ excluded. An event is a request that is sent, arrives or ends, or a balancer's p
 The event queue is also timed alone, with a constant number of pending events.
 Use a release build.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct SimBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

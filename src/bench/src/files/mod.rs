@@ -28,7 +28,7 @@ times, excluding process startup. The exponent shows how the time grows with the
 linear, 2 is quadratic. A matrix of n nodes has n² delays, so its exponent is at least 2.
 Use a release build.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct FilesBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

@@ -75,14 +75,7 @@ impl UsageGrowth {
 pub(super) fn table(lines: &[(String, Result<UsageGrowth, String>)]) -> String {
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING);
-    table.set_header([
-        "INPUT",
-        "SIZES",
-        "CPU TIME",
-        "PEAK MEMORY",
-        "EXPONENT",
-        "TARGET",
-    ]);
+    table.set_header(["INPUT", "SIZES", "CPU TIME", "PEAK MEMORY", "EXPONENT"]);
     for (name, growth) in lines {
         let growth = match growth {
             Ok(growth) => growth,
@@ -106,7 +99,6 @@ pub(super) fn table(lines: &[(String, Result<UsageGrowth, String>)]) -> String {
                 format!("{:.0}", median(&reading.megabytes()))
             }) + " MB",
             exponent.map_or("-".to_owned(), |exponent| format!("{exponent:.1}")),
-            format!("≤ {:.1}", growth.max_exponent),
         ]);
     }
     table.trim_fmt() + "\n"
@@ -165,7 +157,7 @@ mod tests {
             ("gml".to_owned(), Err("killed".to_owned())),
         ];
         let text = table(&lines);
-        let expected = "stats 10, 100 nodes 0.20, 10.10 s 20, 20 MB 2.0 ≤ 2.0";
+        let expected = "stats 10, 100 nodes 0.20, 10.10 s 20, 20 MB 2.0";
         assert_eq!(cells(&text, 1).join(" "), expected);
         assert_eq!(cells(&text, 2).join(" "), "gml not measured: killed");
     }

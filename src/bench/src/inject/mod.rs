@@ -36,7 +36,7 @@ Every figure is the median of the repetitions, with the minimum and maximum.
 Each row names the tool compared with longhaul, or says why it could not be measured.
 Use a release build on an otherwise idle machine.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct InjectBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

@@ -37,7 +37,7 @@ Every figure is the median of the repetitions, with the minimum and maximum.
 The plain kernel path is the same lab (a bridge and veth pairs) without delays.
 Use a release build on an otherwise idle machine.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct LabBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

@@ -43,7 +43,7 @@ Every request must be answered exactly once, by the services' own count.
 The proxy is `longhaul-proxy` if that is next to this program, otherwise `longhaul proxy`.
 Use a release build on an otherwise idle machine.
 
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct ProxyBenchArgs {
     #[command(flatten)]
     options: BenchOptions,

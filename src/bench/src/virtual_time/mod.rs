@@ -25,7 +25,7 @@ Examples:
   longhaul bench virtual --only mesh tcp --json virtual.json
 
 Needs the kernel that `longhaul kernel show` prints. A program that is not in PATH is listed as not measured.
-Exit code: 0 even if a target is missed; 2 if something could not be measured.")]
+Exit code: 0 success, 2 something could not be measured.")]
 pub(super) struct VirtualBenchArgs {
     /// Measurements to run [default: all]
     #[arg(long, value_name = "WHAT", num_args = 1..)]
