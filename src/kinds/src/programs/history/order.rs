@@ -116,6 +116,19 @@ pub(super) fn concurrent_clients<'a>(
         .collect()
 }
 
+/// Returns `true` if a client's successful operation ends before that on an earlier line starts.
+pub(super) fn has_reversed_times(operations: &[ClientOperation]) -> bool {
+    let mut starts = BTreeMap::new();
+    operations
+        .iter()
+        .filter(|one| one.outcome == Outcome::Ok && one.client.is_some())
+        .any(|one| {
+            starts
+                .insert((&one.client, &one.key), one.start)
+                .is_some_and(|start| start > one.end)
+        })
+}
+
 /// Returns the operations that constrain the register, in the order of their starts.
 pub(super) fn steps(operations: &KeyHistory, ties: Ties) -> Vec<RegisterOperation> {
     let mut sorted = operations.clone();

@@ -483,3 +483,19 @@ proptest! {
         prop_assert_eq!(parse(&format!("{line}\r\n\n")).unwrap(), [expected]);
     }
 }
+
+#[test]
+fn times_that_contradict_the_order_of_a_client_are_noticed() {
+    for (text, expected) in [
+        ("read 1 2 3 ok 0 7; write 1 0 1 ok 0 7", true),
+        ("read 1 2 3 ok 0 7; write 1 0 1 ok 0 8", false),
+        ("read 1 2 3 ok; write 1 0 1 ok", false),
+        ("write 1 1 1 ok 0 7; read 1 1 1 ok 0 7", false),
+    ] {
+        assert_eq!(
+            order::has_reversed_times(&history(text)),
+            expected,
+            "{text}"
+        );
+    }
+}

@@ -275,6 +275,10 @@ impl History {
                 "The operations of one `client` overlap, so its order was ignored; give each thread its own name.",
             ),
             (
+                order::has_reversed_times(&self.operations),
+                "The times of one `client` run backwards, and were trusted over the order of its lines; check its clock.",
+            ),
+            (
                 self.faults.last_change.is_some() && last_if_none_succeeded(writes).is_some(),
                 "No write succeeded after the last fault.",
             ),
