@@ -19,8 +19,8 @@ Examples:
   longhaul example .          # into the current directory
   longhaul example first && cd first && longhaul verify net.csv
 
-All examples in the help and the README run unchanged in this directory. Edit the files or
-replace them with your own. If a file already exists with other content, nothing is written.
+The examples in the help name these files. Edit them or replace them with your own. If a file
+already exists with other content, nothing is written.
 
 Exit code: 0 success, 2 the files could not be written.")]
 pub(super) struct ExampleArgs {

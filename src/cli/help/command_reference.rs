@@ -1,9 +1,11 @@
 //! Generates the command reference of the manual, and checks that the page is up to date.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 
 use super::{Cli, GROUPS, lay_out};
 
@@ -15,41 +17,225 @@ const UPDATE: &str = "LONGHAUL_UPDATE_DOCS";
 const INTRODUCTION: &str = "\
 # Commands
 
-`longhaul COMMAND -h` prints the common options of a command, and `--help` prints all of them. This
-page is generated from that help. [Conventions](conventions.md) lists the exit codes and environment
-variables.
+This page is generated from the help, and describes each option once. `longhaul COMMAND --help` adds
+examples, details and exit codes. [Conventions](conventions.md) lists the environment variables.
 ";
 
-fn page() -> String {
-    let mut root = lay_out(Cli::command(), false)
-        .disable_help_subcommand(true)
-        .term_width(100);
-    root.build();
-    let mut text = INTRODUCTION.to_owned();
-    for (title, common, others) in GROUPS {
-        let _ = write!(text, "\n## {title}\n");
-        for name in common.iter().chain(others) {
-            if let Some(command) = root.find_subcommand(name) {
-                add_command(&mut text, "longhaul", command);
-            }
-        }
-    }
-    text
+/// The section for shared options that have no heading in the help.
+const GENERAL: &str = "General";
+
+/// An option or a positional argument.
+struct Entry {
+    name: String,
+    heading: String,
+    /// The item of a Markdown list.
+    line: String,
 }
 
-fn add_command(text: &mut String, parent: &str, command: &Command) {
-    let name = format!("{parent} {}", command.get_name());
-    let help = command.clone().render_help().to_string();
-    let _ = write!(text, "\n### {name}\n\n```text\n");
-    for line in help.trim_end().lines() {
-        let _ = writeln!(text, "{}", line.trim_end());
-    }
-    text.push_str("```\n");
-    for subcommand in command.get_subcommands() {
-        if !subcommand.is_hide_set() {
-            add_command(text, &name, subcommand);
+impl Entry {
+    fn new(arg: &Arg) -> Self {
+        let syntax = arg.to_string();
+        let short = arg
+            .get_short()
+            .map(|short| format!("`-{short}`/"))
+            .unwrap_or_default();
+        let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+        if arg.get_action().takes_values() {
+            let values: Vec<_> = arg
+                .get_possible_values()
+                .iter()
+                .filter(|value| !value.is_hide_set() && !arg.is_hide_possible_values_set())
+                .map(|value| format!("`{}`", value.get_name()))
+                .collect();
+            if !values.is_empty() {
+                let _ = write!(help, " ({})", values.join(", "));
+            }
+            let defaults: Vec<_> = arg
+                .get_default_values()
+                .iter()
+                .map(|value| value.to_string_lossy())
+                .collect();
+            if !defaults.is_empty() && !arg.is_hide_default_value_set() {
+                let _ = write!(help, " [default: {}]", defaults.join(","));
+            }
+        }
+        Self {
+            line: format!("- {short}`{syntax}`: {}\n", escape(&help)),
+            name: arg.get_long().map_or(syntax, |long| format!("--{long}")),
+            heading: arg.get_help_heading().unwrap_or(GENERAL).to_owned(),
         }
     }
+}
+
+/// Keeps Markdown from interpreting the text outside of code spans.
+fn escape(help: &str) -> String {
+    let mut parts: Vec<_> = help
+        .split('`')
+        .map(|part| part.replace('\n', " "))
+        .collect();
+    for part in parts.iter_mut().step_by(2) {
+        *part = part
+            .replace('<', "&lt;")
+            .replace('*', "\\*")
+            .replace("--", "\\-\\-");
+    }
+    parts.join("`")
+}
+
+struct CommandSection {
+    group: &'static str,
+    name: String,
+    about: String,
+    entries: Vec<Entry>,
+}
+
+fn collect(
+    sections: &mut Vec<CommandSection>,
+    group: &'static str,
+    parent: &str,
+    command: &Command,
+) {
+    let name = format!("{parent} {}", command.get_name());
+    let entries: Vec<_> = command
+        .get_positionals()
+        .chain(command.get_arguments().filter(|arg| !arg.is_positional()))
+        .filter(|arg| {
+            !arg.is_hide_set() && arg.get_long() != Some("help") && arg.get_short() != Some('h')
+        })
+        .map(Entry::new)
+        .collect();
+    // The benchmarks are described only in their help.
+    let is_leaf = !command.has_subcommands() || command.get_name() == "bench";
+    if is_leaf || !entries.is_empty() {
+        let about = command
+            .get_about()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        sections.push(CommandSection {
+            group,
+            name: name.clone(),
+            about,
+            entries,
+        });
+    }
+    for subcommand in command
+        .get_subcommands()
+        .filter(|one| !is_leaf && !one.is_hide_set())
+    {
+        collect(sections, group, &name, subcommand);
+    }
+}
+
+/// The options that several commands have, by the heading under which they first appear.
+type SharedOptions<'a> = BTreeMap<&'a str, Vec<&'a Entry>>;
+
+/// Returns the shared options. Of those with one name, only the most common one is shared, so that
+/// the name identifies it.
+fn shared_options(sections: &[CommandSection]) -> SharedOptions<'_> {
+    let all: Vec<_> = sections
+        .iter()
+        .flat_map(|section| &section.entries)
+        .collect();
+    let mut counts = BTreeMap::<_, usize>::new();
+    for entry in &all {
+        *counts.entry(&entry.line).or_default() += 1;
+    }
+    let mut repeated: Vec<_> = all
+        .into_iter()
+        .filter(|entry| counts[&entry.line] > 1)
+        .collect();
+    repeated.sort_by_key(|entry| (&entry.name, Reverse(counts[&entry.line])));
+    repeated.dedup_by(|a, b| a.name == b.name);
+    let mut shared = SharedOptions::new();
+    for entry in repeated {
+        shared.entry(&entry.heading).or_default().push(entry);
+    }
+    shared
+}
+
+impl CommandSection {
+    fn has(&self, entry: &Entry) -> bool {
+        self.entries.iter().any(|own| own.line == entry.line)
+    }
+
+    /// Writes the section. An option of an `earlier` command is linked instead of repeated.
+    fn write(&self, text: &mut String, shared: &SharedOptions, earlier: &[Self]) {
+        let _ = writeln!(text, "\n### {}\n\n{}.\n", self.name, escape(&self.about));
+        for entry in &self.entries {
+            if shared.values().flatten().any(|one| one.line == entry.line) {
+                continue;
+            }
+            match earlier.iter().find(|other| other.has(entry)) {
+                Some(Self { name, .. }) => {
+                    let command = name.trim_start_matches("longhaul ");
+                    let _ = writeln!(
+                        text,
+                        "- `{}`: as for [`{command}`](#{})",
+                        entry.name,
+                        anchor(name)
+                    );
+                }
+                None => text.push_str(&entry.line),
+            }
+        }
+        let mut links = Vec::new();
+        for (heading, entries) in shared {
+            let names: Vec<_> = entries
+                .iter()
+                .filter(|entry| self.has(entry))
+                .map(|entry| format!("`{}`", entry.name))
+                .collect();
+            let label = match names.len() {
+                0 => continue,
+                count if count == entries.len() && count > 2 => (*heading).to_owned(),
+                _ => names.join(", "),
+            };
+            links.push(format!("[{label}](#shared-{})", anchor(heading)));
+        }
+        if !links.is_empty() {
+            let _ = writeln!(text, "- Shared: {}", links.join(", "));
+        }
+    }
+}
+
+fn anchor(heading: &str) -> String {
+    heading
+        .to_lowercase()
+        .replace(' ', "-")
+        .replace([',', '(', ')', '`'], "")
+}
+
+fn page() -> String {
+    let mut root = lay_out(Cli::command(), false).disable_help_subcommand(true);
+    root.build();
+    let mut sections = Vec::new();
+    for (group, common, others) in GROUPS {
+        for command in common
+            .iter()
+            .chain(others)
+            .filter_map(|name| root.find_subcommand(name))
+        {
+            collect(&mut sections, group, "longhaul", command);
+        }
+    }
+    let shared = shared_options(&sections);
+    let mut text = INTRODUCTION.to_owned();
+    for (index, section) in sections.iter().enumerate() {
+        let earlier = &sections[..index];
+        if earlier
+            .last()
+            .is_none_or(|last| last.group != section.group)
+        {
+            let _ = write!(text, "\n## {}\n", section.group);
+        }
+        section.write(&mut text, &shared, earlier);
+    }
+    text.push_str("\n## Shared options\n");
+    for (heading, entries) in &shared {
+        let _ = write!(text, "\n### Shared: {heading}\n\n");
+        text.extend(entries.iter().map(|entry| entry.line.as_str()));
+    }
+    text.replace("\n\n\n", "\n\n")
 }
 
 #[test]
