@@ -1,5 +1,5 @@
-//! Checks that `docs/systems/balancing.md` has a section and a correct parameter table for each
-//! policy.
+//! Checks that `docs/systems/balancing.md` has a section for each policy, and names only parameters
+//! that exist.
 
 use longhaul_policies::balance::POLICIES;
 
@@ -14,28 +14,23 @@ fn section(name: &str) -> &'static str {
     rest.split("\n##").next().unwrap()
 }
 
+/// Each code span in a policy's section is a parameter, with or without a value.
 #[test]
-fn parameter_tables_match_policies() {
+fn named_parameters_exist() {
+    let mut count = 0;
     for policy in POLICIES {
-        let rows: Vec<&str> = section(policy.name)
-            .lines()
-            .filter(|line| line.starts_with("| `"))
-            .collect();
-        let declared: Vec<String> = policy
-            .parameters
-            .iter()
-            .map(|parameter| {
-                format!(
-                    "| `{}` | {} | {} | {} |",
-                    parameter.name,
-                    parameter.default,
-                    parameter.wanted(),
-                    parameter.what
-                )
-            })
-            .collect();
-        assert_eq!(rows, declared, "{}", policy.name);
+        let prose: String = section(policy.name).split("```").step_by(2).collect();
+        for span in prose.split('`').skip(1).step_by(2) {
+            let name = span.split(':').next().unwrap();
+            assert!(
+                policy.parameters.iter().any(|known| known.name == name),
+                "{} has no parameter `{name}`",
+                policy.name
+            );
+            count += 1;
+        }
     }
+    assert!(count >= POLICIES.len(), "{count}");
 }
 
 /// The documentation must not keep a section for a policy that was removed.

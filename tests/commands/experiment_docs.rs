@@ -105,14 +105,14 @@ fn documented_plan_is_valid() {
     );
 }
 
-/// The second example in the documentation shows only the `programs:` section, without the fields
-/// common to all plans.
+/// The example in the documentation shows only the `programs:` section, without the fields common
+/// to all plans.
 #[test]
 fn documented_program_fields_are_valid() {
     let page = std::fs::read_to_string(root().join("docs/experiments/programs.md")).unwrap();
     let (fields, _) = page
         .split("```yaml\n")
-        .nth(2)
+        .nth(1)
         .unwrap()
         .split_once("```")
         .unwrap();
@@ -128,8 +128,31 @@ fn documented_program_fields_are_valid() {
     assert_eq!(plan.points.len(), 1);
 }
 
-/// For each experiment kind, `longhaul plan new` prints the plan in that kind's
-/// documentation, and the plan runs unchanged.
+/// The page of each published system shows the fields of its kind, which must be valid below the
+/// common fields of the starter plan.
+#[test]
+fn documented_fields_of_systems_are_valid() {
+    for kind in KINDS {
+        let name = kind.name();
+        if name == "programs" {
+            continue;
+        }
+        let file = format!("docs/systems/{name}.md");
+        let page = std::fs::read_to_string(root().join(&file)).unwrap();
+        let section = format!("\n{name}:\n");
+        let (head, _) = kind.template().split_once(&section).unwrap();
+        let (_, rest) = page.split_once(&section).unwrap();
+        let (fields, _) = rest.split_once("```").unwrap();
+        let fields = fields.replace("../../", &format!("{}/", root().display()));
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("plan.yaml");
+        std::fs::write(&path, format!("{head}{section}{fields}")).unwrap();
+        let plan = Plan::load(&path, read_bytes).unwrap_or_else(|error| panic!("{file}: {error}"));
+        assert_eq!(plan.name, name);
+    }
+}
+
+/// The page of each experiment kind names the command for its starter plan, which runs unchanged.
 #[test]
 fn every_experiment_kind_has_starter_plan() {
     for kind in KINDS {
@@ -142,8 +165,8 @@ fn every_experiment_kind_has_starter_plan() {
         let file = format!("docs/{part}/{name}.md");
         let page = std::fs::read_to_string(root().join(&file)).unwrap();
         assert!(
-            page.contains(&format!("```yaml\n{}```", kind.template())),
-            "{file} does not show the plan of `longhaul plan new {name}`"
+            page.contains(&format!("longhaul plan new {name}")),
+            "{file} does not mention `longhaul plan new {name}`"
         );
         let folder = tempfile::tempdir().unwrap();
         let longhaul = |command: &str| {

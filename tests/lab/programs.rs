@@ -32,14 +32,10 @@ fn processes_with(text: &str) -> usize {
 }
 
 #[test]
-fn documented_plan_measures_delay() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/experiments/programs.md");
-    let text = std::fs::read_to_string(page).unwrap();
-    let (_, rest) = text.split_once("```yaml\n").unwrap();
-    let (plan, _) = rest.split_once("```").unwrap();
+fn starter_plan_measures_delay() {
     for user in User::all() {
         let host = Host::look();
-        user.write("plan.yaml", plan);
+        user.succeed(&["plan", "new", "programs", "--output", "plan.yaml"]);
         user.succeed(&["run", "plan.yaml", "--output", "out"]);
         let out = user.folder().join("out");
         for trial in ["p0-t0-r0-s0", "p0-t0-r2-s1"] {

@@ -1,4 +1,4 @@
-//! Counts wrong verdicts on seeded samples of known distributions, for the table in the manual.
+//! Counts wrong verdicts on seeded samples of known distributions, for `verdict_calibration.txt`.
 //!
 //! Each sample meets a claim that is just true and one that is just false, and counts as wrong if
 //! either verdict is. Claims further from the true value can only be wrong less often.
@@ -376,7 +376,7 @@ fn until_decided(claim: &Claim, all: &RunResults) -> Verdict {
     }
 }
 
-/// `LONGHAUL_CALIBRATION_SAMPLES` prints a more precise table, which the manual does not have.
+/// `LONGHAUL_CALIBRATION_SAMPLES` prints a more precise table, which is not recorded.
 #[test]
 fn wrong_verdicts_stay_within_five_percent_as_the_manual_says() {
     let samples = std::env::var("LONGHAUL_CALIBRATION_SAMPLES")
@@ -409,12 +409,8 @@ fn wrong_verdicts_stay_within_five_percent_as_the_manual_says() {
     }
     println!("{table}");
     assert!(worst <= 5.0, "{worst} % of the verdicts are wrong");
-    let manual = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/experiments/reports.md"
-    ));
     assert!(
-        samples != SAMPLES || manual.expect("the manual").contains(&table),
-        "copy the table to docs/experiments/reports.md"
+        samples != SAMPLES || include_str!("verdict_calibration.txt").contains(&table),
+        "copy the table to verdict_calibration.txt"
     );
 }
