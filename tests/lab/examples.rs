@@ -1,4 +1,4 @@
-//! Runs the examples of the README, the guides and the help as they are written.
+//! Runs the examples of the README, the manual and the help as they are written.
 
 use std::fmt::Write;
 use std::fs;
@@ -89,10 +89,27 @@ struct Page {
     examples: Vec<String>,
 }
 
-/// Collects the `longhaul` commands in a document's code blocks, without their prompts.
+fn read_document(name: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).unwrap()
+}
+
+/// Collects the examples of a whole document.
 fn document(name: &str) -> Page {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
-    let text = fs::read_to_string(path).unwrap();
+    examples_in(name, &read_document(name))
+}
+
+/// Collects the examples of a document's section "First steps".
+fn first_steps(name: &str) -> Page {
+    let text = read_document(name);
+    let section = text
+        .split("\n## ")
+        .find(|section| section.starts_with("First steps\n"))
+        .unwrap_or_else(|| panic!("{name} has no section `First steps`"));
+    examples_in(name, section)
+}
+
+/// Collects the `longhaul` commands in the code blocks of `text`, without their prompts.
+fn examples_in(name: &str, text: &str) -> Page {
     let mut is_code = false;
     let mut examples = Vec::new();
     for line in text.lines() {
@@ -337,8 +354,8 @@ fn recipes_work() {
 
 #[test]
 fn guide_examples_work() {
-    let with_files = ["docs/guides/testbed.md", "docs/guides/cluster.md"].map(document);
-    let without_files = [document("docs/guides/research.md")];
+    let with_files = ["docs/testbeds/hosts.md", "docs/kubernetes/README.md"].map(first_steps);
+    let without_files = [first_steps("docs/experiments/plans.md")];
     let mut pages = with_files.iter().chain(&without_files);
     assert!(pages.all(|page| page.examples.len() > 3));
     check(&with_files, "[ -e net.csv ] || longhaul example .");
