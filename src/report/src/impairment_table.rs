@@ -3,7 +3,8 @@
 
 use std::fmt::Write;
 
-use super::heat_map::{counted, node_name, thousands};
+use super::heat_map::node_name;
+use super::number_format::{counted, thousands};
 use super::path_tables::{align, empty_table, shortest, width};
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{

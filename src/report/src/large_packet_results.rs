@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::heat_map::{counted, name_or_empty, node_name, thousands};
+use super::heat_map::{name_or_empty, node_name};
+use super::number_format::{counted, thousands};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{LargePacketResult, SendCounts};

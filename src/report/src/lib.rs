@@ -9,6 +9,7 @@ mod latex;
 pub mod link_results;
 pub mod matrix_tiles;
 pub mod measurement_rounds;
+mod number_format;
 pub mod page;
 mod palette;
 pub mod path_tables;
@@ -26,9 +27,9 @@ pub mod traffic_counts;
 pub mod unverified_properties;
 pub mod verdict_text;
 
-pub use heat_map::number;
 pub use heat_map::{HeatMap, HeatMapError, HeatMapKind};
 pub use latex::latex;
 pub use longhaul_core::host_info::{HostNoise, MachineInfo};
+pub use number_format::number;
 pub use palette::Rgb;
 pub use run_record::{MatrixProvenance, NodeBackend, ProbeQuality, RunRecord};

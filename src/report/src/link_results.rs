@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::{Value, json};
 
-use crate::heat_map::counted;
+use crate::number_format::counted;
 use crate::plot::{LinkDirection, LinkMap};
 use crate::rate_check_results::rounded;
 use longhaul_core::sanitize::OneLine;

@@ -1,7 +1,7 @@
 //! Lays out a path matrix as tiles for a screen of any size: visible cells, their text and their
 //! colours.
 
-use super::heat_map::number;
+use super::number_format::number;
 use super::palette::{Rgb, diverging, sequential};
 use longhaul_core::sanitize::short;
 use longhaul_core::topology::{NodeIndex, NodeName};

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::heat_map::{counted, node_name, number, thousands};
+use super::heat_map::node_name;
+use super::number_format::{counted, number, thousands};
 use super::path_tables::{is_known, missing_lines};
 use super::result_files::{DelayErrorStatistics, missing_words};
 use super::traffic_counts::{NodeTraffic, traffic_line};

@@ -4,7 +4,8 @@ use comfy_table::{
     CellAlignment, ContentArrangement, ContentLineStyle, LineStyle, Table, TableStyle,
 };
 
-use super::heat_map::{node_name, number, thousands};
+use super::heat_map::node_name;
+use super::number_format::{number, thousands};
 use longhaul_core::sanitize::{OneLine, short};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Deviation, Span};

@@ -1,7 +1,8 @@
 //! Renders a heat map for a terminal: numbers in coloured cells if they fit, otherwise colours or
 //! digits only.
 
-use super::heat_map::{Cell, ColourScale, HeatMap, HeatMapKind, number, thousands};
+use super::heat_map::{Cell, ColourScale, HeatMap, HeatMapKind};
+use super::number_format::{number, thousands};
 use super::palette::Rgb;
 use longhaul_core::sanitize::short;
 

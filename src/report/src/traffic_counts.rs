@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::heat_map::thousands;
+use super::number_format::thousands;
 use longhaul_core::sanitize::OneLine;
 
 /// The traffic of one node, including the probes.

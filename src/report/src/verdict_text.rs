@@ -1,6 +1,6 @@
 //! Formats a run's verdict in one line, and the reasons why paths do not pass.
 
-use super::heat_map::{counted, thousands};
+use super::number_format::{counted, thousands};
 use super::path_tables::{span_millis, tolerance_text};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::units::Span;

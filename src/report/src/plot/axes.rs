@@ -3,7 +3,7 @@
 use super::heading::MARGIN;
 use super::svg::{AXIS, AXIS_SIZE, FAINT, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{width, wrap};
-use crate::heat_map::{number, ticks};
+use crate::number_format::{number, ticks};
 
 /// An axis with its title, range and scale.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::axes::{Axis, AxisScale};
 use super::lines::{Line, LineChart, LinePoint, lines};
-use crate::heat_map::{counted, number, thousands};
+use crate::number_format::{counted, number, thousands};
 use longhaul_core::percentiles::nearest_rank_of_share;
 use longhaul_core::units::Deviation;
 use longhaul_measure::{ComparisonBasis, DelayComparison, ProbeSample};

@@ -8,7 +8,7 @@ use super::legend::{Legend, LegendSymbol, SCALE_HEIGHT, areas, draw_scale};
 use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{cut, cut_path, width};
 use crate::Rgb;
-use crate::heat_map::number;
+use crate::number_format::number;
 use crate::palette::{category, sequential};
 
 const CELL: (f64, f64) = (54.0, 32.0);

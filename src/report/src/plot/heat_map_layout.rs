@@ -5,7 +5,8 @@ use super::heading::{Heading, MARGIN};
 use super::legend::{Legend, LegendSymbol};
 use super::svg::{AXIS_SIZE, Point, TICK_SIZE};
 use super::text_layout::{cut, width};
-use crate::heat_map::{ColourScale, HeatMap, HeatMapKind, counted, number, thousands, ticks};
+use crate::heat_map::{ColourScale, HeatMap, HeatMapKind};
+use crate::number_format::{counted, number, thousands, ticks};
 
 /// Target side length of the plot.
 const SIDE: f64 = 660.0;

@@ -6,7 +6,7 @@ use super::heading::{Heading, MARGIN};
 use super::legend::{SCALE_HEIGHT, draw_scale};
 use super::svg::{AXIS, AXIS_SIZE, EscapedXml, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{cut, width};
-use crate::heat_map::number;
+use crate::number_format::number;
 use crate::palette::sequential;
 
 const BAR: f64 = 26.0;

@@ -11,7 +11,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::heat_map::{counted, thousands};
+use super::number_format::{counted, thousands};
 use super::path_tables::{align, empty_table};
 use super::result_files::json;
 pub use dry_run::{plan_details, plan_json};

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::SwitchSummary;
 use super::judge::{LabelledProbe, StepResult};
-use crate::heat_map::{counted, number, thousands};
+use crate::number_format::{counted, number, thousands};
 use crate::path_tables::{align, empty_table};
 use crate::result_files::{DelayErrorStatistics, csv_field, sample_fields};
 use longhaul_core::topology::NodeName;

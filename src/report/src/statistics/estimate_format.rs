@@ -2,7 +2,7 @@
 //! terminals.
 
 use super::MeanEstimate;
-use crate::heat_map::number;
+use crate::number_format::number;
 
 /// The format of an estimate and its interval.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -6,7 +6,7 @@
 
 use super::MeanEstimate;
 use super::student_t::factor;
-use crate::heat_map::number;
+use crate::number_format::number;
 
 /// The ratio of the means of two non-negative quantities.
 #[derive(Debug, Clone, Copy, PartialEq)]
