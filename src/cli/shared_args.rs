@@ -13,7 +13,7 @@ use longhaul_console::backend_option::BackendArgs;
 use super::matrix::MatrixSource;
 use longhaul_core::limited_reader;
 use longhaul_core::program::time;
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_formats::Quantity;
 use longhaul_formats::internal::{SheetChoice, read_table_file};

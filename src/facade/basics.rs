@@ -63,17 +63,17 @@ pub mod program {
 
 #[doc(hidden)]
 pub mod sheet {
-    pub use longhaul_core::sheet::{
+    pub use longhaul_core::text_decoding::TextDecodeError as TextProblem;
+    pub use longhaul_sheet::{
         ColumnHeader as Column, ColumnMeaning as Field, DecimalMark, DelayKind as Way,
         DirectiveKey as Key, HeaderRow as Columns, NodeNameIndex as Roster,
         NumberFormatDetector as Numbers, Row, Rows, Sheet, SheetError,
-        SheetErrorKind as SheetProblem, SheetNote as Note, TextDecodeError as TextProblem,
-        is_formula_error, is_nothing, is_number, node_name, quoted, rows_by_corner, stated_unit,
-        trimmed, way_of,
+        SheetErrorKind as SheetProblem, SheetNote as Note, is_formula_error, is_nothing, is_number,
+        node_name, quoted, rows_by_corner, stated_unit, trimmed, way_of,
     };
 
     pub mod text {
-        pub use longhaul_core::sheet::text_decoding::{
+        pub use longhaul_core::text_decoding::{
             HEAD_BYTES, TextDecodeError as TextProblem, collect, decode, describe_io,
         };
     }

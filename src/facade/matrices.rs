@@ -19,7 +19,7 @@ pub mod matrix {
         pub use longhaul_matrix::compare::{CompareError, Difference, PathDifference};
     }
 
-    /// Reads delay matrices from CSV in any form that [`sheet`](longhaul_core::sheet) accepts. Node
+    /// Reads delay matrices from CSV in any form that [`longhaul_sheet`] accepts. Node
     /// names and metadata lines (`# unit: ms`) are optional.
     pub mod csv {
         pub use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};

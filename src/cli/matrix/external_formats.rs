@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use longhaul_core::limited_reader::LimitedReader;
-use longhaul_core::sheet::TextDecodeError;
+use longhaul_core::text_decoding::TextDecodeError;
 use longhaul_core::topology::NodeName;
 use longhaul_formats::{
     AddressList, DelayUnit, FormatReader, NAMED_FORMATS, NamedFormat, PingLog, Problem, ReadError,

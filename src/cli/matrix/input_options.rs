@@ -9,8 +9,7 @@ use super::input_notes::{noted, print_note};
 use super::worksheet_option::SheetArg;
 use crate::cli::output_formatting::stem;
 use longhaul_core::file_kind::FileKind;
-use longhaul_core::sheet::Sheet;
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::decode;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_formats::{
     Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table,
@@ -20,6 +19,7 @@ use longhaul_network::intended::{
     ImpairmentTableFiles, IntendedNetwork, LookupNode, NetworkLoadError, is_impairment_file,
 };
 use longhaul_network::timeline::{Trace, is_trace, parse_trace_with};
+use longhaul_sheet::Sheet;
 
 /// The built-in example matrix.
 const EXAMPLE: &str = include_str!("../../../matrices/trade.csv");

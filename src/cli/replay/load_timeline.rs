@@ -12,7 +12,7 @@ use crate::cli::matrix::{SplitRtt, noted, print_note};
 use crate::cli::output_formatting::stem;
 use crate::cli::shared_args::LinkSharingArgs;
 use longhaul_core::file_kind::FileKind;
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_formats::internal::LinkGraph;

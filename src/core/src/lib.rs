@@ -37,10 +37,10 @@ pub mod random;
 #[doc(hidden)]
 pub mod routing;
 pub mod sanitize;
-pub mod sheet;
 pub mod shell_quoting;
 pub mod storage;
 pub mod terminal;
+pub mod text_decoding;
 pub mod topology;
 pub mod units;
 pub mod yaml;

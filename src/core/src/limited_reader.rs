@@ -5,8 +5,7 @@ use std::io::{self, Read, StdinLock};
 use std::os::fd::AsFd;
 use std::path::Path;
 
-use crate::sheet::TextDecodeError;
-use crate::sheet::text_decoding::collect;
+use crate::text_decoding::{TextDecodeError, collect};
 
 /// Maximum number of bytes read from a pipe, socket or device, which may never end.
 pub const MAX_STREAM_BYTES: u64 = 32 << 20;

@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use std::sync::OnceLock;
 
 use crate::sanitize::{elide_long_words, excerpt};
-use crate::sheet::TextDecodeError;
 use crate::terminal;
+use crate::text_decoding::TextDecodeError;
 use crate::units::{Span, UnitError, write_moment};
 
 static VERSION: OnceLock<&'static str> = OnceLock::new();

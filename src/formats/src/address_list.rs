@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use super::error::{Place, Problem, ReadError};
-use longhaul_core::sheet::{ColumnMeaning, HeaderRow, Sheet};
 use longhaul_core::topology::{NameError, NodeName};
+use longhaul_sheet::{ColumnMeaning, HeaderRow, Sheet};
 
 /// A list of node names and their addresses. A name may have several addresses, but an address has
 /// only one name.

@@ -5,11 +5,12 @@ use std::error::Error;
 use super::generate::GenerateError;
 pub use super::location::{Kind, Place};
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::sheet::{Row, Sheet, SheetError, SheetErrorKind, TextDecodeError};
+use longhaul_core::text_decoding::TextDecodeError;
 use longhaul_core::topology::{NameError, NodeName};
 use longhaul_core::units::{Delay, Rtt, UnitError};
 use longhaul_core::units::{DelayUnit, UnknownUnit};
 use longhaul_matrix::{MAX_DELAY, MAX_NODES, MatrixError};
+use longhaul_sheet::{Row, Sheet, SheetError, SheetErrorKind};
 
 /// An error reading a delay matrix from a file.
 #[derive(Debug, thiserror::Error)]

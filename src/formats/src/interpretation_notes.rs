@@ -2,9 +2,9 @@
 //! wording is the same for every format.
 
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Row, Sheet};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_matrix::DelayMatrix;
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, Row, Sheet};
 
 /// Maximum number of items listed in a message.
 const MAX_LISTED: usize = 5;

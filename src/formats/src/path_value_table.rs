@@ -11,13 +11,13 @@ use super::csv::orientation::Orientation;
 use super::error::{Place, Problem, ReadError};
 use super::read_options::RowEnds;
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{
-    ColumnHeader, ColumnMeaning, DirectiveKey, NumberFormatDetector, Row, Sheet, SheetErrorKind,
-    SheetNote, stated_unit,
-};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{DeclaredUnit, Probability, Rate, Span, UnitError, scaled_decimal};
 use longhaul_matrix::{MAX_NODES, MatrixError};
+use longhaul_sheet::{
+    ColumnHeader, ColumnMeaning, DirectiveKey, NumberFormatDetector, Row, Sheet, SheetErrorKind,
+    SheetNote, stated_unit,
+};
 
 /// Value of a cell of a [`Grid`].
 pub trait Quantity: Sized + Copy + PartialEq + FromStr<Err = UnitError> + fmt::Display {

@@ -15,7 +15,7 @@ use super::topology::is_containerlab;
 use super::workbook::{self, SheetChoice, WorkbookProblem};
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
-use longhaul_core::sheet::text_decoding;
+use longhaul_core::text_decoding;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
 
 /// Maximum file size: 24 characters for each cell of the largest matrix, plus its names.

@@ -14,12 +14,12 @@ use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat};
 use super::read_options::ReadOptions;
 use super::{interpretation_notes, json_detection};
-use longhaul_core::sheet::{
-    NumberFormatDetector, Row, Sheet, SheetErrorKind, is_missing_value, text_decoding,
-};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError, Metadata, half};
+use longhaul_sheet::{
+    NumberFormatDetector, Row, Sheet, SheetErrorKind, is_missing_value, text_decoding,
+};
 
 pub(super) const FORMAT: NamedFormat = NamedFormat {
     name: "table",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_dataplane::workload::load::{RequestTrace, TraceError};

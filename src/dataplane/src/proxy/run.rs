@@ -28,8 +28,7 @@ use super::shared_state::{ProxyState, RoutingTable};
 use super::watch::watch;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, ShutdownSender};
 use longhaul_core::limited_reader;
-use longhaul_core::sheet::TextDecodeError;
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_core::units::{Moment, Span};
 
 /// Interval for closing idle connections and flushing the access log.

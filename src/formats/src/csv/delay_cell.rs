@@ -3,10 +3,10 @@
 
 use crate::error::{Kind, Problem, max_rtt};
 pub(crate) use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{NumberFormatDetector, is_missing_value, trimmed};
 use longhaul_core::units::DelayUnit;
 use longhaul_core::units::{Delay, UnitError, scaled_decimal};
 use longhaul_matrix::MAX_DELAY;
+use longhaul_sheet::{NumberFormatDetector, is_missing_value, trimmed};
 
 /// Parses `text` into nanoseconds using the default number format. A unit in the text overrides
 /// `unit`.

@@ -8,10 +8,10 @@ use super::name_layout::NameLayout;
 use super::value_declarations::{ValueDeclarations, ValueFormat};
 use crate::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use crate::read_options::ReadOptions;
-use longhaul_core::sheet::{NumberFormatDetector, Row, Sheet, is_missing_value, node_name};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{MAX_NODES, MatrixError, half};
+use longhaul_sheet::{NumberFormatDetector, Row, Sheet, is_missing_value, node_name};
 
 #[derive(Debug, thiserror::Error)]
 #[error(

@@ -1,7 +1,7 @@
 //! Parses the metadata keys in `#` comment lines: unit, kind, source and date.
 
 use crate::error::{Kind, Problem};
-use longhaul_core::sheet::{DelayKind, way_of};
+use longhaul_sheet::{DelayKind, way_of};
 
 /// Parses a `source:` or `date:` comment into key and value, trimming the trailing separators that
 /// spreadsheets add.

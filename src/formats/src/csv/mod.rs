@@ -1,4 +1,4 @@
-//! Reads delay matrices from CSV in any form that [`sheet`](longhaul_core::sheet) accepts. Node
+//! Reads delay matrices from CSV in any form that [`longhaul_sheet`] accepts. Node
 //! names and metadata lines (`# unit: ms`) are optional.
 
 pub(crate) mod delay_cell;
@@ -16,9 +16,9 @@ use super::error::{Place, ReadError};
 use super::generate::{is_list, read_list};
 use super::imported_network::{ImportScope, ImportedNetwork};
 use super::read_options::ReadOptions;
-use longhaul_core::sheet::Sheet;
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
+use longhaul_sheet::Sheet;
 use value_declarations::ValueDeclarations;
 
 /// Parses a CSV matrix, or a list with one line per node pair that covers all pairs. `file` is the

@@ -1,7 +1,7 @@
 //! Infers from the first rows where a CSV matrix has its node names.
 
 use crate::error::Problem;
-use longhaul_core::sheet::{Row, Sheet, is_missing_value};
+use longhaul_sheet::{Row, Sheet, is_missing_value};
 
 /// The position of the node names in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -154,7 +154,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::csv::delay_cell::looks_like_number;
-    use longhaul_core::sheet::Sheet;
+    use longhaul_sheet::Sheet;
 
     #[test]
     fn detects_position_of_node_names() {

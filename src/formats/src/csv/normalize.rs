@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::delay_cell::looks_like_number;
 use crate::interpretation_notes;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Row, Sheet, SheetNote, is_missing_value};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, Row, Sheet, SheetNote, is_missing_value};
 
 /// Moves the row names to the first column and drops comment columns. Returns the sheet and notes
 /// on how it was interpreted.

@@ -3,9 +3,9 @@
 use crate::error::Problem;
 use crate::read_options::RowEnds;
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{ColumnMeaning, rows_by_corner};
 use longhaul_matrix::DelayMatrix;
 use longhaul_matrix::statistics::asymmetry;
+use longhaul_sheet::{ColumnMeaning, rows_by_corner};
 
 /// What a file declares about whether its rows are senders or receivers.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]

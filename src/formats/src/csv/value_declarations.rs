@@ -7,12 +7,12 @@ use crate::error::SheetErrorExt;
 use crate::error::{Kind, Place, Problem, ReadError};
 use crate::read_options::ReadOptions;
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{
+use longhaul_core::units::DelayUnit;
+use longhaul_matrix::Metadata;
+use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DelayKind, DirectiveKey, HeaderRow, Row, Sheet, SheetErrorKind,
     SheetNote,
 };
-use longhaul_core::units::DelayUnit;
-use longhaul_matrix::Metadata;
 
 /// What a file declares about its values, such as their unit and whether they are round trips.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use super::metadata_comments::key_and_value;
 use longhaul_core::csv_escape::escape_formula;
-use longhaul_core::sheet::{SheetNote, quoted};
 use longhaul_core::units::DelayUnit;
 use longhaul_matrix::{DelayMatrix, Metadata};
+use longhaul_sheet::{SheetNote, quoted};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Delimiter {

@@ -8,13 +8,13 @@ use rand_chacha::ChaCha8Rng;
 use super::{GenerateError, GeneratorStream, rng, unit_interval};
 use crate::csv::delay_cell::excerpt;
 use crate::{Problem, ReadError};
-use longhaul_core::sheet::{
-    ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, NodeNameIndex, NumberFormatDetector, Row,
-    Sheet, SheetErrorKind, is_missing_value, is_number,
-};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::DelayMatrix;
+use longhaul_sheet::{
+    ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, NodeNameIndex, NumberFormatDetector, Row,
+    Sheet, SheetErrorKind, is_missing_value, is_number,
+};
 
 const EARTH_RADIUS_KM: f64 = 6_371.0;
 

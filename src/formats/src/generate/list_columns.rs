@@ -8,11 +8,11 @@ use crate::csv::value_declarations::ValueDeclarations;
 use crate::error::{FormatProblem, SheetErrorExt};
 use crate::graph::is_zero;
 use crate::{Place, Problem, ReadError, ReadOptions, interpretation_notes};
-use longhaul_core::sheet::{
+use longhaul_core::units::{DeclaredUnit, DelayUnit};
+use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DelayKind, DirectiveKey, HeaderRow, Row, Sheet, SheetErrorKind,
     SheetNote, is_missing_value, is_number, stated_unit, way_of,
 };
-use longhaul_core::units::{DeclaredUnit, DelayUnit};
 
 /// Headers of columns whose cells say which quantity a row measures.
 const QUANTITIES: [&str; 8] = [

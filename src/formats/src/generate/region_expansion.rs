@@ -4,10 +4,10 @@
 use super::GenerateError;
 use crate::error::SheetErrorExt;
 use crate::{Problem, ReadError, RegionTable, interpretation_notes};
-use longhaul_core::sheet::{ColumnMeaning, HeaderRow, NodeNameIndex, Row, Sheet};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
+use longhaul_sheet::{ColumnMeaning, HeaderRow, NodeNameIndex, Row, Sheet};
 
 /// An assignment of nodes to the regions of a delay table. Each path gets the delay between its
 /// endpoints' regions.

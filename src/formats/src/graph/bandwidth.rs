@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, HashMap};
 use crate::csv::delay_cell::excerpt;
 use crate::interpretation_notes::first_few;
 use crate::path_value_table::Quantity;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
 use longhaul_core::units::{DeclaredUnit, Rate};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
 
 /// Units of Shadow that longhaul's own files do not have, in bits per second.
 const SHADOW_UNITS: [(&str, u64); 5] = [

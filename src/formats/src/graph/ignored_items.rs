@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::EdgeAttributeKind;
 use super::bandwidth::is_bandwidth;
 use crate::csv::delay_cell::excerpt;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning};
 
 /// Edge attribute names, in lowercase, that are never reported as ignored because they are either
 /// parsed or purely descriptive.

@@ -11,9 +11,9 @@ use crate::imported_network::ImportScope;
 use crate::interpretation_notes::counted;
 use crate::path_value_table::Quantity;
 use crate::read_options::ReadOptions;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
 use longhaul_core::units::{DeclaredUnit, Delay, DelayUnit, Probability};
 use longhaul_matrix::Metadata;
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LatencyKey {

@@ -10,10 +10,10 @@ use crate::error::Problem;
 use crate::graph::{EdgeAttributeKind, LatencyKey, LatencyParser};
 use crate::interpretation_notes;
 use longhaul_core::percentiles::median_ns;
-use longhaul_core::sheet::is_missing_value;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError};
+use longhaul_sheet::is_missing_value;
 
 /// The delay samples collected for each path, and the nodes in order of first appearance.
 #[derive(Default)]

@@ -7,8 +7,8 @@ use super::parse_values;
 use crate::error::{FormatProblem, Place, Problem, ReadError};
 use crate::json_detection::is_json;
 use crate::workbook::decimal;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote, is_number};
 use longhaul_core::units::{DeclaredUnit, DelayUnit};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote, is_number};
 
 /// Maximum number of distinct keys across all records. Each key adds a cell to every row.
 pub const MAX_KEYS: usize = 256;

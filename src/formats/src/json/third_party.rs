@@ -16,9 +16,9 @@ use crate::graph::{self, LatencyKey, LatencyParser};
 use crate::imported_network::{ImportScope, ImportedNetwork};
 use crate::interpretation_notes;
 use crate::read_options::{ReadOptions, RowEnds};
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, SheetNote, is_missing_value};
 use longhaul_matrix::DelayMatrix;
 use longhaul_matrix::statistics::asymmetry;
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, SheetNote, is_missing_value};
 
 fn nodes_and_links(json: &OrderedJson) -> Option<(&OrderedJson, &OrderedJson)> {
     let links = json.get("links").or_else(|| json.get("edges"));

@@ -8,8 +8,8 @@ use super::ordered_value::OrderedJson;
 use crate::csv::delay_cell::excerpt;
 use crate::error::Problem;
 use crate::graph::{EdgeAttributeKind, LatencyKey, LatencyParser};
-use longhaul_core::sheet::{ColumnHeader, DelayKind, DirectiveKey, SheetNote, stated_unit, way_of};
 use longhaul_core::units::{DeclaredUnit, DelayUnit, UnknownUnit};
+use longhaul_sheet::{ColumnHeader, DelayKind, DirectiveKey, SheetNote, stated_unit, way_of};
 
 /// Keys whose string values are free-text descriptions, which are interpreted like a table's title.
 const TITLES: [&str; 7] = [

@@ -14,7 +14,7 @@ use super::interpretation_notes::drop_jitter;
 use super::ping::terminal_cleanup;
 use super::read_options::ReadOptions;
 use longhaul_core::percentiles::median_ns;
-use longhaul_core::sheet::text_decoding;
+use longhaul_core::text_decoding;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, DelayUnit};
 use longhaul_matrix::{DelayMatrix, MAX_NODES};

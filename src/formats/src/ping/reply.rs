@@ -10,7 +10,7 @@ use super::PingProblem;
 use crate::address_list::parse_address;
 use crate::csv::delay_cell;
 use crate::error::{Kind, Problem};
-use longhaul_core::sheet::text_decoding;
+use longhaul_core::text_decoding;
 use longhaul_core::units::{DelayUnit, Rtt};
 
 /// Spellings of the unit "milliseconds" in the translations of iputils and Windows.

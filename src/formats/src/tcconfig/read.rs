@@ -17,7 +17,7 @@ use crate::graph::short_unit;
 use crate::interpretation_notes::counted;
 use crate::json::{OrderedJson, next_string};
 use crate::{DelayUnit, ReadOptions};
-use longhaul_core::sheet::text_decoding;
+use longhaul_core::text_decoding;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;

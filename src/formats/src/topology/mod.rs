@@ -21,7 +21,7 @@ use super::imported_network::{ImportScope, ImportedNetwork, NonDelayImpairments}
 use super::interpretation_notes::{drop_rates, is_quantity};
 use super::read_options::ReadOptions;
 use super::routes::{self, DirectedLink, LinkGraph, Routes, Routing};
-use longhaul_core::sheet::text_decoding;
+use longhaul_core::text_decoding;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Probability, Span};
 use longhaul_matrix::{DelayMatrix, Metadata};

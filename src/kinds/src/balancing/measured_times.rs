@@ -8,7 +8,6 @@ use super::BalancingScenario;
 use super::scenario_description::SERVICE_TIME;
 use crate::shared_plan_fields::{MeasuredTimesDocument, bounded};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote};
 use longhaul_core::units::Span;
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::{
@@ -19,6 +18,7 @@ use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput, Tr
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
 use longhaul_matrix::DelayMatrix;
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote};
 use longhaul_sim::unit_interval;
 
 const MAX_TIME: Span = Span::from_secs(60);

@@ -4,11 +4,11 @@ use super::QueueError;
 use crate::timeline::trace_error::{counting, location};
 use crate::timeline::{self as engine, TimeOffsetError, TimelineError};
 use longhaul_core::sanitize::{OneLine, excerpt};
-use longhaul_core::sheet::{SheetError, SheetErrorKind};
 use longhaul_core::units::{Rate, UnitError};
 use longhaul_formats::UnknownUnit;
 use longhaul_matrix::MAX_DELAY;
 use longhaul_shaping::ImpairmentError;
+use longhaul_sheet::{SheetError, SheetErrorKind};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{file}{}: {}", location(*.line, *.column), OneLine(.problem))]

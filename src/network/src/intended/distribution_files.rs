@@ -7,11 +7,11 @@ use super::display_name;
 use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
 use super::rule_field_types::{DistributionFile, DistributionSpec, FlowSpread};
 use super::rule_fields::Rule;
-use longhaul_core::sheet::SheetNote;
 use longhaul_core::units::{Delay, Span, scaled_decimal};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::{DelayUnit, ReadError};
 use longhaul_shaping::{CustomQuantileTable, Distribution, FlowDelaySpread};
+use longhaul_sheet::SheetNote;
 
 /// The parsed distribution files.
 #[derive(Debug, Default)]

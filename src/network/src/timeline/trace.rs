@@ -26,11 +26,11 @@ use super::timestamp::Timestamp;
 use super::trace_error::{TraceError, TraceErrorKind};
 use crate::intended::RateOrNone;
 use line_parser::TraceReader;
-use longhaul_core::sheet::Sheet;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 use longhaul_formats::RttSplit;
 use longhaul_shaping::{DeliveryTimes, Impairment, QueueConfig};
+use longhaul_sheet::Sheet;
 pub(super) use shared_links::LinkTraceLine;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

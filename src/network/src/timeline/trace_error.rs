@@ -3,11 +3,11 @@
 use super::{TimeOffsetError, TimelineError};
 use crate::intended::ImpairmentFileErrorKind;
 use longhaul_core::sanitize::{OneLine, excerpt};
-use longhaul_core::sheet::{SheetError, SheetErrorKind};
 use longhaul_core::units::UnitError;
 use longhaul_formats::UnknownUnit;
 use longhaul_matrix::MAX_DELAY;
 use longhaul_shaping::{ImpairmentError, QueueError};
+use longhaul_sheet::{SheetError, SheetErrorKind};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{file}{}: {}", location(*.line, *.column), OneLine(.problem))]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use longhaul_core::csv_escape::{escape_formula, unescape_formula};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{Row, Sheet, is_missing_value, quoted};
+use longhaul_sheet::{Row, Sheet, is_missing_value, quoted};
 
 use super::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::Sheet;
 use longhaul_core::yaml;
+use longhaul_sheet::Sheet;
 
 use super::workload_graph::sum;
 use super::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};

@@ -4,10 +4,8 @@
 use std::sync::Arc;
 
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{
-    ColumnHeader, ColumnMeaning, HeaderRow, Row, Sheet, SheetErrorKind, quoted,
-};
 use longhaul_core::units::{DelayUnit, Moment, Span, scaled_decimal};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning, HeaderRow, Row, Sheet, SheetErrorKind, quoted};
 
 use super::{RequestSchedule, ScheduledRequest};
 

@@ -19,9 +19,9 @@ use crate::csv::delay_cell::{self, excerpt};
 use crate::error::Kind;
 use crate::graph::{LineEnds, parse_xml};
 use crate::interpretation_notes::counted;
-use longhaul_core::sheet::NumberFormatDetector;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, DelayUnit, Probability, Rate, Span, scaled_decimal};
+use longhaul_sheet::NumberFormatDetector;
 
 /// The root element of a topology.
 const ROOT: &str = "experiment";

@@ -9,7 +9,7 @@ use super::number_format::NumberFormat;
 use super::sheet_scanner::SheetScan;
 use super::{MAX_CELLS, MAX_UNPACKED, WorkbookProblem, decimal, malformed};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{ColumnHeader, ColumnMeaning};
+use longhaul_sheet::{ColumnHeader, ColumnMeaning};
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum CellType {

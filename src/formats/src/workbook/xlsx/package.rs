@@ -152,7 +152,7 @@ fn read_part(
     part.take(MAX_INDEX_BYTES)
         .read_to_end(&mut bytes)
         .map_err(malformed)?;
-    let text = longhaul_core::sheet::text_decoding::decode(&bytes).map_err(malformed)?;
+    let text = longhaul_core::text_decoding::decode(&bytes).map_err(malformed)?;
     Ok(Some(text.into_owned()))
 }
 

@@ -3,12 +3,12 @@
 use super::super::trace_error::{TraceError, TraceErrorKind};
 use super::impairment_columns::ImpairmentColumns;
 use super::link_columns::{self, LinkColumns};
-use longhaul_core::sheet::{
+use longhaul_core::units::DelayUnit;
+use longhaul_formats::RttSplit;
+use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DelayKind, DirectiveKey, HeaderRow, Row, Sheet, SheetErrorKind,
     SheetNote, way_of,
 };
-use longhaul_core::units::DelayUnit;
-use longhaul_formats::RttSplit;
 
 /// The columns of lines that set a path. The first three are required.
 pub(super) const FIELDS: [ColumnMeaning; 7] = [

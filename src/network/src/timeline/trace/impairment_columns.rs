@@ -1,9 +1,7 @@
 //! Parses trace columns that set additional impairment fields, such as `duplicate` or
 //! `burstLength`.
 
-use longhaul_core::sheet::{
-    HeaderRow, NumberFormatDetector, Row, SheetErrorKind, is_missing_value,
-};
+use longhaul_sheet::{HeaderRow, NumberFormatDetector, Row, SheetErrorKind, is_missing_value};
 
 use super::super::trace_error::TraceErrorKind;
 use super::link_columns::CellError;

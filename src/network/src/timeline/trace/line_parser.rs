@@ -19,14 +19,14 @@ use super::path_values::is_gap;
 use super::{LinkTraceLine, NodeEntry, PathLine, PathValues, TraceLine, TraceTarget};
 use crate::intended::{LinkState, PathRule, RateOrNone};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{
-    ColumnHeader, ColumnMeaning, DirectiveKey, NodeNameIndex, NumberFormatDetector, Row, Sheet,
-    SheetErrorKind, SheetNote, is_missing_value,
-};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{self, DeclaredUnit, DelayUnit, Span};
 use longhaul_formats::RttSplit;
 use longhaul_formats::internal::unused_columns;
+use longhaul_sheet::{
+    ColumnHeader, ColumnMeaning, DirectiveKey, NodeNameIndex, NumberFormatDetector, Row, Sheet,
+    SheetErrorKind, SheetNote, is_missing_value,
+};
 
 /// The number of [`FIELDS`] whose cells a line of a path cannot leave out.
 const REQUIRED_CELLS: usize = 4;

@@ -1,8 +1,8 @@
 //! The columns of a trace for links and queues: `node`, `up`, `down`, `queue`, `link` and `state`.
 
-use longhaul_core::sheet::{HeaderRow, NumberFormatDetector, Row, SheetErrorKind};
 use longhaul_core::units::{DeclaredUnit, Rate};
 use longhaul_formats::Quantity;
+use longhaul_sheet::{HeaderRow, NumberFormatDetector, Row, SheetErrorKind};
 
 use super::super::trace_error::TraceErrorKind;
 use super::path_values::{is_gap, is_zero, without_zero_fraction};

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{NodeEntry, TraceEntry};
 use crate::intended::{PathRule, RateOrNone};
-use longhaul_core::sheet::is_missing_value;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_shaping::{Impairment, QueueConfig};
+use longhaul_sheet::is_missing_value;
 
 /// The values of a path or link from one instant on. The base supplies those that are `None`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

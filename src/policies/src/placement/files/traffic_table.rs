@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use super::LocatedError;
 use crate::placement::problem::{Edge, Service};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::sheet::{
-    ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, Row, Sheet, SheetError, SheetErrorKind,
-    SheetNote, is_missing_value, is_number, stated_unit, text_decoding,
-};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{DeclaredUnit, scaled_decimal};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::Place;
 use longhaul_formats::internal::{parse_records, unused_columns};
+use longhaul_sheet::{
+    ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, Row, Sheet, SheetError, SheetErrorKind,
+    SheetNote, is_missing_value, is_number, stated_unit, text_decoding,
+};
 
 /// Fields of a proxy's traffic records that hold request counts and total time rather than bytes.
 const PROXY_COUNTERS: [&str; 3] = ["failed", "good", "timeNs"];

@@ -4,10 +4,10 @@ use super::TraceReader;
 use crate::timeline::timestamp::Timestamp;
 use crate::timeline::trace::path_values::is_zero;
 use crate::timeline::trace_error::TraceErrorKind;
-use longhaul_core::sheet::{ColumnMeaning, Row};
 use longhaul_core::units::{DeclaredUnit, DelayUnit, Span, scaled_decimal};
 use longhaul_formats::Quantity;
 use longhaul_matrix::MAX_DELAY;
+use longhaul_sheet::{ColumnMeaning, Row};
 
 impl TraceReader<'_> {
     pub(super) fn when(&self, row: &Row) -> Result<Timestamp, TraceErrorKind> {

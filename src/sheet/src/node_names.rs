@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use super::error::SheetErrorKind;
 use super::is_formula_error;
-use crate::sanitize::excerpt;
-use crate::topology::{NodeIndex, NodeName};
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::topology::{NodeIndex, NodeName};
 
 pub fn node_name(cell: &str) -> Result<NodeName, SheetErrorKind> {
     if is_formula_error(cell) {

@@ -4,8 +4,8 @@
 use super::error::SheetErrorKind;
 use super::header_keywords::{self, DelayKind};
 use super::words::{is_country, lower, without_brackets, words};
-use crate::sanitize::excerpt;
-use crate::units::{DeclaredUnit, DelayUnit};
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::units::{DeclaredUnit, DelayUnit};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ColumnMeaning {
@@ -53,7 +53,7 @@ const DEGREES: [&str; 10] = [
     "deg", "degree", "degrees", "decimal", "dd", "wgs84", "n", "e", "x", "y",
 ];
 
-pub(super) fn is_other_unit(word: &str) -> bool {
+pub(crate) fn is_other_unit(word: &str) -> bool {
     let word = word.to_lowercase();
     header_keywords::phrases(OTHER_UNITS).any(|unit| unit == word)
 }
@@ -98,7 +98,7 @@ impl ColumnMeaning {
     }
 
     /// Returns `true` if the field is a one-way delay or a round-trip time.
-    pub(super) fn is_delay(self) -> bool {
+    pub(crate) fn is_delay(self) -> bool {
         matches!(self, Self::Delay | Self::Rtt)
     }
 

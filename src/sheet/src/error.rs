@@ -1,9 +1,9 @@
 //! [`SheetError`]: a table parsing error and its location.
 
-use super::text_decoding::TextDecodeError;
-use crate::sanitize::OneLine;
-use crate::topology::NameError;
-use crate::units::UnknownUnit;
+use longhaul_core::sanitize::OneLine;
+use longhaul_core::text_decoding::TextDecodeError;
+use longhaul_core::topology::NameError;
+use longhaul_core::units::UnknownUnit;
 
 /// An error in a table, with its location.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! [`Separator`]: detects a sheet's field separator from its first lines.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Separator {
+pub(crate) enum Separator {
     Sign(u8),
     /// Any run of whitespace.
     Blanks,
@@ -12,7 +12,7 @@ impl Separator {
     /// mislead the detection.
     ///
     /// Tabs and semicolons take precedence over commas, which may also occur within fields.
-    pub(super) fn detect(lines: &[&str]) -> Self {
+    pub(crate) fn detect(lines: &[&str]) -> Self {
         let unquoted: Vec<String> = lines
             .iter()
             .map(|line| line.split('"').step_by(2).collect())
@@ -44,7 +44,7 @@ impl Separator {
     }
 
     /// Parses a spreadsheet directive such as `sep=;`.
-    pub(super) fn from_directive(line: &str) -> Option<Self> {
+    pub(crate) fn from_directive(line: &str) -> Option<Self> {
         let line = line.trim().trim_matches('"');
         let sign = line
             .strip_prefix("sep=")

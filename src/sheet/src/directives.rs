@@ -5,8 +5,8 @@ use super::error::SheetErrorKind;
 use super::header_keywords::{self, DelayKind};
 use super::words::{is_country, lower, without_brackets, words};
 use super::{ColumnMeaning, trimmed};
-use crate::sanitize::excerpt;
-use crate::units::{DeclaredUnit, DelayUnit, UnknownUnit};
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::units::{DeclaredUnit, DelayUnit, UnknownUnit};
 
 /// The key of a directive such as `# unit: us`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,10 +12,10 @@ use super::error::{SheetError, SheetErrorKind};
 use super::number_format::{DecimalMark, NumberFormatDetector, is_missing_value, is_number};
 use super::row_reader::{CsvRecords, Row, Rows, in_order, is_layout};
 use super::separator::Separator;
-use super::text_decoding::decode;
 use super::trimmed;
-use crate::sanitize::excerpt;
-use crate::topology::NodeName;
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::text_decoding::decode;
+use longhaul_core::topology::NodeName;
 
 /// Number of lines used to detect the separator, and the maximum number of title lines.
 const HEAD_LINES: usize = 50;

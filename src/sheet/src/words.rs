@@ -1,10 +1,10 @@
 //! Splits headers and notes into words.
 
-use crate::units::DeclaredUnit;
+use longhaul_core::units::DeclaredUnit;
 
 /// Splits `text` into words, preserving case. `packetLoss`, `packet_loss` and `rate Mbit/s` each
 /// have two.
-pub(super) fn words(text: &str) -> Vec<String> {
+pub(crate) fn words(text: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -37,7 +37,7 @@ fn is_word_char(c: char, next: Option<&char>) -> bool {
 }
 
 /// Splits `text` into the part outside brackets and the contents of each bracket.
-pub(super) fn without_brackets(text: &str) -> (String, Vec<String>) {
+pub(crate) fn without_brackets(text: &str) -> (String, Vec<String>) {
     let mut outside = String::new();
     let mut inside = Vec::new();
     let mut rest = text;
@@ -59,12 +59,12 @@ pub(super) fn without_brackets(text: &str) -> (String, Vec<String>) {
 }
 
 /// Returns `true` if `word` is the country `US`, as in `Latency (US)` but not `DELAY_US`.
-pub(super) fn is_country(word: &str, text: &str) -> bool {
+pub(crate) fn is_country(word: &str, text: &str) -> bool {
     word == "US" && text.contains(char::is_lowercase)
 }
 
 /// Splits `text` into lowercase words.
-pub(super) fn lower(text: &str) -> Vec<String> {
+pub(crate) fn lower(text: &str) -> Vec<String> {
     words(text).iter().map(|word| word.to_lowercase()).collect()
 }
 

@@ -8,7 +8,7 @@ use super::{ColumnMeaning, HeaderRow, is_number, trimmed};
 
 /// Quotes leading `#` cells that are names or formula errors, so that their rows are not parsed as
 /// comments, and uncomments a `#` header. Returns `None` if all `#` lines are comments.
-pub(super) fn with_names_quoted(text: &str, separator: Separator) -> Option<String> {
+pub(crate) fn with_names_quoted(text: &str, separator: Separator) -> Option<String> {
     if !text.lines().any(|line| line.starts_with('#')) {
         return None;
     }

@@ -5,7 +5,7 @@
 //! [`HeaderRow`] its header, and a [`NodeNameIndex`] collects its nodes.
 //!
 //! ```
-//! use longhaul_core::sheet::{HeaderRow, ColumnMeaning, Sheet};
+//! use longhaul_sheet::{HeaderRow, ColumnMeaning, Sheet};
 //! use longhaul_core::units::DelayUnit;
 //!
 //! let sheet = Sheet::parse("paths.csv", b"Our sites;;\nto;from;delay (us)\nparis;oslo;1.250\noslo;paris;12,5\n")?;
@@ -30,7 +30,6 @@ mod row_reader;
 mod separator;
 mod square_detection;
 mod table_bounds;
-pub mod text_decoding;
 mod words;
 
 pub use column_header::{ColumnHeader, ColumnMeaning};
@@ -45,11 +44,10 @@ pub use number_format::is_nothing;
 pub use number_format::{DecimalMark, NumberFormatDetector, is_missing_value, is_number};
 pub use row_reader::{Row, Rows};
 pub use table_bounds::Sheet;
-pub use text_decoding::TextDecodeError;
 
 use std::borrow::Cow;
 
-use crate::topology::is_invisible;
+use longhaul_core::topology::is_invisible;
 
 /// Returns `true` if a character is blank or invisible.
 fn is_blank(c: char) -> bool {

@@ -7,7 +7,7 @@ use csv::{Reader, ReaderBuilder, StringRecord};
 
 use super::separator::Separator;
 use super::trimmed;
-use crate::topology::without_emphasis;
+use longhaul_core::topology::without_emphasis;
 
 /// A row of cells. Empty columns around the table are left out.
 #[derive(Debug, Clone)]
@@ -67,16 +67,16 @@ impl Row {
 }
 
 /// Maps a cell index to a table column through the optional column `order`.
-pub(super) fn in_order(order: Option<&[usize]>, index: usize) -> Option<usize> {
+pub(crate) fn in_order(order: Option<&[usize]>, index: usize) -> Option<usize> {
     order.map_or(Some(index), |order| order.get(index).copied())
 }
 
 pub struct Rows<'s> {
-    pub(super) records: CsvRecords<'s>,
-    pub(super) columns: Range<usize>,
-    pub(super) order: Option<Arc<[usize]>>,
+    pub(crate) records: CsvRecords<'s>,
+    pub(crate) columns: Range<usize>,
+    pub(crate) order: Option<Arc<[usize]>>,
     /// Sorted line numbers of the titles and captions around the table.
-    pub(super) outside: &'s [u64],
+    pub(crate) outside: &'s [u64],
 }
 
 impl Iterator for Rows<'_> {
@@ -103,7 +103,7 @@ impl Iterator for Rows<'_> {
 
 /// Returns `true` if a record contains only separators, or is the divider line below a Markdown
 /// table's header.
-pub(super) fn is_layout(record: &StringRecord, separator: Separator) -> bool {
+pub(crate) fn is_layout(record: &StringRecord, separator: Separator) -> bool {
     let is_empty = record.iter().all(|cell| trimmed(cell).is_empty());
     is_empty || separator == Separator::Sign(b'|') && is_rule(record)
 }
@@ -114,7 +114,7 @@ fn is_rule(record: &StringRecord) -> bool {
 }
 
 /// An iterator over CSV records that skips comments and blank lines.
-pub(super) struct CsvRecords<'s> {
+pub(crate) struct CsvRecords<'s> {
     text: &'s str,
     separator: Separator,
     reader: Reader<&'s [u8]>,
@@ -123,7 +123,7 @@ pub(super) struct CsvRecords<'s> {
 
 impl<'s> CsvRecords<'s> {
     /// Creates an iterator over `text`, which is preceded by `line_offset` lines in the file.
-    pub(super) fn new(text: &'s str, separator: Separator, line_offset: u64) -> Self {
+    pub(crate) fn new(text: &'s str, separator: Separator, line_offset: u64) -> Self {
         let mut builder = ReaderBuilder::new();
         builder
             .has_headers(false)

@@ -20,7 +20,7 @@ impl HeaderRow {
         Self::from_row(row)
     }
 
-    pub(super) fn from_cells<'c>(cells: impl Iterator<Item = &'c str> + Clone) -> Option<Self> {
+    pub(crate) fn from_cells<'c>(cells: impl Iterator<Item = &'c str> + Clone) -> Option<Self> {
         if cells
             .clone()
             .any(|cell| is_number(cell) || cell.len() > 1 && is_missing_value(cell))

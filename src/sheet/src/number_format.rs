@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::Ipv4Addr;
 
 use super::error::SheetErrorKind;
-use crate::sanitize::excerpt;
+use longhaul_core::sanitize::excerpt;
 
 /// Placeholders for a missing value.
 const MISSING_VALUES: [&str; 18] = [
@@ -97,11 +97,11 @@ impl NumberFormatDetector {
         }
     }
 
-    pub(super) fn treat_points_as_ambiguous(&mut self) {
+    pub(crate) fn treat_points_as_ambiguous(&mut self) {
         self.ambiguous_point = true;
     }
 
-    pub(super) fn state(&mut self, mark: DecimalMark) {
+    pub(crate) fn state(&mut self, mark: DecimalMark) {
         self.stated = Some(mark);
     }
 

@@ -15,7 +15,7 @@ pub enum DelayKind {
 }
 
 /// Header synonyms for each field. The first is the canonical name used in messages.
-pub(super) const WORDS: [(ColumnMeaning, &str); 23] = [
+pub(crate) const WORDS: [(ColumnMeaning, &str); 23] = [
     (
         ColumnMeaning::From,
         "from, src, source, sender, origin, start, client, caller, von, quelle, absender, de, desde, \
@@ -106,7 +106,7 @@ const FILLERS: [&str; 18] = [
 
 /// Words that may accompany `source` or `dst` in a header, as in `source_host`. Columns with
 /// earlier words are preferred for node names.
-pub(super) const NAMINGS: &str = ", name, label, node, host, hostname, machine, pod, service, server, probe, site, city, location, loc, \
+pub(crate) const NAMINGS: &str = ", name, label, node, host, hostname, machine, pod, service, server, probe, site, city, location, loc, \
      place, region, zone, datacenter, datacentre, dc, cluster, rack, id, ip, address, addr";
 
 /// Words that identify values as delays, in addition to the header synonyms.
@@ -119,22 +119,22 @@ const SENTENCE: &str = "all, and, are, as, between, both, cell, cells, data, eac
      pairs, path, paths, ping, pings, round, rows, shown, sites, stated, table, tcp, these, this, trip, trips, \
      two, udp, unit, units, value, wan, way, ways, with, written, utc, gmt, unix, epoch";
 
-pub(super) const ONE_WAY: &str =
+pub(crate) const ONE_WAY: &str =
     "one way, oneway, 1 way, 1way, owd, half, halves, halved, unidirectional, rtt 2";
 
-pub(super) const ROUND_TRIP: &str = "rtt, rtts, rtd, round trip, round trips, roundtrip, roundtrips, two way, twoway, 2 way, 2way, both ways, \
+pub(crate) const ROUND_TRIP: &str = "rtt, rtts, rtd, round trip, round trips, roundtrip, roundtrips, two way, twoway, 2 way, 2way, both ways, \
      there and back, rt";
 
 /// Names of programs and protocols that imply that the values are round-trip times.
 const PINGS: &str = "ping, pings, icmp";
 
 /// Splits a comma-separated word list into its phrases.
-pub(super) fn phrases(list: &'static str) -> impl Iterator<Item = &'static str> {
+pub(crate) fn phrases(list: &'static str) -> impl Iterator<Item = &'static str> {
     list.split(", ")
 }
 
 /// Returns the field that `phrase` names exactly.
-pub(super) fn find(phrase: &str) -> Option<ColumnMeaning> {
+pub(crate) fn find(phrase: &str) -> Option<ColumnMeaning> {
     static FIELDS: LazyLock<HashMap<&str, ColumnMeaning>> = LazyLock::new(|| {
         let mut fields = HashMap::new();
         for (field, list) in WORDS {
@@ -148,17 +148,17 @@ pub(super) fn find(phrase: &str) -> Option<ColumnMeaning> {
     FIELDS.get(phrase).copied()
 }
 
-pub(super) fn is_filler(word: &str) -> bool {
+pub(crate) fn is_filler(word: &str) -> bool {
     FILLERS.contains(&word)
 }
 
 /// Returns `true` if `word` denotes delays.
-pub(super) fn is_delay(word: &str) -> bool {
+pub(crate) fn is_delay(word: &str) -> bool {
     phrases(DELAYS).any(|known| known == word)
 }
 
 /// Returns `true` if `word` describes a table's values, rather than a location or other context.
-pub(super) fn is_of_values(word: &str) -> bool {
+pub(crate) fn is_of_values(word: &str) -> bool {
     is_delay(word)
         || is_filler(word)
         || phrases(SENTENCE).any(|known| known == word)
@@ -171,7 +171,7 @@ const QUALIFIERS: &str =
 
 /// Returns the first unknown word of a header, which may be a unit or a different quantity. If the
 /// header has a unit, only words that change the quantity count.
-pub(super) fn strange(words: &[String], has_unit: bool) -> Option<&String> {
+pub(crate) fn strange(words: &[String], has_unit: bool) -> Option<&String> {
     words
         .iter()
         .find(|word| !is_known(word) && !is_year(word) && (!has_unit || changes_quantity(word)))
@@ -201,7 +201,7 @@ fn is_known(word: &str) -> bool {
 }
 
 /// Returns `true` if `words` contains any phrase of `list`.
-pub(super) fn has(words: &[String], list: &'static str) -> bool {
+pub(crate) fn has(words: &[String], list: &'static str) -> bool {
     phrases(list)
         .any(|phrase| (0..words.len()).any(|start| starts_with_phrase(&words[start..], phrase)))
 }
@@ -215,7 +215,7 @@ fn starts_with_phrase(words: &[String], phrase: &str) -> bool {
     is_same && parts.next().is_none()
 }
 
-pub(super) fn way(words: &[String]) -> Option<DelayKind> {
+pub(crate) fn way(words: &[String]) -> Option<DelayKind> {
     if has(words, ONE_WAY) {
         return Some(DelayKind::OneWay);
     }
@@ -229,7 +229,7 @@ pub fn way_of(text: &str) -> Option<DelayKind> {
 }
 
 /// Returns the field for a header's lowercase words, or `None` if no known word matches.
-pub(super) fn field(words: &[String]) -> Option<ColumnMeaning> {
+pub(crate) fn field(words: &[String]) -> Option<ColumnMeaning> {
     let core: Vec<&str> = words
         .iter()
         .map(String::as_str)
@@ -283,7 +283,7 @@ fn overriding_field(word: &str) -> Option<ColumnMeaning> {
 
 /// Returns the path endpoint named by a header such as `source_location` or `dst ip`, and the
 /// column's priority for supplying node names (0 is highest).
-pub(super) fn end(words: &[String]) -> Option<(ColumnMeaning, usize)> {
+pub(crate) fn end(words: &[String]) -> Option<(ColumnMeaning, usize)> {
     let (index, field) = words.iter().enumerate().find_map(|(index, word)| {
         let field =
             find(word).filter(|field| matches!(field, ColumnMeaning::From | ColumnMeaning::To))?;
