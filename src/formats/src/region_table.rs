@@ -14,12 +14,11 @@ use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat};
 use super::read_options::ReadOptions;
 use super::{interpretation_notes, json_detection};
+use longhaul_core::text_decoding;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError, Metadata, half};
-use longhaul_sheet::{
-    NumberFormatDetector, Row, Sheet, SheetErrorKind, is_missing_value, text_decoding,
-};
+use longhaul_sheet::{NumberFormatDetector, Row, Sheet, SheetErrorKind, is_missing_value};
 
 pub(super) const FORMAT: NamedFormat = NamedFormat {
     name: "table",

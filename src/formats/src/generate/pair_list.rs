@@ -14,11 +14,12 @@ use crate::{
     Grid, Kind, Place, Problem, ReadError, ReadOptions, interpretation_notes, json, json_detection,
 };
 use longhaul_core::percentiles::median_ns;
+use longhaul_core::text_decoding;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{DeclaredUnit, Delay, DelayUnit, Rtt, Span, UnknownUnit};
 use longhaul_sheet::{
     ColumnMeaning, HeaderRow, NodeNameIndex, NumberFormatDetector, Row, Sheet, SheetErrorKind,
-    is_missing_value, is_number, stated_unit, text_decoding,
+    is_missing_value, is_number, stated_unit,
 };
 
 pub(crate) const PAIRS: NamedFormat = NamedFormat {
