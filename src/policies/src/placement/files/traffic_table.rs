@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use super::LocatedError;
 use crate::placement::problem::{Edge, Service};
 use longhaul_core::sanitize::excerpt;
+use longhaul_core::text_decoding;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{DeclaredUnit, scaled_decimal};
 use longhaul_core::yaml::YamlLocation;
@@ -14,7 +15,7 @@ use longhaul_formats::Place;
 use longhaul_formats::internal::{parse_records, unused_columns};
 use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, Row, Sheet, SheetError, SheetErrorKind,
-    SheetNote, is_missing_value, is_number, stated_unit, text_decoding,
+    SheetNote, is_missing_value, is_number, stated_unit,
 };
 
 /// Fields of a proxy's traffic records that hold request counts and total time rather than bytes.
