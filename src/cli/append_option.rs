@@ -32,6 +32,10 @@ impl AppendArgs {
 }
 
 impl Recorder {
+    pub(super) fn into_inner(self) -> Option<TraceRecorder> {
+        self.0
+    }
+
     /// Records that the paths between `hosts` could not be measured, and returns the `error`.
     pub(super) fn record_gap(&self, hosts: &[String], error: anyhow::Error) -> anyhow::Error {
         let pairs = hosts

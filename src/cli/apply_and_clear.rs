@@ -13,7 +13,6 @@ use super::json_option::{JsonOutputArgs, JsonReportArgs};
 use super::kube::KubeMatrixArgs;
 use super::output_formatting::to_json;
 use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
-use super::signal_queue::SignalQueue;
 use super::terminal;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::formats;
@@ -25,6 +24,7 @@ use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, DelayExpiry, MonitorEvent, TestbedSelection,
     UnresolvedDelays, this_command, writes,
 };
+use longhaul_testbed::supervision::SignalQueue;
 use longhaul_testbed::verification::{RealDelays, apply_intended};
 
 /// Size in bytes at which an object no longer fits into the annotation where `kubectl apply` stores

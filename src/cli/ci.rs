@@ -11,25 +11,24 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use super::hold::{self, parse_stay};
-use super::lab_programs::ProgramFileLifetime;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use super::matrix::{MatrixSource, SplitRtt};
-use super::replay::load_timeline::TimelineArgs;
+use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
-use super::signal_queue::{SignalQueue, unblocked};
-use super::{measure, process_tree, terminal};
+use super::{measure, terminal};
 use longhaul_core::storage::output_directory;
+use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::ci::{
     ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LabUnderTest,
-    lost_environment, remove_earlier,
+    assign_regions, check_program, lost_environment, remove_earlier,
 };
-use longhaul_testbed::containers::compose::NO_REGION;
 use longhaul_testbed::containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_testbed::lab::temporary_name;
 use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
+use longhaul_testbed::supervision::{SignalQueue, process_tree, unblocked};
 use longhaul_testbed::verification::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
@@ -226,40 +225,11 @@ fn run_in_project(
         ComposeCli::find(&files)?
     };
     results.project = Some(compose.project.clone());
-    for service in compose
-        .services
-        .iter_mut()
-        .filter(|service| service.region.is_none())
-    {
-        service.region.clone_from(&args.default_region);
-    }
-    let mut members = compose.services.clone();
-    if let Some(region) = args
-        .host_region
-        .as_ref()
-        .filter(|region| *region != NO_REGION)
-    {
-        members.push(LookupNode {
-            name: "host".parse()?,
-            service: None,
-            region: Some(region.clone()),
-        });
-    }
-    // The containers that the test starts may have this region even if no service has it.
-    if let Some(region) = args
-        .default_region
-        .as_ref()
-        .filter(|region| *region != NO_REGION)
-        && members
-            .iter()
-            .all(|member| member.region.as_ref() != Some(region))
-    {
-        members.push(LookupNode {
-            name: "default-region".parse()?,
-            service: None,
-            region: Some(region.clone()),
-        });
-    }
+    let members = assign_regions(
+        &mut compose.services,
+        args.host_region.as_deref(),
+        args.default_region.as_deref(),
+    )?;
     let has_regions = has_no_file || members.iter().any(|member| member.region.is_some());
     let with_regions = has_regions.then_some(&members[..]);
     let table = input.table_for(with_regions)?.unshared();
@@ -300,9 +270,9 @@ fn read_config(
         backends: BackendChoices::default(),
     };
     let timeline = args.timeline.clone().map(|file| {
-        TimelineArgs::from_file(file, args.split.clone(), args.sharing)
-            .load(members)?
-            .tables(&delays.table, &delays.place)
+        let loaded =
+            TimelineArgs::from_file(file, args.split.clone(), args.sharing).load(members)?;
+        anyhow::Ok(loaded.tables(&delays.table, &delays.place)?)
     });
     Ok(JobConfig {
         command: args.command.clone(),
@@ -358,17 +328,4 @@ impl JobFrontend for CiConsole<'_> {
         let _ = measure::print(measurement, &mut terminal::errors());
         measure::json(measurement)
     }
-}
-
-/// Fails if the program does not exist, so that nothing is started needlessly.
-fn check_program(program: &Path) -> anyhow::Result<()> {
-    let exists = if program.components().count() > 1 {
-        program.exists()
-    } else {
-        std::env::var_os("PATH").is_none_or(|path| {
-            std::env::split_paths(&path).any(|folder| folder.join(program).exists())
-        })
-    };
-    ensure!(exists, "cannot run {}: no such program", program.display());
-    Ok(())
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::signal_queue::SignalQueue;
 use super::terminal;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Maximum number of periods without delays that the final report lists.
 const SHOWN_GAPS: usize = 10;

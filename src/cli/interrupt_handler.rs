@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use super::signal_queue::{FirstSignalSlot, SignalQueue};
+use super::signal_handler::{EndEarly, FirstSignalSlot};
 use super::terminal;
 use longhaul_testbed::port::TestbedConnector;
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Interval between requests to stop a measurement. The request is repeated because the measurement
 /// may not have started yet.

@@ -12,11 +12,11 @@ use clap::Args;
 
 use super::hold::{parse_stay, print_notes};
 use super::shell_completion;
-use super::signal_queue::SignalQueue;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_testbed::lab;
 use longhaul_testbed::lab::capture::{Capture, FILE_HEADER};
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Interval between checks for the end of the capture.
 const TICK: Duration = Duration::from_millis(50);

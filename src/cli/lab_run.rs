@@ -2,38 +2,28 @@
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant, SystemTime};
+use std::process::ExitCode;
+use std::time::SystemTime;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
-use super::lab_programs::ProgramFileLifetime;
-use super::lab_setup::{LabSetupArgs, bring_up, prepare};
-use super::signal_queue::{SignalQueue, unblocked};
+use super::lab_setup::{LabSetupArgs, bring_up};
 use super::terminal;
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
-use longhaul_agent::process_control::ProcessHandle;
 use longhaul_core::program::time;
 use longhaul_core::storage::output_directory;
 use longhaul_core::units::Span;
-use longhaul_testbed::lab::{LAB_VARIABLE, LabHealthChecker, temporary_name};
+use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_testbed::lab::{LabHealthChecker, temporary_name};
 use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_testbed::supervision::{self, CommandOutcome, LabCommandOptions};
 use longhaul_uml::{OUT, copy_tree, is_inside};
-
-/// Environment variable that tells the command where to write its results.
-const RESULTS_VARIABLE: &str = "LONGHAUL_RESULTS";
 
 /// Subdirectory of the results directory. It receives any files that a command in virtual time
 /// wrote elsewhere.
 const CHANGED: &str = "changed";
-
-/// Exit code when the time limit is exceeded, the same as that of `timeout(1)`.
-const TIMED_OUT: u8 = 124;
 
 #[derive(Debug, Args)]
 pub(super) struct RunArgs {
@@ -157,58 +147,26 @@ fn run_command(
     let (program, arguments) = argv
         .split_first()
         .context("expected a program to run after `--`")?;
-    let signals = SignalQueue::take()?;
-    let mut command = Command::new(program);
-    command
-        .args(arguments)
-        .env(LAB_VARIABLE, lab)
-        .env(RESULTS_VARIABLE, results);
-    prepare(unblocked(&mut command), None);
-    let mut child = match command.spawn() {
-        Ok(child) => child,
-        Err(error) => {
+    let outcome = supervision::run_command(&LabCommandOptions {
+        program,
+        arguments,
+        lab,
+        results,
+        timeout,
+        is_virtual: is_inside(),
+    })?;
+    let program = program.display();
+    match &outcome {
+        CommandOutcome::Exited(_) => {}
+        CommandOutcome::NotStarted(error) => {
+            writeln!(terminal::errors(), "error: cannot run `{program}`: {error}")?;
+        }
+        CommandOutcome::TimedOut(timeout) => {
             writeln!(
                 terminal::errors(),
-                "error: cannot run `{}`: {error}",
-                program.display()
+                "error: `{program}` timed out after {timeout}"
             )?;
-            return Ok(if error.kind() == std::io::ErrorKind::NotFound {
-                127
-            } else {
-                126
-            });
-        }
-    };
-    let process = ProcessHandle::open(Pid::from_raw(child.id().cast_signed()))?;
-    let start = Instant::now();
-    // No signals arrive in virtual time, where frequent polling would only cost real time.
-    let tick = if is_inside() {
-        Duration::from_secs(3_600)
-    } else {
-        Duration::from_millis(100)
-    };
-    let remaining = || {
-        timeout.map_or(tick, |timeout| {
-            timeout.as_duration().saturating_sub(start.elapsed())
-        })
-    };
-    while !process.ends_within(remaining().min(tick)) {
-        if let Some(timeout) = timeout.filter(|_| remaining().is_zero()) {
-            process.end(Duration::ZERO);
-            writeln!(
-                terminal::errors(),
-                "error: `{}` timed out after {timeout}",
-                program.display()
-            )?;
-            return Ok(TIMED_OUT);
-        }
-        if let Some(signal) = signals.wait(Duration::ZERO) {
-            kill(process.pid(), Signal::try_from(i32::from(signal))?)?;
         }
     }
-    let status = child.wait()?;
-    let code = status
-        .code()
-        .or_else(|| status.signal().map(|signal| 128 + signal));
-    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2))
+    Ok(outcome.exit_code())
 }

@@ -1,19 +1,14 @@
-//! Set-up that the `lab` subcommands share: starting a lab, and preparing child processes.
-
-use std::os::unix::process::CommandExt;
-use std::process::Command;
+//! Set-up that the `lab` subcommands share: the options of a new lab, and its start.
 
 use clap::Args;
-use nix::sys::prctl;
-use nix::sys::signal::{SigHandler, Signal, signal};
 
-use super::lab_programs::{ProgramFileLifetime, ProgramsSection};
+use super::lab_programs;
 use super::shared_args::{DelayLineArgs, MatrixInputArgs, NodeBackendArgs};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
+use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
 use longhaul_testbed::judgement::queue_note;
-use longhaul_testbed::lab::program::UserAccount;
 use longhaul_testbed::lab::{self, EffectiveTcpSettings, HostNetworkAccess, Lab, LabOptions};
 use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{Testbed, backends_in_words};
@@ -64,7 +59,7 @@ pub(super) fn bring_up(
     let matrix = intended.matrix();
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
     let nesting = lab::check_nesting(is_for_test)?;
-    let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
+    let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
     let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
         .as_ref()
@@ -110,7 +105,7 @@ pub(super) fn bring_up(
         notes.push("note: this machine has only loopback or IPv6 name servers, so nodes can reach outside addresses but cannot resolve names".to_owned());
     }
     if let Some(programs) = programs {
-        let logs = programs.start(name, files)?;
+        let logs = lab_programs::start(&programs, name, files)?;
         notes.push(format!(
             "the lab's programs have started; their logs are in {} (see `longhaul lab programs`)",
             logs.display()
@@ -119,24 +114,4 @@ pub(super) fn bring_up(
         notes.extend(lab.loopback_warnings()?);
     }
     Ok((lab, outcome, notes))
-}
-
-/// Configures the child to run as `account` and to handle Ctrl-C as usual. The child gets `SIGTERM`
-/// if this process dies, since it would be unreachable afterwards.
-#[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
-pub(super) fn prepare(command: &mut Command, account: Option<UserAccount>) {
-    // SAFETY: if `account` is set, this process is single-threaded (entering namespaces requires
-    // that), so no other thread holds a lock that the child needs. Otherwise the closure only makes
-    // system calls.
-    unsafe {
-        command.pre_exec(move || {
-            // Change the user first, as that resets the parent-death signal.
-            account.as_ref().map_or(Ok(()), UserAccount::assume)?;
-            prctl::set_pdeathsig(Signal::SIGTERM)?;
-            for terminal in [Signal::SIGINT, Signal::SIGQUIT] {
-                signal(terminal, SigHandler::SigDfl)?;
-            }
-            Ok(())
-        });
-    }
 }

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
-use super::lab_programs::ProgramFileLifetime;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_testbed::lab::addressing::host_names;
 use longhaul_testbed::lab::{Lab, LabHealthChecker, LabInfo, program_control, temporary_name};
 

@@ -18,7 +18,7 @@ use serde_json::json;
 use super::json_option::JsonReportArgs;
 use super::output_formatting::to_json;
 use super::shared_args::table_text;
-use super::signal_queue::SignalQueue;
+use super::signal_handler::EndEarly;
 use longhaul_core::formats;
 use longhaul_core::limited_reader;
 use longhaul_core::program::{YEAR, time};
@@ -33,6 +33,7 @@ use longhaul_dataplane::workload::load::{
 };
 use longhaul_dataplane::workload::{ArrivalProcess, RequestRate};
 use longhaul_policies::balance::Qos;
+use longhaul_testbed::supervision::SignalQueue;
 use summary::{judge, print};
 
 /// Maximum number of requests in one run, since a record of each is kept in memory.

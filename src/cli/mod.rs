@@ -41,7 +41,6 @@ mod path_options;
 mod place;
 mod plan;
 mod policy_try;
-mod process_tree;
 mod reject;
 mod replay;
 mod report;
@@ -49,7 +48,7 @@ mod run;
 mod set_impairments;
 mod shared_args;
 mod shell_completion;
-mod signal_queue;
+mod signal_handler;
 mod status;
 mod status_links;
 mod testbed_selection;
@@ -69,6 +68,8 @@ use clap::{Parser, Subcommand};
 use longhaul_bench as bench;
 use longhaul_console::{json_option, progress};
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
+use longhaul_kinds::programs::lab_supervisor;
+use longhaul_testbed::supervision::process_tree;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use longhaul_agent::awake;
@@ -174,12 +175,14 @@ pub fn main() -> ExitCode {
     match command {
         Some(HOLDER_COMMAND) => return exit_code(holder_main(&agent::rescue)),
         Some(container_watcher::COMMAND) => return container_watcher::main(),
-        Some(process_tree::COMMAND) => return process_tree::main(&arguments[2..]),
+        Some(process_tree::COMMAND) => {
+            return finish(|_| Ok(process_tree::main(&arguments[2..])?.into()));
+        }
         Some(UPLINK_COMMAND) => {
             return exit_code(uplink_main(arguments.get(2).and_then(|name| name.to_str())));
         }
         Some(longhaul_external::workload::COMMAND) => return longhaul_external::workload::main(),
-        Some(lab_programs::COMMAND) => return lab_programs::main(),
+        Some(lab_supervisor::COMMAND) => return lab_programs::main(),
         Some(awake::COMMAND) => return exit_code(i32::from(awake::main().is_err())),
         Some(longhaul_uml::guest_init::COMMAND) if arguments.len() > 2 => {
             return longhaul_uml::guest_init::main(arguments[2].as_ref());

@@ -18,7 +18,7 @@ use longhaul_external::{ProgramError, balancing_protocol, chains_protocol, place
 
 use super::place::parse_settings;
 use super::shared_args::read_text;
-use super::signal_queue::end_programs_first;
+use super::signal_handler::end_programs_first;
 
 /// Test a custom policy program
 #[derive(Debug, Args)]

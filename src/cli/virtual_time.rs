@@ -10,12 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 
-use super::signal_queue::SignalQueue;
+use super::signal_handler::EndEarly;
 use super::terminal;
 use longhaul_core::program::time;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_core::units::Span;
 use longhaul_experiment::plan::KernelOptions;
+use longhaul_testbed::supervision::SignalQueue;
 use longhaul_uml::{
     FinishedJob, GuestJob, GuestSettings, Kernel, UmlError, UmlMachine, can_hide_rdrand,
 };

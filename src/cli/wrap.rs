@@ -9,11 +9,13 @@ use std::process::{Command, ExitCode};
 use clap::{ArgGroup, Args};
 
 use super::hold::print_notes;
+use super::matrix::print_note;
 use super::path_options::PathOptions;
-use super::replay::wrapped_trace::{self, parse_ends};
+use super::shared_args::table_text;
 use super::terminal;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{NameScope, Regions, Rules};
+use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::exec::SignalForwarder;
@@ -55,10 +57,14 @@ const BACKENDS: [BackendChoice; 2] = [BackendChoice::Userspace; 2];
 pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let scope = NameScope::new(&wrap::nodes(), &Regions::default());
     let unimpaired = [Row::default(), Row::default()];
-    let trace = args.trace.as_deref();
-    let timeline = trace
-        .map(|file| wrapped_trace::load(file, args.path.clone(), &scope))
-        .transpose()?;
+    let timeline = match &args.trace {
+        Some(file) => {
+            let text = table_text(file)?;
+            let ends = args.path.clone();
+            Some(wrapped_trace::load(file, &text, ends, &scope, &print_note)?)
+        }
+        None => None,
+    };
     let base = timeline.as_ref().map_or_else(
         || unimpaired.to_vec(),
         |timeline| wrapped_trace::first_rows(timeline, &scope),

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::PlaceArgs;
-use crate::cli::signal_queue::end_programs_first;
+use crate::cli::signal_handler::end_programs_first;
 use longhaul_core::units::Span;
 use longhaul_policies::parameters::{Given, Parameters};
 use longhaul_policies::placement::{Placed, Placer, Policy, Problem, Setting, find, policies};

@@ -8,12 +8,12 @@ use anyhow::Context;
 
 use super::ReplayArgs;
 use super::change_report::{print_link_notes, report_first_changes, with_changes};
-use super::loaded_timeline::LoadedTimeline;
 use longhaul_agent::protocol::RowDiff;
 use longhaul_core::formats;
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
 use longhaul_network::timeline::{Timeline, write_moment};
+use longhaul_replay::loading::LoadedTimeline;
 use longhaul_report::replay::{plan_details, plan_json};
 use longhaul_report::replay::{plan_line, plan_table, plan_table_from};
 use longhaul_shaping::{BackendChoice, Impairment, Row};

@@ -3,11 +3,8 @@
 
 mod change_report;
 mod dry_run_preview;
-pub(super) mod load_timeline;
-mod loaded_timeline;
 mod measure_args;
-mod rate_trace;
-pub(super) mod wrapped_trace;
+pub(super) mod timeline_args;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -17,9 +14,8 @@ use anyhow::ensure;
 use clap::Args;
 
 use self::change_report::{print_link_notes, report_first_changes, with_changes};
-use self::load_timeline::TimelineArgs;
-use self::loaded_timeline::LoadedTimeline;
 use self::measure_args::MeasureArgs;
+use self::timeline_args::TimelineArgs;
 use super::apply_and_clear::claim;
 use super::exit_codes::{exit_code, yes_or_no};
 use super::hold;
@@ -27,7 +23,6 @@ use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
 use super::output_formatting::backends;
 use super::shared_args::{DelayLineArgs, NodeBackendArgs};
-use super::signal_queue::SignalQueue;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_core::formats;
@@ -35,6 +30,7 @@ use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_measure::Verdict;
 use longhaul_network::intended::Rules;
 use longhaul_network::timeline::Timeline;
+use longhaul_replay::loading::LoadedTimeline;
 use longhaul_replay::{
     BackgroundMeasurement, MeasuredReplay, NetworkFileSettings, ReplayEndReason, ReplayFrontend,
     ReplayTracker,
@@ -45,6 +41,7 @@ use longhaul_testbed::ReplayStart;
 use longhaul_testbed::judgement::TestbedStatus;
 use longhaul_testbed::lab::{Lab, LabOptions};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection};
+use longhaul_testbed::supervision::SignalQueue;
 use longhaul_testbed::verification::{RealDelays, applied_matrix};
 
 /// Change delays over time, following a schedule or a recording.
@@ -183,7 +180,7 @@ fn timeline_for(loaded: LoadedTimeline, target: &ConnectedTestbed) -> anyhow::Re
             "a replay needs an agent on every host, but `{node}` has none; remove it from the inventory"
         );
     }
-    let loaded = loaded.expand_regions(|intended, name| Ok(target.spread(intended, name)?))?;
+    let loaded = loaded.expand_regions(|intended, name| target.spread(intended, name))?;
     hold::print_events(loaded.unshared_note().map(MonitorEvent::Note));
     let names = target.aliases(&loaded.names());
     let timeline = loaded.timeline(&names, &target.to_string())?;
@@ -286,7 +283,7 @@ impl ReplaySession<'_> {
         }
         let mut follower = ReplayTracker::new(timeline, begun);
         let to_the_end = args.lab || measurement.is_some();
-        let ending = follower.run(target, &signals, to_the_end, out)?;
+        let ending = follower.run(target, &ReplayConsole(&signals), to_the_end, out)?;
         for line in follower.lines() {
             writeln!(out, "{line}")?;
         }
@@ -448,9 +445,12 @@ impl ReplaySession<'_> {
     }
 }
 
-impl ReplayFrontend for SignalQueue {
+/// Connects a replay to the signals and the terminal of this process.
+struct ReplayConsole<'a>(&'a SignalQueue);
+
+impl ReplayFrontend for ReplayConsole<'_> {
     fn wait_for_signal(&self, timeout: Duration) -> Option<u8> {
-        self.wait(timeout)
+        self.0.wait(timeout)
     }
 
     fn show(&self, events: Vec<MonitorEvent>) {

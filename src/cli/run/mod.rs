@@ -25,7 +25,7 @@ use self::cluster_job::JobArgs;
 use self::environment::RunEnvironment;
 use super::plan::PlanOverrideArgs;
 use super::shell_completion;
-use super::signal_queue::SignalQueue;
+use super::signal_handler::EndEarly;
 use super::testbed_selection::RemoteTestbedArgs;
 use super::virtual_time::VirtualTimeArgs;
 use longhaul_core::shell_quoting::quoted;
@@ -37,6 +37,7 @@ use longhaul_experiment::plan::Plan;
 use longhaul_experiment::report;
 use longhaul_experiment::run::{RunDescription, RunDirectory, RunLock, RunSummary};
 use longhaul_report::plot::PageFormat;
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Run the trials of an experiment plan, and write a report.
 #[derive(Debug, Clone, Args)]

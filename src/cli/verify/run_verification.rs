@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use super::VerifyArgs;
 use crate::cli::interrupt_handler::InterruptHandler;
-use crate::cli::lab_programs::{ProgramFileLifetime, ProgramsSection};
+use crate::cli::lab_programs;
 use crate::cli::progress::Progress;
 use crate::cli::terminal;
 use longhaul_agent::entry_points::lab_environment;
@@ -14,6 +14,7 @@ use longhaul_agent::protocol::ApplyOutcome;
 use longhaul_core::host_info::NoiseMeter;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
+use longhaul_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, ProbeSample};
 use longhaul_network::intended::IntendedNetwork;
@@ -257,7 +258,7 @@ fn programs(
     matrix: &DelayMatrix,
     on_hosts: bool,
 ) -> anyhow::Result<Option<ProgramsSection>> {
-    let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
+    let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
     anyhow::ensure!(
         programs.is_none() || !on_hosts,
         "`programs:` only works in labs; to run programs on hosts, use a plan \

@@ -1,6 +1,5 @@
 //! `longhaul watch`: measures repeatedly, showing a live heat map on a terminal or lines in a pipe.
 
-mod measurement_thread;
 mod render;
 mod terminal;
 mod view_state;
@@ -12,16 +11,17 @@ use std::time::Duration;
 use clap::Args;
 use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
-use self::measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 use super::append_option::AppendArgs;
 use super::exit_codes::exit_code;
+use super::hold::print_notes;
 use super::json_option::JsonOutputArgs;
 use super::shared_args::ToleranceArg;
-use super::signal_queue::SignalQueue;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_replay::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 use longhaul_report::measurement_rounds::{round_json_with, round_lines_with};
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Measure continuously and show a live heat map.
 #[derive(Debug, Args)]
@@ -79,6 +79,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             out,
         );
     }
+    let recorder = recorder.into_inner();
     let target = args.target.connect()?;
     let title = format!("{} {}", target.identity.kind, target.identity.name);
     let names = target.names();
@@ -108,6 +109,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     loop {
         match measuring.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}
+            Some(MeasurementEvent::Note(note)) => print_notes([note]),
             Some(MeasurementEvent::Finished) => return Ok(code),
             Some(MeasurementEvent::Round(round, traffic)) => {
                 if !args.json.write_line_instead_of_text(out, || {

@@ -19,12 +19,13 @@ use ratatui::crossterm::terminal::{
 };
 
 use super::exit_code;
-use super::measurement_thread::{MeasurementEvent, MeasurementHandle};
 use super::render::{FrameGeometry, paint};
 use super::view_state::{KeyAction, KeyPress, ViewState};
+use crate::cli::hold::print_notes;
 use crate::cli::matrix::terminal_colour;
-use crate::cli::signal_queue::SignalQueue;
 use longhaul_measure::Verdict;
+use longhaul_replay::{MeasurementEvent, MeasurementHandle};
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Maximum latency between a key press or a finished round and the redraw.
 const TICK: Duration = Duration::from_millis(50);
@@ -73,6 +74,7 @@ fn show(
                     last_round = Instant::now();
                     changed = true;
                 }
+                Some(MeasurementEvent::Note(note)) => print_notes([note]),
                 Some(MeasurementEvent::Finished) => {
                     let last = screen.round.as_ref();
                     let verdict = last.map_or(Verdict::Pass, |round| round.comparison.verdict);

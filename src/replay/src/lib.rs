@@ -2,7 +2,9 @@
 //! traces that replays play.
 
 mod error;
+pub mod loading;
 mod measurement;
+mod measurement_thread;
 mod network_file_settings;
 mod progress_tracker;
 mod recording;
@@ -10,6 +12,7 @@ mod results;
 
 pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;
+pub use measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule, WatchError};
 pub use network_file_settings::NetworkFileSettings;
 pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
 pub use recording::{PathSample, RecordingError, TraceRecorder};

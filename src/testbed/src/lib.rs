@@ -36,6 +36,8 @@ mod reachable_nodes;
 pub mod rejection;
 mod replay;
 mod request_timeouts;
+#[doc(hidden)]
+pub mod supervision;
 pub mod verification;
 
 pub use apply::backends_in_words;

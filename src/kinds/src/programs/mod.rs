@@ -13,6 +13,8 @@ pub mod history;
 mod json_columns;
 mod lab;
 mod lab_file;
+#[doc(hidden)]
+pub mod lab_supervisor;
 mod metric_definition;
 mod node_command;
 mod plan_schema;

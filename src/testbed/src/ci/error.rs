@@ -15,6 +15,8 @@ pub enum CiError {
     Testbed(#[from] TestbedError),
     #[error("cannot run `{command}`: {cause}")]
     Run { command: String, cause: io::Error },
+    #[error("cannot run {}: no such program", .0.display())]
+    NoSuchProgram(PathBuf),
     #[error("cannot start the project: `{command}` failed with {status}")]
     Start { command: String, status: ExitStatus },
     #[error("{0}; the test was not run")]

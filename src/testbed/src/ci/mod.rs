@@ -8,6 +8,7 @@ mod compose_system;
 mod error;
 mod job;
 mod lab_system;
+mod preparation;
 mod results;
 mod sudo;
 mod timeline;
@@ -20,6 +21,7 @@ pub use self::compose_system::{CI_PROJECT_VARIABLE, ComposeOptions, ComposeUnder
 pub use self::error::CiError;
 pub use self::job::{Job, JobConfig};
 pub use self::lab_system::LabUnderTest;
+pub use self::preparation::{assign_regions, check_program};
 pub use self::results::{JobResults, remove_earlier};
 pub use self::sudo::lost_environment;
 

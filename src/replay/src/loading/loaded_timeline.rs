@@ -1,18 +1,18 @@
 //! [`LoadedTimeline`]: binds the files of a replay to the nodes of a testbed.
 
-use anyhow::ensure;
-
+use super::TimelineLoadError;
+use crate::NetworkFileSettings;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::{
     MAX_SWITCHES, ReplaySchedule, TableTimeline, Timeline, TimelineBuilder, Trace, TraceBaseline,
 };
-use longhaul_replay::NetworkFileSettings;
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::in_order;
 
 /// A timeline whose files have been read, but that is not yet bound to the nodes of a testbed.
-pub(in crate::cli) struct LoadedTimeline {
+pub struct LoadedTimeline {
     pub(super) source: TimelineSource,
     pub(super) pace: ReplaySchedule,
 }
@@ -35,24 +35,22 @@ pub(super) struct MatrixSchedule {
 
 impl LoadedTimeline {
     /// Fails if the timeline has too many steps to be sent to an agent in a single message.
-    pub(super) fn check_length(&self) -> anyhow::Result<()> {
+    pub fn check_length(&self) -> Result<(), TimelineLoadError> {
         let switches = match &self.source {
             TimelineSource::Trace(trace, _) => trace.instants().len(),
             TimelineSource::Matrices(matrices) => matrices.steps.len(),
         };
-        ensure!(
-            switches <= MAX_SWITCHES,
-            "the timeline changes the network {switches} times, but the limit is {MAX_SWITCHES}; \
-             split the trace, or merge changes that are close in time"
-        );
+        if switches > MAX_SWITCHES {
+            return Err(TimelineLoadError::TooManySwitches(switches));
+        }
         Ok(())
     }
 
     /// Converts every region-to-region matrix into a node-to-node matrix, using `by_region`.
-    pub(super) fn expand_regions(
+    pub fn expand_regions(
         mut self,
-        by_region: impl Fn(IntendedNetwork, &str) -> anyhow::Result<IntendedNetwork>,
-    ) -> anyhow::Result<Self> {
+        by_region: impl Fn(IntendedNetwork, &str) -> Result<IntendedNetwork, TestbedError>,
+    ) -> Result<Self, TestbedError> {
         match &mut self.source {
             TimelineSource::Matrices(matrices) => {
                 for (name, intended) in &mut matrices.files {
@@ -68,19 +66,19 @@ impl LoadedTimeline {
         Ok(self)
     }
 
-    pub(super) fn has_links(&self) -> bool {
+    pub fn has_links(&self) -> bool {
         match &self.source {
             TimelineSource::Matrices(all) => all.files.iter().any(|(_, file)| file.has_links()),
             TimelineSource::Trace(_, base) => base.as_ref().is_some_and(|base| base.1.has_links()),
         }
     }
 
-    pub(super) fn changes_links(&self) -> bool {
+    pub fn changes_links(&self) -> bool {
         matches!(&self.source, TimelineSource::Trace(trace, _) if trace.changes_links())
     }
 
     /// Returns a note if links have rates that their paths do not share.
-    pub(super) fn unshared_note(&self) -> Option<String> {
+    pub fn unshared_note(&self) -> Option<String> {
         match &self.source {
             TimelineSource::Matrices(all) => {
                 all.files.iter().find_map(|(_, file)| file.unshared_note())
@@ -90,7 +88,7 @@ impl LoadedTimeline {
     }
 
     /// Returns the settings that do not change over time.
-    pub(super) fn settings(&self) -> NetworkFileSettings {
+    pub fn settings(&self) -> NetworkFileSettings {
         match &self.source {
             TimelineSource::Trace(trace, base) => {
                 let mut settings = NetworkFileSettings::new(base.as_deref());
@@ -102,7 +100,7 @@ impl LoadedTimeline {
     }
 
     /// Returns the names of the nodes in the timeline.
-    pub(super) fn names(&self) -> Vec<NodeName> {
+    pub fn names(&self) -> Vec<NodeName> {
         match &self.source {
             TimelineSource::Trace(_, Some(base)) => base.1.matrix().names().to_vec(),
             TimelineSource::Trace(trace, None) => trace.names(),
@@ -115,11 +113,11 @@ impl LoadedTimeline {
 
     /// Returns the steps as complete tables, which can be applied to any set of nodes. A trace
     /// without a base matrix modifies `base`.
-    pub(in crate::cli) fn tables(
+    pub fn tables(
         self,
         base: &IntendedNetwork,
         name: &str,
-    ) -> anyhow::Result<TableTimeline> {
+    ) -> Result<TableTimeline, TimelineLoadError> {
         let (trace, base) = match self.source {
             TimelineSource::Matrices(MatrixSchedule { steps, files }) => {
                 return Ok(TableTimeline::from_files(steps, files, self.pace)?);
@@ -139,7 +137,7 @@ impl LoadedTimeline {
 
     /// Builds the timeline for the nodes in `names`. Error messages use `owner` to describe where
     /// those nodes come from.
-    pub(super) fn timeline(self, names: &[NodeName], owner: &str) -> anyhow::Result<Timeline> {
+    pub fn timeline(self, names: &[NodeName], owner: &str) -> Result<Timeline, TimelineLoadError> {
         let timeline = match self.source {
             TimelineSource::Trace(trace, None) => Timeline::from_trace(names.to_vec(), &trace)?,
             TimelineSource::Trace(trace, Some(base)) => {

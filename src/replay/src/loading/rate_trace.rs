@@ -1,13 +1,13 @@
 //! The `--rate-trace` option, which makes the rate of a path or link follow a Mahimahi trace.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use anyhow::ensure;
-
-use crate::cli::matrix::print_note;
-use crate::cli::shared_args::read_text;
+use super::TimelineLoadError;
 use longhaul_agent::replay::now_ns;
+use longhaul_core::limited_reader;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::{NameError, NodeName, lookup};
 use longhaul_core::units::Span;
 use longhaul_network::timeline::{
@@ -17,13 +17,13 @@ use longhaul_shaping::DeliveryTimes;
 
 /// A path or link and its trace file, written as `phone,server=up.trace`.
 #[derive(Debug, Clone)]
-pub(super) struct RateTrace {
+pub struct RateTrace {
     pub(super) target: TraceTarget,
     pub(super) file: PathBuf,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ParseTargetError {
+pub enum ParseTargetError {
     #[error("expected FROM,TO=FILE, such as phone,server=up.trace")]
     NoFile,
     #[error("expected FROM,TO, such as phone,server")]
@@ -32,12 +32,12 @@ pub(super) enum ParseTargetError {
     Name(#[from] NameError),
 }
 
-pub(super) fn parse_path(text: &str) -> Result<TraceTarget, ParseTargetError> {
+pub fn parse_path(text: &str) -> Result<TraceTarget, ParseTargetError> {
     let (from, to) = text.split_once(',').ok_or(ParseTargetError::NoPath)?;
     Ok(TraceTarget::Path(from.parse()?, to.parse()?))
 }
 
-pub(super) fn parse_link(text: &str) -> Result<TraceTarget, ParseTargetError> {
+pub fn parse_link(text: &str) -> Result<TraceTarget, ParseTargetError> {
     let (name, from) = text
         .split_once('@')
         .map_or((text, None), |(name, from)| (name, Some(from)));
@@ -66,31 +66,34 @@ impl FromStr for RateTrace {
 
 /// Checks that each option names another link, or another path between the `known` nodes and
 /// regions of `file`.
-pub(super) fn check(options: &[RateTrace], file: &Path, known: &[&str]) -> anyhow::Result<()> {
+pub(super) fn check(
+    options: &[RateTrace],
+    file: &Path,
+    known: &[&str],
+) -> Result<(), TimelineLoadError> {
     for (index, option) in options.iter().enumerate() {
         let what = match &option.target {
             TraceTarget::Link { name, .. } => format!("link `{name}`"),
             TraceTarget::Path(from, to) => {
                 for name in [from, to] {
-                    ensure!(
-                        known.contains(&name.as_str()),
-                        "--rate-trace: there is no node `{name}` in {}; {}",
-                        file.display(),
-                        lookup::suggest_or_list(name.as_str(), known)
-                    );
+                    if !known.contains(&name.as_str()) {
+                        return Err(TimelineLoadError::UnknownNode {
+                            node: name.clone(),
+                            file: file.to_owned(),
+                            hint: lookup::suggest_or_list(name.as_str(), known),
+                        });
+                    }
                 }
-                ensure!(
-                    from != to,
-                    "--rate-trace: FROM and TO are both `{from}`; name two different nodes"
-                );
+                if from == to {
+                    return Err(TimelineLoadError::SameEnds(from.clone()));
+                }
                 format!("the path from `{from}` to `{to}`")
             }
         };
         let mut earlier = options[..index].iter();
-        ensure!(
-            earlier.all(|earlier| earlier.target != option.target || earlier.file == option.file),
-            "--rate-trace: {what} has two traces; keep one"
-        );
+        if earlier.any(|earlier| earlier.target == option.target && earlier.file != option.file) {
+            return Err(TimelineLoadError::DuplicateTarget(what));
+        }
     }
     Ok(())
 }
@@ -101,7 +104,8 @@ pub(super) fn add(
     options: &[RateTrace],
     trace: &mut Trace,
     needs_rates: Option<&str>,
-) -> anyhow::Result<Span> {
+    on_note: &dyn Fn(&str),
+) -> Result<Span, TimelineLoadError> {
     let mut files = Vec::new();
     for RateTrace { file, .. } in options {
         files.push(parse_delivery_instants(
@@ -134,18 +138,17 @@ pub(super) fn add(
     }
     let reason =
         needs_rates.unwrap_or("a --rate-trace file is too long to replay packet by packet");
-    print_note(&format!(
+    on_note(&format!(
         "{reason}, so the bandwidth is averaged over 100 ms"
     ));
     for (option, instants) in options.iter().zip(&files) {
         let deliveries = DeliveryTrace::from_instants(instants);
         // A constant rate does not need to be repeated.
-        ensure!(
-            deliveries.rates.len() == 1
-                || length.as_nanos() / deliveries.length.as_nanos() <= MAX_TRACE_RATIO,
-            "--rate-trace: the longest trace is more than {MAX_TRACE_RATIO} times as long as the \
-             shortest, which would have to be repeated too often; use traces of similar length"
-        );
+        if deliveries.rates.len() != 1
+            && length.as_nanos() / deliveries.length.as_nanos() > MAX_TRACE_RATIO
+        {
+            return Err(TimelineLoadError::UnequalLengths);
+        }
         match &option.target {
             TraceTarget::Path(from, to) => {
                 trace.add_rates(&[from.clone(), to.clone()], &deliveries, length);
@@ -156,4 +159,12 @@ pub(super) fn add(
         }
     }
     Ok(length)
+}
+
+fn read_text(file: &Path) -> Result<String, TimelineLoadError> {
+    let text = limited_reader::read(file).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
+    text.map_err(|problem| TimelineLoadError::RateFile {
+        file: file.to_owned(),
+        problem,
+    })
 }

@@ -6,23 +6,21 @@
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
 use nix::errno::Errno;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid, getsid};
 
-use super::signal_queue::{SignalQueue, unblocked};
+use super::{SignalQueue, SupervisionError, unblocked};
 use longhaul_agent::process_control::set_name;
 use longhaul_core::processes::descendants;
-use longhaul_core::program::report;
 
 /// Hidden subcommand that runs the intermediate process.
-pub(super) const COMMAND: &str = "run-tree";
+pub const COMMAND: &str = "run-tree";
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -35,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Returns a command that runs `args` under the intermediate process. It forwards signals to all
 /// descendants, and exits with the exit code of `args` or 128 plus the fatal signal.
-pub(super) fn command(args: &[OsString]) -> Command {
+pub fn command(args: &[OsString]) -> Command {
     let mut command = Command::new("/proc/self/exe");
     unblocked(&mut command)
         .arg0("longhaul")
@@ -45,22 +43,21 @@ pub(super) fn command(args: &[OsString]) -> Command {
 }
 
 /// Entry point of the intermediate process. The arguments are its parent's PID and the command.
-pub(super) fn main(arguments: &[OsString]) -> ExitCode {
+/// Returns the exit code.
+pub fn main(arguments: &[OsString]) -> Result<u8, SupervisionError> {
     set_name("lh-command");
-    run(arguments).map_or_else(|error| report(&error), ExitCode::from)
-}
-
-fn run(arguments: &[OsString]) -> anyhow::Result<u8> {
     let [parent, program, args @ ..] = arguments else {
-        bail!("{COMMAND} needs a process ID and a command");
+        return Err(SupervisionError::MissingArguments);
     };
     let parent = Pid::from_raw(parent.to_string_lossy().parse()?);
     let signals = SignalQueue::take()?;
-    prctl::set_child_subreaper(true)
-        .context("cannot become the subreaper of the command's processes")?;
+    prctl::set_child_subreaper(true).map_err(SupervisionError::Subreaper)?;
     let started = unblocked(Command::new(program).args(args)).spawn();
-    let child = started.with_context(|| format!("cannot run {}", program.display()))?;
-    let child = Pid::from_raw(i32::try_from(child.id())?);
+    let child = started.map_err(|source| SupervisionError::Spawn {
+        program: program.clone(),
+        source,
+    })?;
+    let child = Pid::from_raw(child.id().cast_signed());
     let mut code = None;
     let mut interrupted: Option<Instant> = None;
     loop {
@@ -73,20 +70,57 @@ fn run(arguments: &[OsString]) -> anyhow::Result<u8> {
         let (exit, has_children) = reap(child);
         code = code.or(exit);
         let waited = interrupted.map(|since| since.elapsed());
-        match waited {
-            None if code.is_none() => {}
-            Some(waited) if has_children && waited < TIMEOUT => {
-                if waited > GRACE {
-                    signal_all(Signal::SIGKILL);
-                } else if exit.is_some() {
-                    // Background jobs of a shell ignore SIGINT.
-                    signal_all(Signal::SIGTERM);
-                }
-            }
-            _ => {
+        let state = TreeState {
+            has_exited: code.is_some(),
+            has_just_exited: exit.is_some(),
+            has_children,
+            waited,
+        };
+        match state.action() {
+            TreeAction::Wait => {}
+            TreeAction::Send(signal) => signal_all(signal),
+            TreeAction::Exit => {
                 end_background_jobs();
                 return Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2));
             }
+        }
+    }
+}
+
+/// The state of the command and its descendants after a tick.
+#[derive(Debug, Clone, Copy)]
+struct TreeState {
+    has_exited: bool,
+    /// The command was reaped in this tick.
+    has_just_exited: bool,
+    has_children: bool,
+    /// Time since the first termination signal, if one has arrived.
+    waited: Option<Duration>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum TreeAction {
+    Wait,
+    /// Send a signal to all descendants.
+    Send(Signal),
+    Exit,
+}
+
+impl TreeState {
+    fn action(self) -> TreeAction {
+        match self.waited {
+            None if !self.has_exited => TreeAction::Wait,
+            Some(waited) if self.has_children && waited < TIMEOUT => {
+                if waited > GRACE {
+                    TreeAction::Send(Signal::SIGKILL)
+                } else if self.has_just_exited {
+                    // Background jobs of a shell ignore SIGINT.
+                    TreeAction::Send(Signal::SIGTERM)
+                } else {
+                    TreeAction::Wait
+                }
+            }
+            _ => TreeAction::Exit,
         }
     }
 }
@@ -123,5 +157,62 @@ fn signal_all(signal: Signal) {
     for pid in descendants(getpid()) {
         // The process may have exited in the meantime.
         let _ = kill(pid, signal);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RUNNING: TreeState = TreeState {
+        has_exited: false,
+        has_just_exited: false,
+        has_children: true,
+        waited: None,
+    };
+
+    #[test]
+    fn exits_with_an_uninterrupted_command() {
+        assert_eq!(RUNNING.action(), TreeAction::Wait);
+        let exited = TreeState {
+            has_exited: true,
+            has_just_exited: true,
+            ..RUNNING
+        };
+        assert_eq!(exited.action(), TreeAction::Exit);
+    }
+
+    #[test]
+    fn kills_after_the_grace_period_and_then_gives_up() {
+        let actions = [GRACE, GRACE + TICK, TIMEOUT].map(|waited| {
+            TreeState {
+                waited: Some(waited),
+                ..RUNNING
+            }
+            .action()
+        });
+        assert_eq!(
+            actions,
+            [
+                TreeAction::Wait,
+                TreeAction::Send(Signal::SIGKILL),
+                TreeAction::Exit
+            ]
+        );
+    }
+
+    #[test]
+    fn terminates_the_orphans_of_an_interrupted_command_once() {
+        let mut state = TreeState {
+            has_exited: true,
+            has_just_exited: true,
+            waited: Some(TICK),
+            ..RUNNING
+        };
+        assert_eq!(state.action(), TreeAction::Send(Signal::SIGTERM));
+        state.has_just_exited = false;
+        assert_eq!(state.action(), TreeAction::Wait);
+        state.has_children = false;
+        assert_eq!(state.action(), TreeAction::Exit);
     }
 }

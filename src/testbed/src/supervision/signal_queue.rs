@@ -4,22 +4,20 @@ use std::cell::Cell;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+
+use super::SupervisionError;
 
 /// Signals within this interval count as one: `timeout(1)` signals the program and then its whole
 /// process group.
 const DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// A queue of blocked termination signals.
-pub(super) struct SignalQueue {
+pub struct SignalQueue {
     queue: SignalFd,
     /// Arrival time of the last signal that was not a duplicate.
     last: Cell<Option<Instant>>,
@@ -28,7 +26,7 @@ pub(super) struct SignalQueue {
 /// Clears the signal mask in the child, which would otherwise inherit the signals that this process
 /// blocks.
 #[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
-pub(super) fn unblocked(command: &mut Command) -> &mut Command {
+pub fn unblocked(command: &mut Command) -> &mut Command {
     // SAFETY: only `sigprocmask` is called, which is allowed between fork and exec.
     unsafe { command.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) }
 }
@@ -36,18 +34,18 @@ pub(super) fn unblocked(command: &mut Command) -> &mut Command {
 impl SignalQueue {
     /// Blocks and queues `SIGTERM`, `SIGINT` and `SIGHUP` for this thread and those it spawns.
     /// `SIGHUP` is left alone if it is ignored, as under `nohup`.
-    pub(super) fn take() -> anyhow::Result<Self> {
+    pub fn take() -> Result<Self, SupervisionError> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let all = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
         Self::take_only(&all[..if ignores_hangups(&status) { 2 } else { 3 }])
     }
 
     /// Like [`Self::take`], but only for `signals`. Others keep their default action.
-    pub(super) fn take_only(signals: &[Signal]) -> anyhow::Result<Self> {
+    pub fn take_only(signals: &[Signal]) -> Result<Self, SupervisionError> {
         let set: SigSet = signals.iter().copied().collect();
-        set.thread_block().context("cannot block signals")?;
+        set.thread_block().map_err(SupervisionError::BlockSignals)?;
         let queue = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-            .context("cannot create a signalfd")?;
+            .map_err(SupervisionError::SignalFd)?;
         Ok(Self {
             queue,
             last: Cell::default(),
@@ -55,7 +53,7 @@ impl SignalQueue {
     }
 
     /// Waits up to `timeout` for a signal, and returns its number.
-    pub(super) fn wait(&self, timeout: Duration) -> Option<u8> {
+    pub fn wait(&self, timeout: Duration) -> Option<u8> {
         let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
         // An interrupted poll only shortens the wait; callers check the time themselves.
         let _ = poll(
@@ -72,50 +70,13 @@ impl SignalQueue {
     }
 
     /// Blocks until a signal arrives, and returns its number.
-    fn next(&self) -> u8 {
+    pub fn next(&self) -> u8 {
         loop {
             if let Some(signal) = self.wait(Duration::MAX) {
                 return signal;
             }
         }
     }
-
-    /// Calls `end` on a separate thread at the first signal. A second signal exits the process at
-    /// once.
-    pub(super) fn end_early(
-        self,
-        end: impl FnOnce() + Send + 'static,
-    ) -> anyhow::Result<FirstSignalSlot> {
-        let first = FirstSignalSlot::default();
-        let received = first.clone();
-        spawn_handler(move || {
-            received.0.store(self.next(), Ordering::SeqCst);
-            end();
-            exit_on(self.next());
-        })?;
-        Ok(first)
-    }
-}
-
-/// Installs a handler that stops the user's policy programs and their descendants before this
-/// process exits on a signal.
-pub(super) fn end_programs_first() -> anyhow::Result<()> {
-    let signals = SignalQueue::take()?;
-    spawn_handler(move || exit_on(signals.next()))
-}
-
-/// Stops all policy programs, and exits with the code for `signal`.
-fn exit_on(signal: u8) -> ! {
-    longhaul_external::policy_process::end_all();
-    std::process::exit(i32::from(128 + signal));
-}
-
-fn spawn_handler(handler: impl FnOnce() + Send + 'static) -> anyhow::Result<()> {
-    thread::Builder::new()
-        .name("signals".to_owned())
-        .spawn(handler)
-        .context("cannot start the signal handler thread")?;
-    Ok(())
 }
 
 /// Returns `true` if the text of `/proc/PID/status` shows `SIGHUP`, bit 0 of the mask, as ignored.
@@ -130,16 +91,6 @@ fn ignores_hangups(status: &str) -> bool {
 /// Returns `true` if a signal arriving `now` is distinct from the one that arrived at `last`.
 fn is_new(last: Option<Instant>, now: Instant) -> bool {
     last.is_none_or(|last| now.duration_since(last) >= DEBOUNCE)
-}
-
-/// Shared slot for the number of the first signal received.
-#[derive(Debug, Clone, Default)]
-pub(super) struct FirstSignalSlot(Arc<AtomicU8>);
-
-impl FirstSignalSlot {
-    pub(super) fn number(&self) -> Option<u8> {
-        Some(self.0.load(Ordering::SeqCst)).filter(|number| *number > 0)
-    }
 }
 
 #[cfg(test)]

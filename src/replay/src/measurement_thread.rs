@@ -6,24 +6,21 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::anyhow;
-
-use crate::cli::append_option::Recorder;
+use crate::{PathSample, RecordingError, TraceRecorder};
 use longhaul_agent::protocol::{BackendCounters, NodeStatus};
 use longhaul_core::topology::Node;
 use longhaul_core::units::Span;
 use longhaul_measure::{Tolerance, Verdict};
-use longhaul_replay::PathSample;
 use longhaul_report::impairment_table::beyond_lines;
 use longhaul_report::measurement_rounds::MeasurementRound;
 use longhaul_report::traffic_counts::NodeTraffic;
 use longhaul_report::verdict_text::cause_lines;
-use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::judgement::link_lines;
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::verification::{
     LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force,
 };
+use longhaul_testbed::{MeasureOptions, TestbedError};
 
 /// Minimum and maximum time between two probes of a path.
 const PROBE_INTERVALS: (Span, Span) = (Span::from_millis(8), Span::from_millis(100));
@@ -33,16 +30,33 @@ const ATTEMPTS: u64 = 3;
 /// Time to wait after a failed measurement for a message that the lab has ended.
 const LAB_END_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An error that ends continuous measuring.
+#[derive(Debug, thiserror::Error)]
+pub enum WatchError {
+    #[error("lab `{0}` has stopped: its lab process exited, or `longhaul lab down` was called")]
+    LabEnded(String),
+    #[error("the measuring thread panicked: {0}")]
+    Panicked(String),
+    #[error("the measuring threads have exited")]
+    ThreadsExited,
+    #[error("the display has been closed")]
+    DisplayClosed,
+    #[error(transparent)]
+    Testbed(#[from] TestbedError),
+    #[error(transparent)]
+    Recording(#[from] RecordingError),
+}
+
 /// The interval, probe count and number of measurement rounds.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RoundSchedule {
+pub struct RoundSchedule {
     /// Time between the starts of two rounds.
-    pub(super) interval: Span,
+    pub interval: Span,
     /// Number of probes per path in each measurement round.
-    pub(super) probes: u32,
+    pub probes: u32,
     /// Number of rounds after which to stop.
-    pub(super) rounds: Option<u32>,
-    pub(super) ipv6: bool,
+    pub rounds: Option<u32>,
+    pub ipv6: bool,
 }
 
 impl RoundSchedule {
@@ -56,8 +70,10 @@ impl RoundSchedule {
     }
 }
 
-pub(super) enum MeasurementEvent {
+pub enum MeasurementEvent {
     Began,
+    /// A note for the user about the recorded trace.
+    Note(String),
     Round(Box<MeasurementRound>, Vec<NodeTraffic>),
     /// The requested number of measurement rounds has completed.
     Finished,
@@ -66,12 +82,12 @@ pub(super) enum MeasurementEvent {
 /// A message from a background thread: an event, an error, or the end of the lab.
 enum ThreadMessage {
     Event(MeasurementEvent),
-    Failed(anyhow::Error),
+    Failed(WatchError),
     LabEnded,
 }
 
 /// Handle to the background threads, which run until the process exits.
-pub(super) struct MeasurementHandle {
+pub struct MeasurementHandle {
     lab: String,
     messages: Receiver<ThreadMessage>,
     pauses: Sender<bool>,
@@ -79,12 +95,12 @@ pub(super) struct MeasurementHandle {
 
 impl MeasurementHandle {
     /// Starts the measuring thread and, for a lab, a thread that detects its end.
-    pub(super) fn start(
+    pub fn start(
         target: ConnectedTestbed,
         pace: RoundSchedule,
         tolerance: Tolerance,
-        recorder: Recorder,
-    ) -> anyhow::Result<Self> {
+        recorder: Option<TraceRecorder>,
+    ) -> Result<Self, WatchError> {
         let (sender, messages) = channel();
         let (pauses, pause_requests) = channel();
         let name = target.identity.name.clone();
@@ -109,10 +125,7 @@ impl MeasurementHandle {
             let failure = match outcome {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => error,
-                Err(panic) => anyhow!(
-                    "the measuring thread panicked: {}",
-                    panic_message(panic.as_ref())
-                ),
+                Err(panic) => WatchError::Panicked(panic_message(panic.as_ref()).to_owned()),
             };
             let _ = sender.send(ThreadMessage::Failed(failure));
         });
@@ -125,23 +138,21 @@ impl MeasurementHandle {
 
     /// Waits up to `timeout` for the next event. Fails if measuring has failed or the lab has
     /// ended.
-    pub(super) fn next(&self, timeout: Duration) -> anyhow::Result<Option<MeasurementEvent>> {
+    pub fn next(&self, timeout: Duration) -> Result<Option<MeasurementEvent>, WatchError> {
         match self.messages.recv_timeout(timeout) {
             Ok(message) => self.unpack(message).map(Some),
             Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => {
-                Err(anyhow!("the measuring threads have exited"))
-            }
+            Err(RecvTimeoutError::Disconnected) => Err(WatchError::ThreadsExited),
         }
     }
 
     /// Pauses or resumes measuring before the next round.
-    pub(super) fn pause(&self, paused: bool) {
+    pub fn pause(&self, paused: bool) {
         // If the thread has exited, it has already sent its error.
         let _ = self.pauses.send(paused);
     }
 
-    fn unpack(&self, message: ThreadMessage) -> anyhow::Result<MeasurementEvent> {
+    fn unpack(&self, message: ThreadMessage) -> Result<MeasurementEvent, WatchError> {
         match message {
             ThreadMessage::Event(event) => Ok(event),
             ThreadMessage::LabEnded => Err(self.ended()),
@@ -152,11 +163,8 @@ impl MeasurementHandle {
         }
     }
 
-    fn ended(&self) -> anyhow::Error {
-        anyhow!(
-            "lab `{}` has stopped: its lab process exited, or `longhaul lab down` was called",
-            self.lab
-        )
+    fn ended(&self) -> WatchError {
+        WatchError::LabEnded(self.lab.clone())
     }
 }
 
@@ -198,7 +206,7 @@ struct MeasurementLoop {
     target: ConnectedTestbed,
     pace: RoundSchedule,
     tolerance: Tolerance,
-    recorder: Recorder,
+    recorder: Option<TraceRecorder>,
     /// The nodes' counters at the end of the last round, with its time.
     counted: Option<(Instant, Vec<NodeStatus>)>,
     sender: Sender<ThreadMessage>,
@@ -206,7 +214,7 @@ struct MeasurementLoop {
 }
 
 impl MeasurementLoop {
-    fn run(&mut self) -> anyhow::Result<()> {
+    fn run(&mut self) -> Result<(), WatchError> {
         for number in 1.. {
             let started = Instant::now();
             self.send(MeasurementEvent::Began)?;
@@ -220,15 +228,15 @@ impl MeasurementLoop {
         self.send(MeasurementEvent::Finished)
     }
 
-    fn send(&self, event: MeasurementEvent) -> anyhow::Result<()> {
+    fn send(&self, event: MeasurementEvent) -> Result<(), WatchError> {
         self.sender
             .send(ThreadMessage::Event(event))
-            .map_err(|_| anyhow!("the display has been closed"))
+            .map_err(|_| WatchError::DisplayClosed)
     }
 
     /// Measures one round against the applied delays. Retries if they changed meanwhile, since
     /// mixed results are meaningless.
-    fn round(&mut self, number: u32) -> anyhow::Result<(MeasurementRound, Vec<NodeTraffic>)> {
+    fn round(&mut self, number: u32) -> Result<(MeasurementRound, Vec<NodeTraffic>), WatchError> {
         let (began, started) = (Instant::now(), SystemTime::now());
         let mut result = self.measure(number, 1)?;
         for attempt in 2..=ATTEMPTS {
@@ -236,9 +244,12 @@ impl MeasurementLoop {
                 result = self.measure(number, attempt)?;
             }
         }
-        self.recorder.record(started, || {
-            PathSample::from_comparison(result.applied.names(), &result.comparison)
-        })?;
+        if let Some(recorder) = &self.recorder {
+            let samples = PathSample::from_comparison(result.applied.names(), &result.comparison);
+            if let Some(note) = recorder.append(started, &samples)? {
+                self.send(MeasurementEvent::Note(note))?;
+            }
+        }
         let (since, before) = self.counted.take().unwrap_or((began, result.statuses));
         let statuses = before.iter().zip(&result.later_statuses);
         let reports = self.target.nodes().iter().zip(statuses);
@@ -271,7 +282,7 @@ impl MeasurementLoop {
         Ok((round, traffic))
     }
 
-    fn measure(&mut self, number: u32, attempt: u64) -> anyhow::Result<LiveMeasurement> {
+    fn measure(&mut self, number: u32, attempt: u64) -> Result<LiveMeasurement, WatchError> {
         let pace = self.pace;
         let settings = LiveSettings {
             options: &|applied| MeasureOptions {
@@ -296,7 +307,7 @@ impl MeasurementLoop {
     }
 
     /// Sleeps until `due`, and then until measuring is no longer paused.
-    fn wait_until(&self, due: Instant) -> anyhow::Result<()> {
+    fn wait_until(&self, due: Instant) -> Result<(), WatchError> {
         let mut paused = false;
         loop {
             let timeout = if paused {
@@ -308,7 +319,7 @@ impl MeasurementLoop {
                 Ok(request) => paused = request,
                 Err(RecvTimeoutError::Timeout) => return Ok(()),
                 Err(RecvTimeoutError::Disconnected) => {
-                    return Err(anyhow!("the display has been closed"));
+                    return Err(WatchError::DisplayClosed);
                 }
             }
         }
@@ -318,6 +329,33 @@ impl MeasurementLoop {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns the first error of a handle whose threads have sent `sent` and exited.
+    fn error_after(sent: Vec<ThreadMessage>) -> Option<WatchError> {
+        let (sender, messages) = channel();
+        for message in sent {
+            sender.send(message).ok()?;
+        }
+        drop(sender);
+        let handle = MeasurementHandle {
+            lab: "net".to_owned(),
+            messages,
+            pauses: channel().0,
+        };
+        handle.next(Duration::MAX).err()
+    }
+
+    fn failure() -> ThreadMessage {
+        ThreadMessage::Failed(WatchError::Panicked(String::new()))
+    }
+
+    #[test]
+    fn end_of_the_lab_replaces_the_failure_that_it_caused() {
+        let error = error_after(vec![failure(), ThreadMessage::LabEnded]);
+        assert!(matches!(error, Some(WatchError::LabEnded(lab)) if lab == "net"));
+        let error = error_after(vec![failure()]);
+        assert!(matches!(error, Some(WatchError::Panicked(_))));
+    }
 
     #[test]
     fn spreads_probes_over_half_a_round() {

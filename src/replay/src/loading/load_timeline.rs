@@ -1,0 +1,305 @@
+//! Loads the timeline of a replay: a schedule, a trace, or matrices at a fixed interval.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+
+use super::loaded_timeline::{LoadedTimeline, MatrixSchedule, TimelineSource, TraceBaseFile};
+use super::rate_trace::{self, RateTrace};
+use super::{TimelineLoadError, TimelineReader};
+use longhaul_core::file_kind::FileKind;
+use longhaul_core::text_decoding::decode;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::Span;
+use longhaul_formats::internal::LinkGraph;
+use longhaul_formats::topology::{TopologySchedule, is_containerlab, parse_schedule_with_links};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, is_impairment_file};
+use longhaul_network::timeline::{
+    RepeatCount, ReplaySchedule, Schedule, Trace, TraceTarget, is_trace, parse_deliveries,
+    parse_schedule, parse_trace_for,
+};
+
+/// The files of a timeline and the options for playing it, named as in `longhaul replay`.
+#[derive(Debug, Clone, Default)]
+pub struct TimelineOptions {
+    /// A schedule, a trace or a topology. With `every`, the matrices to switch between.
+    pub files: Vec<PathBuf>,
+    pub every: Option<Span>,
+    pub repeat: Option<RepeatCount>,
+    /// Duration of one repetition.
+    pub length: Option<Span>,
+    pub until: Option<Span>,
+    /// The network that a trace changes, in place of the one that it names.
+    pub base: Option<PathBuf>,
+    /// The path or link that a trace without names was recorded for.
+    pub target: Option<TraceTarget>,
+    pub rate_trace: Vec<RateTrace>,
+    /// The reason for which `rate_trace` must be reduced to rates, if there is one.
+    pub needs_rates: Option<&'static str>,
+    /// The reader's options for tables are also for another file.
+    pub has_matrix_beside: bool,
+}
+
+impl TimelineOptions {
+    /// Reads all files of the timeline. If `members` is given, matrices may specify delays between
+    /// the members' regions.
+    pub fn load(
+        &self,
+        reader: &dyn TimelineReader,
+        members: Option<&[LookupNode]>,
+    ) -> Result<LoadedTimeline, TimelineLoadError> {
+        let (source, pace) = match (self.every, self.files.as_slice()) {
+            (None, [base]) if !self.rate_trace.is_empty() => self.rates(reader, base, members)?,
+            (Some(every), files) => {
+                let names: Vec<String> = files
+                    .iter()
+                    .map(|file| file.display().to_string())
+                    .collect();
+                let schedule = Schedule::every(every, &names, RepeatCount::default(), None)?;
+                (
+                    Self::matrices(reader, &schedule, Path::new(""), members)?,
+                    schedule.pace,
+                )
+            }
+            (None, [file]) => self.file(reader, file, members)?,
+            (None, _) => return Err(TimelineLoadError::MissingInterval),
+        };
+        reader.check_used()?;
+        if self.describes_trace() && !matches!(source, TimelineSource::Trace(..)) {
+            return Err(TimelineLoadError::UnusedTraceOptions);
+        }
+        let pace = ReplaySchedule {
+            length: self.length.or(pace.length),
+            repeat: self.repeat.unwrap_or(pace.repeat),
+            until: self.until.or(pace.until),
+        };
+        Ok(LoadedTimeline { source, pace })
+    }
+
+    fn describes_trace(&self) -> bool {
+        self.base.is_some() || self.target.is_some()
+    }
+
+    fn file(
+        &self,
+        reader: &dyn TimelineReader,
+        file: &Path,
+        members: Option<&[LookupNode]>,
+    ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
+        let name = file.display().to_string();
+        let bytes = reader.read_table(file)?;
+        let text = decode(&bytes).map_err(TimelineLoadError::Decode)?;
+        let folder = file.parent().unwrap_or(Path::new(""));
+        if is_containerlab(&text) {
+            return Err(TimelineLoadError::Containerlab { name });
+        }
+        if is_impairment_file(file) {
+            let schedule = match (parse_schedule(&name, &text), FileKind::detect(&bytes)) {
+                (Err(_), Some(FileKind::Network)) => {
+                    return Err(TimelineLoadError::ImpairmentFile { name });
+                }
+                (Err(_), Some(FileKind::Plan)) => return Err(TimelineLoadError::Plan { name }),
+                (schedule, _) => schedule?,
+            };
+            return Ok((
+                Self::matrices(reader, &schedule, folder, members)?,
+                schedule.pace,
+            ));
+        }
+        if let Some((schedule, links)) = parse_schedule_with_links(&name, &text)? {
+            if let Some(why) = reader.without_tables() {
+                return Err(TimelineLoadError::TableOptionForTopology { name, why });
+            }
+            return from_topology_schedule(reader, &name, schedule, &links);
+        }
+        let (trace, base) = self.trace(reader, file, &text, members)?;
+        Ok((
+            TimelineSource::Trace(trace, base),
+            ReplaySchedule::default(),
+        ))
+    }
+
+    /// Parses the trace in `file`, and reads its base.
+    fn trace(
+        &self,
+        reader: &dyn TimelineReader,
+        file: &Path,
+        text: &str,
+        members: Option<&[LookupNode]>,
+    ) -> Result<(Trace, Option<TraceBaseFile>), TimelineLoadError> {
+        let name = file.display().to_string();
+        let folder = file.parent().unwrap_or(Path::new(""));
+        let trace = match parse_trace_for(
+            &name,
+            text,
+            reader.options().split_rtt,
+            self.target.as_ref(),
+            self.base.is_some(),
+        ) {
+            Err(error) if error.lacks_names() => {
+                return Err(TimelineLoadError::MissingNames(error));
+            }
+            Err(error) if error.is_no_trace() && parse_deliveries(&name, text).is_ok() => {
+                return Err(TimelineLoadError::DeliveryTrace { name });
+            }
+            Err(error) if error.is_no_trace() => {
+                return Err(TimelineLoadError::NotATrace(error));
+            }
+            trace => trace?,
+        };
+        for note in trace.notes() {
+            reader.note(&format!("{name}: {note}"));
+        }
+        let one_way = trace.has_round_trips().then(|| reader.for_one_way_delays());
+        let split = one_way.as_deref().unwrap_or(reader);
+        let stated = trace
+            .base()
+            .map(|base| (folder.join(base), format!("{name}: `# base: {base}`")));
+        let given = self.base.clone().map(|base| (base, "--base".to_owned()));
+        let Some((path, origin)) = given.or(stated) else {
+            if !self.has_matrix_beside {
+                if let Some(why) = split.without_tables() {
+                    return Err(TimelineLoadError::TableOptionForTrace { name, why });
+                }
+                if !trace.has_delays() {
+                    reader.note(&format!(
+                        "{name} has neither delays nor a base matrix, so no path is delayed; to \
+                         name a matrix, add `# base: FILE` as the first line"
+                    ));
+                }
+            }
+            return Ok((trace, None));
+        };
+        let intended = match split.read_network(&path, members) {
+            // The base may say that it has round trips too.
+            Err(error) if trace.has_round_trips() => {
+                reader.read_network(&path, members).or(Err(error))
+            }
+            result => result,
+        }
+        .map_err(|source| TimelineLoadError::Base { origin, source })?;
+        let base = Box::new((base_name(&path.display().to_string()), intended));
+        Ok((trace, Some(base)))
+    }
+
+    /// Combines the `--rate-trace` files with the trace or network in `file`. One pass lasts as
+    /// long as the longest trace.
+    fn rates(
+        &self,
+        reader: &dyn TimelineReader,
+        file: &Path,
+        members: Option<&[LookupNode]>,
+    ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
+        // Only a regular file can be read twice.
+        let is_stream = !file.is_file() && members.is_none();
+        let bytes = if is_stream {
+            reader.read_file(file)?
+        } else if file.is_file() {
+            reader.read_table(file).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        let (mut trace, base) = match decode(&bytes) {
+            Ok(text) if self.describes_trace() || !is_impairment_file(file) && is_trace(&text) => {
+                self.trace(reader, file, &text, members)?
+            }
+            _ => {
+                let name = base_name(&file.display().to_string());
+                let intended = if is_stream {
+                    reader.parse_network(file, &bytes)?
+                } else {
+                    reader.read_network(file, members)?
+                };
+                (
+                    Trace::empty("--rate-trace"),
+                    Some(Box::new((name, intended))),
+                )
+            }
+        };
+        let nodes = base
+            .as_ref()
+            .map_or_else(|| trace.names(), |base| base.1.matrix().names().to_vec());
+        let mut names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
+        names.extend(
+            base.iter()
+                .flat_map(|base| base.1.regions().iter().map(|(name, _)| name)),
+        );
+        rate_trace::check(&self.rate_trace, file, &names)?;
+        let pace = ReplaySchedule {
+            length: Some(rate_trace::add(
+                &self.rate_trace,
+                &mut trace,
+                self.needs_rates,
+                &|note| reader.note(note),
+            )?),
+            ..ReplaySchedule::default()
+        };
+        Ok((TimelineSource::Trace(trace, base), pace))
+    }
+
+    fn matrices(
+        reader: &dyn TimelineReader,
+        schedule: &Schedule,
+        folder: &Path,
+        members: Option<&[LookupNode]>,
+    ) -> Result<TimelineSource, TimelineLoadError> {
+        let mut indices = HashMap::new();
+        let mut files = Vec::new();
+        let mut steps = Vec::with_capacity(schedule.steps.len());
+        for step in &schedule.steps {
+            let index = if let Some(index) = indices.get(&step.matrix) {
+                *index
+            } else {
+                let intended = reader.read_network(&folder.join(&step.matrix), members)?;
+                files.push((base_name(&step.matrix), intended));
+                indices.insert(&step.matrix, files.len() - 1);
+                files.len() - 1
+            };
+            steps.push((step.at, index));
+        }
+        Ok(TimelineSource::Matrices(MatrixSchedule { steps, files }))
+    }
+}
+
+/// Converts the schedule in a topology file into timeline steps. The schedule's last event ends the
+/// replay.
+fn from_topology_schedule(
+    reader: &dyn TimelineReader,
+    name: &str,
+    schedule: TopologySchedule,
+    links: &[Option<LinkGraph>],
+) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
+    let mut steps = Vec::new();
+    let mut files = Vec::new();
+    for (step, links) in schedule.steps.into_iter().zip(links) {
+        let intended = IntendedNetwork::from_topology(step.paths)
+            .map_err(|error| TimelineLoadError::TopologyStep {
+                name: name.to_owned(),
+                step: step.name.clone(),
+                source: Box::new(error),
+            })?
+            .with_imported_links(links.as_ref());
+        steps.push((step.at, files.len()));
+        files.push((step.name, intended));
+    }
+    if let Some((_, first)) = files.first() {
+        for remark in first.matrix().remarks() {
+            reader.note(remark);
+        }
+    }
+    let pace = ReplaySchedule {
+        until: schedule.until,
+        ..ReplaySchedule::default()
+    };
+    Ok((
+        TimelineSource::Matrices(MatrixSchedule { steps, files }),
+        pace,
+    ))
+}
+
+/// Returns the last component of a path.
+fn base_name(file: &str) -> String {
+    Path::new(file).file_name().map_or_else(
+        || file.to_owned(),
+        |name| name.to_string_lossy().into_owned(),
+    )
+}
