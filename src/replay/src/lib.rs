@@ -21,7 +21,9 @@
 //! ```
 
 mod error;
+pub mod loading;
 mod measurement;
+mod measurement_thread;
 mod network_file_settings;
 mod progress_tracker;
 mod recording;
@@ -29,6 +31,7 @@ mod results;
 
 pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;
+pub use measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule, WatchError};
 pub use network_file_settings::NetworkFileSettings;
 pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
 pub use recording::{PathSample, RecordingError, TraceRecorder};
