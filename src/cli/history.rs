@@ -39,6 +39,16 @@ pub(super) struct HistoryArgs {
     json: JsonOutputArgs,
 }
 
+const EXAMPLE_LINE: &str = r#"{"op":"write","value":1,"start":0,"end":1,"outcome":"ok"}"#;
+
+/// Adds an example to an error in the first line, which suggests a file of another format.
+fn with_example(message: String) -> String {
+    if !message.starts_with("line 1: ") {
+        return message;
+    }
+    format!("{message}; write one JSON object per line, such as {EXAMPLE_LINE}")
+}
+
 fn read(files: &[PathBuf]) -> anyhow::Result<History> {
     let mut history = History::default();
     let mut left = MAX_BYTES;
@@ -57,7 +67,7 @@ fn read(files: &[PathBuf]) -> anyhow::Result<History> {
             .add(&String::from_utf8_lossy(&bytes), &name, |node| {
                 Some(node.to_owned())
             })
-            .context(name)?;
+            .map_err(|error| anyhow::anyhow!("{name}: {}", with_example(error.to_string())))?;
     }
     Ok(history)
 }

@@ -9,6 +9,7 @@ use anyhow::Context;
 use clap::Args;
 
 use super::{shell_completion, terminal};
+use longhaul_core::remedy;
 use longhaul_testbed::lab::program::UserAccount;
 use longhaul_testbed::lab::{self, exec};
 
@@ -52,9 +53,10 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
         Err(error) => {
             writeln!(
                 terminal::errors(),
-                "error: cannot run `{}` on node {}: {error}",
+                "error: cannot run `{}` on node {}: {error}{}",
                 program.display(),
-                args.node
+                args.node,
+                remedy::for_program(program, &error)
             )?;
             // Follow shells and ssh: 127 if not found, 126 if not executable.
             let is_missing = error.kind() == ErrorKind::NotFound;

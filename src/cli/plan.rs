@@ -197,7 +197,8 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
     let mut errors = error.each();
     let last = errors.pop().context("cannot read the plan")?;
     for error in errors {
-        writeln!(terminal::errors(), "error: {error}")?;
+        let message = longhaul_core::remedy::with_remedy(&error.to_string());
+        writeln!(terminal::errors(), "error: {message}")?;
     }
     Err(last.into())
 }

@@ -100,8 +100,9 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
         Err(error) => {
             writeln!(
                 terminal::errors(),
-                "error: cannot run `{}`: {error}",
-                program.display()
+                "error: cannot run `{}`: {error}{}",
+                program.display(),
+                start_remedy(&program, &error)
             )?;
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound {
                 127
@@ -129,6 +130,19 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(
         code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2),
     ))
+}
+
+/// Returns the remedy for a program that cannot start, which may be an impairment without `--`.
+fn start_remedy(program: &std::ffi::OsStr, error: &std::io::Error) -> &'static str {
+    let word = program.to_string_lossy();
+    let is_impairment = word.parse::<longhaul_core::units::Span>().is_ok()
+        || word.ends_with('%')
+        || ["delay", "rtt", "loss", "rate", "3g", "4g", "5g", "lte"].contains(&&*word);
+    if is_impairment {
+        return "; give each impairment as an option, as in `--rtt 100ms --jitter 5ms` or \
+                `--profile lte`";
+    }
+    longhaul_core::remedy::for_program(program, error)
 }
 
 fn summary_lines(summary: &WrapSummary) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Applies the fixes that error messages about tables and lists suggest, and checks the resulting
 //! delays.
 
-use crate::mistakes::run;
+use crate::refusals::run;
 
 /// A fix that an error message suggests. Each string is the start of a backticked snippet in that
 /// message.

@@ -218,6 +218,6 @@ fn suggested_fixes_for_tcconfig_work() {
 fn reads_log_in_windows_code_page() {
     let log = b"Ping wird ausgef\x81hrt f\x81r b [10.0.0.2] mit 32 Bytes Daten:\r\n\
                 Antwort von 10.0.0.2: Bytes=32 Zeit=10ms TTL=64\r\n";
-    let answer = crate::mistakes::longhaul(PAIR, &[("in", log)]);
+    let answer = crate::refusals::longhaul(PAIR, &[("in", log)]);
     assert_eq!(answer, (Some(0), String::new()));
 }

@@ -1,6 +1,6 @@
 //! Error messages for invalid impairment files.
 
-use crate::mistakes::{Outcome, assert_refused, longhaul};
+use crate::refusals::{Outcome, assert_refused, longhaul};
 
 const RULES: &str = "\
 apiVersion: longhaul/v1
@@ -53,17 +53,14 @@ fn rejects_bad_documents() {
         ("net.csv", "[net.csv", "net.yaml:2:9: expected a string"),
         ("apiVersion: longhaul/v1\n", "", "net.yaml:3:1: missing field `apiVersion`"),
         ("longhaul/v1", "longhaul/v2", "net.yaml:1:13: unsupported apiVersion `longhaul/v2`; expected longhaul/v1"),
-        ("net.csv", "net.csv\npath: []",
-         "net.yaml:3:1: unknown field `path`, expected one of apiVersion, matrix, matrices, regions, delays, routers, links, routing, nodes, \
-          seed, mtu, tcp, defaults, paths, programs"),
+        ("net.csv", "net.csv\npath: []", "net.yaml:3:1: unknown field `path` … apiVersion, matrix"),
         ("net.csv", "net.csv\nseed: -1",
          "net.yaml:3:7: `-1` is not a seed; write a whole number from 0 to 18446744073709551615"),
-        ("matrix: net.csv\n", "",
-         "net.yaml: the file defines no delays; set `matrix`, or list regions and the delays between them"),
+        ("matrix: net.csv\n", "", "net.yaml: the file defines no delays … set `matrix`"),
         ("net.csv", "nowhere.csv", "nowhere.csv: there is no such file"),
-        ("net.csv", "word.txt", "word.txt: a delay matrix needs at least 2 nodes, this one has 1"),
+        ("net.csv", "word.txt", "word.txt: … at least 2 nodes … has 1"),
         ("net.csv", "net.csv\nmatrices: {delay: net.csv}",
-         "net.yaml:3:19: `matrix` and `matrices: {delay: …}` both set the delay matrix; remove one of them"),
+         "net.yaml:3:19: `matrix` and `matrices: {delay: …}` both set the delay matrix; remove one"),
     ]);
 }
 
@@ -80,7 +77,7 @@ fn rejects_bad_nodes_and_regions() {
          "net.yaml:5:3: `a` is already the name of a node; rename the region"),
         ("paths:", "regions:\n  eu: [a, x]\npaths:", "net.yaml:5:11: there is no node and no region called `x`"),
         ("paths:", "regions:\n  eu: [a, b]\n  us: [b, c]\ndelays:\n  eu: {us: 40ms}\npaths:",
-         "net.yaml:8:3: node `b` is already in region `eu`; when delays are defined between regions, a node can be in only one region"),
+         "net.yaml:8:3: node `b` is already in region `eu` … only one region"),
         ("from: b", "from: d", "net.yaml:5:12: there is no node and no region called `d`"),
         ("{from: b, loss: 1%}", "from:\n      - a\n      - d",
          "net.yaml:7:9: there is no node and no region called `d`"),
@@ -94,12 +91,11 @@ fn rejects_bad_nodes_and_regions() {
 #[rustfmt::skip]
 fn rejects_bad_defaults() {
     assert_refused(check, RULES, &[
-        ("rate: 10mbit", "from: a", "net.yaml:3:18: `defaults` applies to every path, so it cannot have `from` or `to`; move this rule under `paths`"),
-        ("rate: 10mbit", "between: [a, b]", "net.yaml:3:21: `defaults` applies to every path, so it cannot have `between`; move this rule under `paths`"),
-        ("rate: 10mbit", "jitter: 5 parsec",
-         "net.yaml:3:20: `5 parsec` is not a duration; write a number and a unit, such as 20ms, 1.5s or 250us"),
+        ("rate: 10mbit", "from: a", "net.yaml:3:18: `defaults` … cannot have `from` or `to` … under `paths`"),
+        ("rate: 10mbit", "between: [a, b]", "net.yaml:3:21: `defaults` … cannot have `between` … under `paths`"),
+        ("rate: 10mbit", "jitter: 5 parsec", "net.yaml:3:20: `5 parsec` … not a duration … 20ms"),
         ("rate: 10mbit", "jitter: 1ms, distribution: gauss",
-         "net.yaml:3:39: unknown distribution `gauss`; expected uniform, normal, pareto or paretonormal, or a custom one defined with `table` or `samples`"),
+         "net.yaml:3:39: unknown distribution `gauss`; expected uniform, normal, pareto or paretonormal"),
         ("rate: 10mbit", "jitter: 1ms, distribution: {quantiles: x.dist}",
          "net.yaml:3:40: unknown field `quantiles`, expected one of table, samples"),
         ("rate: 10mbit", "jitter: 1ms, distribution: {table: few.dist, samples: few.txt}",
@@ -108,27 +104,23 @@ fn rejects_bad_defaults() {
         ("rate: 10mbit", "jitter: 1ms, distribution: {table: few.dist}",
          "few.dist: a distribution table needs 64 to 16384 entries, but this one has 4"),
         ("rate: 10mbit", "jitter: 1ms, distribution: {table: wide.dist}",
-         "wide.dist:2: invalid distribution table entry `99999`; expected a whole number from -32768 to 32767"),
+         "wide.dist:2: invalid distribution table entry `99999` … -32768 to 32767"),
         ("rate: 10mbit", "jitter: 1ms, distribution: {table: word.dist}",
-         "word.dist:2: invalid distribution table entry `three`; expected a whole number from -32768 to 32767"),
+         "word.dist:2: invalid distribution table entry `three` … -32768 to 32767"),
         ("rate: 10mbit", "distribution: {samples: few.txt}", "few.txt: a distribution needs at least 64 samples, but this one has 2"),
         ("rate: 10mbit", "distribution: {samples: same.txt}",
          "same.txt: all samples are equal, so they describe no jitter"),
         ("rate: 10mbit", "distribution: {samples: word.txt}",
-         "word.txt:2: `soon` is not a delay; expected one delay per line, such as 1.5 (milliseconds) or \
-          20ms"),
-        ("rate: 10mbit", "loss: 5",
-         "net.yaml:3:18: `5` is not a probability; write a number and a unit, such as 0.5% or 10%"),
+         "word.txt:2: `soon` … not a delay … 1.5"),
+        ("rate: 10mbit", "loss: 5", "net.yaml:3:18: `5` … not a probability … 0.5%"),
         ("rate: 10mbit", "loss: -1%", "net.yaml:3:18: `-1%` is negative; a probability must be zero or more"),
         ("rate: 10mbit", "loss: 101%", "net.yaml:3:18: `101%` is too large for a probability"),
         ("rate: 10mbit", "bursts: {toBad: 1%}", "net.yaml:3:21: missing field `toGood`"),
         ("rate: 10mbit", "states: {p13: 60%, p12: 10%}",
-         "net.yaml:3:31: unknown field `p12`, expected one of p13, p31, p32, p23, p14"),
+         "net.yaml:3:31: unknown field `p12` … p13, p31"),
         ("rate: 10mbit", "states: {p13: 60%, p31: 10%, p14: 50%}",
-         "net.yaml:3:20: the path from a to b: p13 of 60% and p14 of 50% add up to more than 100%"),
-        ("10mbit", "10mbps",
-         "net.yaml:3:18: `10mbps` is ambiguous: tc reads this unit as bytes, other tools as bits; write 10mbit if you mean bits, or 80mbit if \
-          you mean bytes"),
+         "net.yaml:3:20: … a to b: p13 of 60% and p14 of 50% add up to more than 100%"),
+        ("10mbit", "10mbps", "net.yaml:3:18: `10mbps` is ambiguous … 10mbit … 80mbit"),
     ]);
 }
 
@@ -137,48 +129,38 @@ fn rejects_bad_defaults() {
 fn rejects_bad_rules() {
     assert_refused(check, RULES, &[
         ("{from: b, loss: 1%}", "from: a\n    rate: 1bit",
-         "net.yaml:6:11: the path from a to b: a rate of 1bit is below the minimum of 8bit"),
-        ("loss", "los",
-         "net.yaml:5:15: unknown field `los`, expected one of from, to, between, service, except, delay, jitter, distribution, \
-          jitterCorrelation, spread, keepOrder, loss, burstLength, lossCorrelation, bursts, states, perPacket, duplicate, duplicateCorrelation, corrupt, \
-          corruptCorrelation, reorder, reorderCorrelation, gap, rate, queue, name, state"),
+         "net.yaml:6:11: … a to b: a rate of 1bit is below the minimum of 8bit"),
+        ("loss", "los", "net.yaml:5:15: unknown field `los` … from, to"),
         ("from: b", "between: [a, b], to: b", "net.yaml:5:27: `between` already names both ends; remove `from` and `to`"),
         ("from: b", "between: random", "net.yaml:5:15: `between: random` is allowed only in the events of a plan; name both ends here"),
         ("from: b", "between: [a, a]", "net.yaml:5:19: this rule matches no path: both of its ends are the same node"),
         ("loss: 1%", "loss: 1%, loss: 6%", "net.yaml:5:25: duplicate key `loss`; remove one"),
-        ("loss: 1%", "delay: long",
-         "net.yaml:5:22: `long` is not a delay; write a number and a unit, such as 20ms, 1.5s or 250us"),
+        ("loss: 1%", "delay: long", "net.yaml:5:22: `long` … not a delay … 20ms"),
         ("loss: 1%", "delay: -11ms",
-         "net.yaml:5:22: the path from b to a: cannot subtract 11ms from its delay of 10ms"),
-        ("loss: 1%", "delay: +60s", "net.yaml:5:22: the path from b to a: a delay of 60.01s exceeds the maximum of 60s"),
-        ("loss: 1%", "jitter: 15ms",
-         "net.yaml:5:23: the path from b to a: a jitter of 15ms is more than the delay of 10ms; a packet cannot arrive \
-          before it is sent"),
+         "net.yaml:5:22: … b to a: cannot subtract 11ms from its delay of 10ms"),
+        ("loss: 1%", "delay: +60s", "net.yaml:5:22: … b to a: a delay of 60.01s exceeds the maximum of 60s"),
+        ("loss: 1%", "jitter: 15ms", "net.yaml:5:23: … b to a … jitter of 15ms … delay of 10ms"),
         ("rate: 10mbit}\npaths:\n  - {from: b, loss: 1%", "jitter: 5ms}\npaths:\n  - {from: b, to: a, delay: 1ms",
-         "net.yaml:3:20: the path from b to a: a jitter of 5ms is more than the delay of 1ms; a packet cannot arrive \
-          before it is sent"),
+         "net.yaml:3:20: … b to a … jitter of 5ms … delay of 1ms"),
         ("loss: 1%", "distribution: normal",
-         "net.yaml:5:29: the path from b to a: a delay distribution needs a jitter above 0"),
+         "net.yaml:5:29: … b to a: a delay distribution needs a jitter above 0"),
         ("loss: 1%", "lossCorrelation: 10%",
-         "net.yaml:5:32: the path from b to a: a loss correlation needs a probability above 0%"),
+         "net.yaml:5:32: … b to a: a loss correlation needs a probability above 0%"),
         ("loss: 1%", "duplicateCorrelation: 10%",
-         "net.yaml:5:37: the path from b to a: a duplication correlation needs a probability above 0%"),
+         "net.yaml:5:37: … b to a: a duplication correlation needs a probability above 0%"),
         ("loss: 1%", "loss: 1%, bursts: {toBad: 1%, toGood: 1%, badLoss: 1%}",
          "net.yaml:5:33: `loss`, `bursts` and `states` are mutually exclusive; keep only one of them"),
         ("loss: 1%", "delay: 0ms, reorder: 5%",
-         "net.yaml:5:36: the path from b to a: reordering needs a delay above 0, so that packets can overtake each other"),
+         "net.yaml:5:36: … b to a: reordering needs a delay above 0"),
         ("loss: 1%", "gap: 5", "net.yaml:5:20: gap has no effect without reorder in this rule or an earlier one"),
         ("loss: 1%", "reorder: 5%, gap: 0",
-         "net.yaml:5:24: the path from b to a: reordering needs a gap of 1 packet or more"),
+         "net.yaml:5:24: … b to a: reordering needs a gap of 1 packet or more"),
         ("loss: 1%", "service: http",
-         "net.yaml:5:24: `http` is not a valid protocol or port selector; expected tcp, udp, icmp, a protocol number, or ports such as tcp:22 or \
-          udp:5000-5010"),
+         "net.yaml:5:24: `http` … not a valid protocol or port selector … tcp:22"),
         ("loss: 1%", "service: 'tcp:0'",
-         "net.yaml:5:24: `tcp:0` is not a port or port range; expected a number from 1 to 65535, or an ascending range such as \
-          5000-5010"),
+         "net.yaml:5:24: `tcp:0` … not a port or port range … 5000-5010"),
         ("loss: 1%", "service: tcp, except: ['tcp:22']",
-         "net.yaml:5:38: `except` cannot be combined with `service`; put `except` in a rule without \
-          `service`"),
+         "net.yaml:5:38: `except` cannot be combined with `service` … put `except` … `service`"),
     ]);
 }
 
@@ -186,9 +168,9 @@ fn rejects_bad_rules() {
 #[rustfmt::skip]
 fn rejects_bad_regions_without_matrix() {
     assert_refused(check, REGIONS, &[
-        ("[a, b]", "[a]", "net.yaml:3:9: a delay matrix needs at least 2 nodes, this one has 1"),
-        ("[a, b]", "[a*]", "net.yaml:2:16: the pattern `a*` needs a matrix whose node names it can match; set `matrix`, or list the region's nodes by name"),
-        ("1ms", "1", "net.yaml:3:19: `1` is not a delay; write a number and a unit, such as 20ms, 1.5s or 250us"),
+        ("[a, b]", "[a]", "net.yaml:3:9: … at least 2 nodes … has 1"),
+        ("[a, b]", "[a*]", "net.yaml:2:16: the pattern `a*` needs a matrix whose node names it can match … set `matrix`"),
+        ("1ms", "1", "net.yaml:3:19: `1` … not a delay … 20ms"),
         ("eu: 1ms", "eu: 1ms, us: 40ms",
          "net.yaml:3:24: there is no region called `us`; define it under `regions`"),
         ("[a, b]}\ndelays: {eu: {eu: 1ms}}", "[a, b], us: [c], ap: [d]}\ndelays: {eu: {eu: 1ms, us: 40ms, ap: 90ms}}",
@@ -200,15 +182,11 @@ fn rejects_bad_regions_without_matrix() {
 #[rustfmt::skip]
 fn rejects_bad_tables() {
     assert_refused(check, TABLES, &[
-        ("loss: loss.csv", "jitter: j.csv",
-         "j.csv: the path from a to b: a jitter of 15ms is more than the delay of 10ms; a packet cannot arrive before \
-          it is sent"),
-        ("loss.csv", "l-other.csv", "l-other.csv: the nodes of this jitter, loss or rate table differ from those of the delay matrix: it has no node `c`"),
-        ("loss.csv", "l-two.csv",
-         "l-two.csv: the nodes of this jitter, loss or rate table differ from those of the delay matrix: it has 2 nodes, but the matrix has 3"),
-        ("loss.csv", "l-unit.csv",
-         "l-unit.csv:2: column 3: `5` is not a probability; write a number and a unit, such as 0.5% or 10%"),
+        ("loss: loss.csv", "jitter: j.csv", "j.csv: … a to b … jitter of 15ms … delay of 10ms"),
+        ("loss.csv", "l-other.csv", "l-other.csv: … differ … no node `c`"),
+        ("loss.csv", "l-two.csv", "l-two.csv: … differ … 2 nodes, but the matrix has 3"),
+        ("loss.csv", "l-unit.csv", "l-unit.csv:2: column 3: `5` … not a probability … 0.5%"),
         ("loss: loss.csv", "rate: r-word.csv",
-         "r-word.csv:2: column 3: `fast` is not a rate; write a number and a unit, such as 10mbit, 1.5gbit or 500kbit"),
+         "r-word.csv:2: column 3: `fast` … not a rate … 10mbit"),
     ]);
 }

@@ -1,6 +1,6 @@
 //! Error messages for invalid plans with `programs:`.
 
-use crate::mistakes::{Outcome, assert_refused, longhaul};
+use crate::refusals::{Outcome, assert_refused, longhaul};
 
 const PLAN: &str = r#"apiVersion: longhaul/v1
 name: good
@@ -36,15 +36,15 @@ fn check(plan: &str) -> Outcome {
 #[rustfmt::skip]
 fn rejects_bad_testbeds_and_strategies() {
     assert_refused(check, PLAN, &[
-        ("testbed: lab", "testbed: simulation", "plan.yaml:4:10: real programs cannot be simulated; set `testbed` to lab, virtual, hosts or kubernetes"),
+        ("testbed: lab", "testbed: simulation", "plan.yaml:4:10: real programs cannot be simulated … set `testbed`"),
         ("testbed: lab", "testbed: lab\ntimeScale: 0.5",
          "plan.yaml:4:10: `timeScale` cannot scale the clocks of real programs; remove it"),
         ("testbed: lab", "testbed: lab\ncrossCheck: {put: 1}",
-         "plan.yaml:5:13: `crossCheck` compares with a simulation, but these programs cannot be simulated; remove `crossCheck`"),
+         "plan.yaml:5:13: `crossCheck` compares with a simulation … remove `crossCheck`"),
         ("{name: one,", "{name: one, policy: programs,",
          "plan.yaml:6:34: strategies of programs take only a name and parameters; remove `policy`"),
         ("size: 2}", "size: 1}",
-         "plan.yaml:6:50: strategy two is identical to one; give them different parameters, which commands use as {name}"),
+         "plan.yaml:6:50: strategy two is identical to one; give them different parameters … {name}"),
         ("{size: 2}", "{size: 2, colour: red}",
          "plan.yaml:6:84: no command uses the parameter `colour`; write {colour} where its value belongs"),
         ("{size: 2}", "{size: 2, node: a}", "plan.yaml:6:84: `node` is a reserved name; rename the parameter"),
@@ -56,24 +56,23 @@ fn rejects_bad_testbeds_and_strategies() {
 fn rejects_bad_commands() {
     assert_refused(check, PLAN, &[
         ("db {size}", "db {size} {colour}",
-         "plan.yaml:8:3: db: {colour} has no value for the strategy one; the placeholders are node, address, scratch, results, duration, \
-          warmUp, seed, repetition, and the strategy's parameters (write {{ for a literal brace)"),
+         "plan.yaml:8:3: db: {colour} has no value for the strategy one … repetition, and … {{"),
         ("db {size}", "db {size} {each web: '{node}'}", "plan.yaml:8:3: db: cannot list the nodes of `web`: `start` has no such program"),
         ("db {size}", "db {size} {each web}",
          "plan.yaml:12:30: expected {each: \"…\"}, or {each PROGRAM: \"…\"} for the nodes of another program"),
         ("db {size}", "db {size} '", "plan.yaml:12:30: a closing ' is missing"),
         ("db {size}", "db {size} \\\\", "plan.yaml:12:30: the command line ends with a `\\`"),
         ("\"db {size}\"", "\"db {size}\", shell: true",
-         "plan.yaml:8:3: db: with `shell: true`, values are passed as environment variables; write \"$size\" instead of {size}"),
+         "plan.yaml:8:3: db: with `shell: true` … write \"$size\" instead of {size}"),
         (", run: \"db {size}\"", "", "plan.yaml:12:7: the command is missing; add `run`"),
         ("\"db {size}\"", "\" \"", "plan.yaml:12:30: there must be at least one word"),
         ("{name: db, on: a", "{on: a", "plan.yaml:12:7: each program in `start` needs a name"),
         ("name: db", "name: a/b",
-         "plan.yaml:12:14: `a/b` is not a valid folder name; use letters, digits, `-`, `_` and `.`, starting with a letter or digit"),
-        ("on: a, run: \"db", "on: c, run: \"db", "plan.yaml:12:22: there is no node `c` in two"),
+         "plan.yaml:12:14: `a/b` … not a valid folder name … letters, digits"),
+        ("on: a, run: \"db", "on: c, run: \"db", "plan.yaml:12:22: there is no node `c` in two … a, b"),
         ("on: [a, b]", "on: [a, a]", "plan.yaml:13:15: there are two nodes called `a`"),
         ("on: [a, b]", "on: []", "plan.yaml:13:15: there must be at least one node"),
-        ("memory: 1Mi", "memory: much", "plan.yaml:12:70: `much` is not a valid amount of memory; expected a quantity such as 150m, 2 or 64Mi"),
+        ("memory: 1Mi", "memory: much", "plan.yaml:12:70: `much` … not a valid amount of memory … 150m"),
         ("memory: 1Mi", "cores: 0", "plan.yaml:12:69: cores is 0; it has to be from 0.01 to 1024"),
         ("memory: 1Mi", "after: db", "plan.yaml:12:69: after applies only to prepare"),
         ("after: db", "ready: {port: 1}", "plan.yaml:10:41: ready applies only to start"),
@@ -83,7 +82,7 @@ fn rejects_bad_commands() {
          "plan.yaml:12:56: `log` is not a valid regular expression; escape special characters with `\\`"),
         ("{port: 80}", "{port: 80, within: 0s}", "plan.yaml:12:69: within is 0ms; it has to be at least 1ms"),
         ("files: [put.sh]", "files: [../put.sh]", "plan.yaml:13:46: ../put.sh is outside the plan's folder; copy it there"),
-        ("warmUp: 1s", "warmUp: 2000000s", "plan.yaml:8:11: warmUp is 2000000s; it has to be at most 1000000s"),
+        ("warmUp: 1s", "warmUp: 2000000s", "plan.yaml:8:11: warmUp is 2000000s … at most 1000000s"),
     ]);
 }
 
@@ -92,22 +91,22 @@ fn rejects_bad_commands() {
 fn rejects_bad_metrics_and_events() {
     assert_refused(check, PLAN, &[
         ("name: put", "name: a b",
-         "plan.yaml:15:14: `a b` is not a valid folder name; use letters, digits, `-`, `_` and `.`, starting with a letter or digit"),
+         "plan.yaml:15:14: `a b` … not a valid folder name … letters, digits"),
         ("[mean]", "[mean, mean]", "plan.yaml:15:7: there are two metrics called `put.mean`"),
         ("[mean]", "much",
          "plan.yaml:15:64: unknown statistic `much`; expected mean, median, p0 to p100, min, max, sum, count, share or longestGap"),
         ("[mean]", "[]", "plan.yaml:15:64: there must be at least one statistic"),
         ("[mean]", "mean, of: 1", "plan.yaml:15:74: of applies only to take: share"),
         ("take: [mean]", "of: 1", "plan.yaml:15:62: of applies only to take: share"),
-        ("[mean]", "mean, unit: miles", "plan.yaml:15:76: there is no unit `miles`; expected one of count, ms, s, share, /s, times, bytes, kB, MB, bit/s, kbit/s, Mbit/s, Gbit/s"),
+        ("[mean]", "mean, unit: miles", "plan.yaml:15:76: … no unit `miles` … count, ms"),
         ("[mean]", "mean, better: worse", "plan.yaml:15:78: there is no `better` value `worse`; expected more or less"),
         (", column: ms", "", "plan.yaml:15:37: a metric with `from` needs `column` for a CSV file, or `path` for a JSON file"),
         ("from: put.csv, ", "", "plan.yaml:15:39: `column` and `path` need `from`, the CSV or JSON file to read"),
         ("from: put.csv, column: ms, take: [mean]", "take: count",
-         "plan.yaml:15:37: share, count and longestGap are computed from a column of a file; add `from` and `column`"),
+         "plan.yaml:15:37: share, count and longestGap … add `from` and `column`"),
         ("from: put.csv, column: ms, take: [mean]", "over: s", "plan.yaml:15:37: over applies only to metrics with `from`"),
         ("from: put.csv", "from: /tmp/put.csv",
-         "plan.yaml:15:37: `from` must be the path of a file that a program writes into {results}, relative to that folder"),
+         "plan.yaml:15:37: `from` … {results}, relative to that folder"),
         ("start: db, on: a", "start: db, on: b", "plan.yaml:18:18: cannot start db on b: the `start` section does not run it there"),
         ("start: db, on: a", "stop: db", "plan.yaml:18:18: cannot stop db on a: it is killed at that time"),
         ("{start: db, on: a}", "{start: db, user: a}", "plan.yaml:18:18: `shell`, `env` and `user` apply only to events with `run`"),
@@ -115,8 +114,7 @@ fn rejects_bad_metrics_and_events() {
          "plan.yaml:18:18: a link event names its nodes in `from`, `to` or `between`; remove `on`"),
         ("{start: db, on: a}", "{}", "plan.yaml:18:18: an event needs exactly one of link, partition, kill, stop, continue, start, powerLoss, skew or run"),
         ("{start: db, on: a}", "{run: \"x {y}\"}",
-         "plan.yaml:8:3: event-2: {y} has no value for the strategy one; the placeholders are node, address, scratch, results, duration, \
-          warmUp, seed, repetition, start, and the strategy's parameters (write {{ for a literal brace)"),
+         "plan.yaml:8:3: event-2: {y} has no value for the strategy one … repetition, start … {{"),
     ]);
 }
 

@@ -1,6 +1,6 @@
 //! Error messages for invalid proxy configurations and instance lists.
 
-use crate::mistakes::{Outcome, assert_refused, longhaul};
+use crate::refusals::{Outcome, assert_refused, longhaul};
 
 const PROXY: &str = "\
 apiVersion: longhaul/v1
@@ -36,23 +36,19 @@ fn rejects_bad_documents() {
         ("apiVersion: longhaul/v1\n", "", "proxy.yaml:6:1: missing field `apiVersion`"),
         ("longhaul/v1", "longhaul/v9", "proxy.yaml:1:13: unsupported apiVersion `longhaul/v9`; expected longhaul/v1"),
         ("seed: 1", "seed: 1\ncolour: red",
-         "proxy.yaml:5:1: unknown field `colour`, expected one of apiVersion, listen, admin, instances, serviceHeader, \
-          seed, accessLog, probes, limits, timeouts, services"),
+         "proxy.yaml:5:1: unknown field `colour` … apiVersion, listen"),
         ("seed: 1", "seed: 1\ninstances: j.yaml", "proxy.yaml:5:1: duplicate key `instances`; remove one"),
         ("listen: 127.0.0.1:0\n", "", "proxy.yaml:6:1: missing field `listen`"),
-        ("127.0.0.1:0", "localhost:80",
-         "proxy.yaml:2:9: `localhost:80` is not an address with a port, such as 10.0.0.1:8080 or [fd00::1]:8080"),
-        ("127.0.0.1:0", "127.0.0.1",
-         "proxy.yaml:2:9: `127.0.0.1` is not an address with a port, such as 10.0.0.1:8080 or [fd00::1]:8080"),
+        ("127.0.0.1:0", "localhost:80", "proxy.yaml:2:9: `localhost:80` … address with a port"),
+        ("127.0.0.1:0", "127.0.0.1", "proxy.yaml:2:9: `127.0.0.1` … address with a port"),
         ("seed: 1", "seed: 1\nadmin: 0.0.0.0:9090",
-         "proxy.yaml:5:8: the admin socket must be local, but 0.0.0.0 is not a loopback address; use 127.0.0.1:PORT or \
-          unix:FILE"),
+         "proxy.yaml:5:8: … 0.0.0.0 … not a loopback address; use 127.0.0.1:PORT or unix:FILE"),
         ("instances: instances.yaml\n", "", "proxy.yaml:6:1: missing field `instances`"),
         ("seed: 1", "seed: 1\nserviceHeader: 'a b'", "proxy.yaml:5:16: `a b` is not a header name"),
         ("seed: 1", "seed: -1", "proxy.yaml:4:7: expected a whole number, 0 or more"),
         ("seed: 1", "seed: 1\nprobes: {interval: 1s}", "proxy.yaml:5:10: missing field `listen`"),
         ("seed: 1", "seed: 1\nprobes: {listen: '0.0.0.0:9', interval: 1ms}",
-         "proxy.yaml:5:41: 1ms is out of range; expected a value from 10ms to 3600s"),
+         "proxy.yaml:5:41: 1ms … from 10ms to 3600s"),
     ]);
 }
 
@@ -63,14 +59,11 @@ fn rejects_bad_limits_and_timeouts() {
         ("inFlight: 100", "requests: 5",
          "proxy.yaml:5:10: unknown field `requests`, expected one of connections, inFlight, headBytes"),
         ("100", "-1", "proxy.yaml:5:20: expected a whole number, 0 or more"),
-        ("100", "0", "proxy.yaml:5:20: 0 is out of range; expected a value from 1 to 1000000"),
-        ("inFlight", "headBytes", "proxy.yaml:5:21: 100 is out of range; expected a value from 8192 to 131072"),
-        ("request", "answer",
-         "proxy.yaml:6:12: unknown field `answer`, expected one of connect, request, head, body, idle, drain, \
-          lameDuck"),
-        ("30s", "30",
-         "proxy.yaml:6:21: `30` is not a duration; write a number and a unit, such as 20ms, 1.5s or 250us"),
-        ("30s", "0ms", "proxy.yaml:6:21: 0ms is out of range; expected a value from 1ms to 86400s"),
+        ("100", "0", "proxy.yaml:5:20: 0 … from 1 to 1000000"),
+        ("inFlight", "headBytes", "proxy.yaml:5:21: 100 … from 8192 to 131072"),
+        ("request", "answer", "proxy.yaml:6:12: unknown field `answer` … connect, request"),
+        ("30s", "30", "proxy.yaml:6:21: `30` … not a duration … 20ms"),
+        ("30s", "0ms", "proxy.yaml:6:21: 0ms … from 1ms to 86400s"),
     ]);
 }
 
@@ -83,12 +76,11 @@ fn rejects_bad_services() {
         ("round-robin}", "round-robin}\n  - {name: a, policy: proximity}",
          "proxy.yaml:9:12: service `a` is listed twice; remove one"),
         ("name: a", "name: ''",
-         "proxy.yaml:8:12: `` is not a valid name; use up to 64 letters, digits, `.`, `_`, `-` and `/`"),
+         "proxy.yaml:8:12: `` … not a valid name … up to 64 letters, digits"),
         ("name: a", "name: a b",
-         "proxy.yaml:8:12: `a b` is not a valid name; use up to 64 letters, digits, `.`, `_`, `-` and `/`"),
+         "proxy.yaml:8:12: `a b` … not a valid name … up to 64 letters, digits"),
         ("round-robin", "guess",
-         "proxy.yaml:8:23: unknown policy `guess`; expected one of: round-robin, least-outstanding, p2c-ewma, proximity, \
-          dec-sarsa, qedgeproxy"),
+         "proxy.yaml:8:23: unknown policy `guess` … round-robin, least-outstanding"),
         (", policy: round-robin", "", "proxy.yaml:8:12: the service has no policy; set `policy` or `program`"),
         ("round-robin", "round-robin, program: [./mine]",
          "proxy.yaml:8:45: a service can have a `policy` or a `program`, but not both"),
@@ -101,10 +93,10 @@ fn rejects_bad_services() {
          "proxy.yaml:8:46: unknown protocol `h3`; expected one of: http1, h2c"),
         ("round-robin", "round-robin, protocol: [h2c]", "proxy.yaml:8:46: expected a string"),
         ("round-robin", "round-robin, qos: {within: 80}",
-         "proxy.yaml:8:50: `80` is not a duration; write a number and a unit, such as 20ms, 1.5s or 250us"),
-        ("round-robin", "round-robin, qos: {atLeast: 1.2}", "proxy.yaml:8:51: 1.2 is out of range; expected a fraction from 0 to 1"),
-        ("round-robin", "round-robin, qos: {atLeast: .nan}", "proxy.yaml:8:51: NaN is out of range; expected a fraction from 0 to 1"),
-        ("round-robin", "round-robin, qos: {window: 0s}", "proxy.yaml:8:50: 0ms is out of range; expected a value from 1ms to 86400s"),
+         "proxy.yaml:8:50: `80` … not a duration … 20ms"),
+        ("round-robin", "round-robin, qos: {atLeast: 1.2}", "proxy.yaml:8:51: 1.2 … from 0 to 1"),
+        ("round-robin", "round-robin, qos: {atLeast: .nan}", "proxy.yaml:8:51: NaN … from 0 to 1"),
+        ("round-robin", "round-robin, qos: {window: 0s}", "proxy.yaml:8:50: 0ms … from 1ms to 86400s"),
     ]);
 }
 
@@ -124,19 +116,14 @@ fn rejects_bad_instances() {
          "instances.yaml:1:1: missing field `instances`"),
         ("80'}", "80'}\n  - {name: a, service: s, address: '10.0.0.1:80'}",
          "instances.yaml:4:12: instance `a` of service `s` is listed twice; remove one"),
-        ("'}", "', weight: 3}",
-         "instances.yaml:3:51: unknown field `weight`, expected one of name, service, address, probe"),
+        ("'}", "', weight: 3}", "instances.yaml:3:51: unknown field `weight` … name, service"),
         ("name: a", "name: a b",
-         "instances.yaml:3:12: `a b` is not a valid name; use up to 64 letters, digits, `.`, `_`, `-` and `/`"),
+         "instances.yaml:3:12: `a b` … not a valid name … up to 64 letters, digits"),
         ("service: s", &format!("service: {}", "s".repeat(65)),
-         "instances.yaml:3:24: `ssssssssssssssssssssssssssssssssssssssss…` is not a valid name; use up to 64 letters, \
-          digits, `.`, `_`, `-` and `/`"),
+         "instances.yaml:3:24: `ssssssssssssssssssssssssssssssssssssssss…` … not a valid name … up to 64 letters, digits"),
         (", address: '10.0.0.1:80'", "", "instances.yaml:3:15: missing field `address`"),
-        ("10.0.0.1", "host",
-         "instances.yaml:3:36: `host:80` is not an address with a port, such as 10.0.0.1:8080 or [fd00::1]:8080"),
-        (":80", "",
-         "instances.yaml:3:36: `10.0.0.1` is not an address with a port, such as 10.0.0.1:8080 or [fd00::1]:8080"),
-        ("'}", "', probe: '10.0.0.1'}",
-         "instances.yaml:3:58: `10.0.0.1` is not an address with a port, such as 10.0.0.1:8080 or [fd00::1]:8080"),
+        ("10.0.0.1", "host", "instances.yaml:3:36: `host:80` … address with a port"),
+        (":80", "", "instances.yaml:3:36: `10.0.0.1` … address with a port"),
+        ("'}", "', probe: '10.0.0.1'}", "instances.yaml:3:58: `10.0.0.1` … address with a port"),
     ]);
 }

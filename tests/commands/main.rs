@@ -29,6 +29,7 @@ mod place_cli;
 mod program;
 mod prometheus_access;
 mod provenance;
+mod refusals;
 mod repetitions;
 mod replay_cli;
 mod report_cli;

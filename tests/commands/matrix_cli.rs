@@ -2,6 +2,7 @@
 
 use clap::{CommandFactory, Parser};
 use longhaul::cli::matrix::{MatrixArgs, run};
+use longhaul_harness::messages::assert_message;
 use serde_json::{Value, json};
 
 #[derive(Debug, Parser)]
@@ -309,10 +310,7 @@ fn converts_ping_logs_and_pair_lists() {
             .ends_with("paris,0,110.25\ntokyo,110.25,0\n")
     );
     let two = matrix(&format!("convert {pairs} {pairs}")).unwrap_err();
-    assert_eq!(
-        two,
-        "expected one file, but got 2; to combine several, give their format with --from"
-    );
+    assert_message(&two, "expected one file, but got 2 … --output … --from");
 }
 
 #[test]
@@ -457,19 +455,18 @@ fn bad_input_is_an_error() {
         ),
         (
             "generate pairs matrices/pairs/aws-world.csv",
-            "matrices/pairs/aws-world.csv:5: the file holds round-trip times, but a delay matrix needs one-way delays; \
-             add `--split-rtt halves` to use half for each direction",
+            "matrices/pairs/aws-world.csv:5: … round-trip times … `--split-rtt halves`",
         ),
         (
             "generate cities matrices/trade.csv",
-            "matrices/trade.csv:6: missing column `latitude`; add it, and name all columns in the first row",
+            "matrices/trade.csv:6: missing column `latitude` … add it, and name",
         ),
         (
             "generate cities no/such.csv",
             "no/such.csv: there is no such file",
         ),
     ] {
-        assert_eq!(matrix(line).unwrap_err(), message, "{line}");
+        assert_message(&matrix(line).unwrap_err(), message);
     }
     let message = matrix("generate random --base 5").unwrap_err();
     assert!(

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::mistakes::run;
+use crate::refusals::run;
 
 const BASE: &str = "apiVersion: longhaul/v1
 regions: {all: [a, b]}

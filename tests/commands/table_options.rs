@@ -1,7 +1,7 @@
 //! Tests that options for reading tables either take effect or are rejected, and that every kind of
 //! table can be read from a spreadsheet.
 
-use crate::mistakes::run;
+use crate::refusals::run;
 use crate::workbooks::{sheet, workbook};
 
 const MATRIX: &str = "# kind: one-way\n,a,b\na,0,40\nb,30,0\n";

@@ -209,7 +209,7 @@ fn panic_command_clears_reachable_hosts() {
             assert_eq!(fixture.processes(host), [], "host {host}");
         }
         let refused =
-            "n4: state unknown: ssh: connect to host 10.9.0.4 port 22: Connection refused\n";
+            "n4: state unknown: ssh: connect to host 10.9.0.4 port 22: Connection refused; check";
         let summary = "3 of 4 hosts are clean; 1 could not be reached or have no agent\n";
         assert!(did.contains(refused) && did.ends_with(summary), "{did}");
         assert_ne!(

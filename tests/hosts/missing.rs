@@ -67,7 +67,8 @@ fn unreachable_host_fails_only_its_paths() {
             0,
         );
         fixture.end_server(3);
-        let reason = "ssh: connect to host 10.9.0.4 port 22: Connection refused";
+        let reason = "ssh: connect to host 10.9.0.4 port 22: Connection refused; check that the \
+                      host is up and runs sshd";
         measures_the_others(&fixture, reason);
         watches_the_others(&fixture, reason);
 
@@ -235,7 +236,8 @@ fn verify_measures_remaining_hosts() {
             WIDE[1],
         ];
         let (text, _) = fixture.run_expecting(&verify, 1);
-        let reason = "ssh: connect to host 10.9.0.1 port 22: Connection refused";
+        let reason = "ssh: connect to host 10.9.0.1 port 22: Connection refused; check that the \
+                      host is up and runs sshd";
         assert!(
             text.contains(&format!(
                 "missing: n1 and the 6 paths to and from it: {reason}\n"

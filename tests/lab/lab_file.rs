@@ -82,12 +82,16 @@ fn failing_program_aborts_lab_up() {
     let head = "apiVersion: longhaul/v1\nmatrix: net.csv\nprograms:\n";
     for (programs, expected) in [
         (
+            "  start: [{name: web, on: a, run: sleep 60, ready: {port: 81, within: 1s}}]\n",
+            "listens on port 81",
+        ),
+        (
             "  start: [{name: web, on: a, run: 'sh -c \"echo no luck; exit 3\"', ready: {port: 80}}]\n",
             "web on a has ended with exit code 3",
         ),
         (
             "  start: [{name: web, on: c, run: 'true'}]\n",
-            "lab.yaml:4:27: there is no node `c` in the lab",
+            "lab.yaml:4:27: there is no node `c` in the lab; known names: a, b",
         ),
         (
             "  start: [{name: web, run: 'sleep {duration}'}]\n",

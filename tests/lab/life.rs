@@ -104,7 +104,7 @@ fn delays_are_applied_changed_and_cleared() {
         assert_eq!(differences(&user), 0);
         let refused = user.fail(&["apply", "named.csv"], 2);
         assert!(
-            refused.contains("named.csv does not list the node `n1` of lab `net`"),
+            refused.contains("named.csv does not list the node `n1` of lab `net`; use the same"),
             "{refused}"
         );
         user.succeed(&["clear"]);
@@ -176,7 +176,8 @@ fn reports_duplicate_and_unknown_names() {
         );
         let missing = user.fail(&["lab", "exec", "n1", "--", "no-such-program"], 127);
         assert!(
-            missing.contains("cannot run `no-such-program` on node n1: No such file"),
+            missing.contains("cannot run `no-such-program` on node n1: No such file")
+                && missing.contains("install it"),
             "{missing}"
         );
         let other = user.fail(&["status", "--name", "x"], 2);

@@ -1,8 +1,14 @@
 //! Hints for commands and options that users know from other tools.
 
 use std::ffi::OsString;
+use std::path::Path;
 
+use clap::CommandFactory;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+use super::usage_tips::Invocation;
+use crate::cli::Cli;
+use longhaul_core::units::Span;
 
 const START_LAB: &str = "to start a lab, use `longhaul lab up`";
 const STOP_LAB: &str = "to stop a lab, use `longhaul lab down`";
@@ -10,12 +16,18 @@ const STOP_LAB: &str = "to stop a lab, use `longhaul lab down`";
 /// Returns a hint for an unknown command, given the first argument and the unknown word.
 fn command_hint(first: &str, word: &str) -> Option<&'static str> {
     if first != word && first != "lab" {
-        return None;
+        return match (first, word) {
+            ("plan", "run") => Some("to run a plan, use `longhaul run PLAN`"),
+            ("policy", "list" | "ls") => Some("`longhaul policies` lists the policies"),
+            _ => None,
+        };
     }
     Some(match word {
-        "up" | "start" => START_LAB,
-        "down" | "stop" => STOP_LAB,
-        "exec" => "to run a program on a node, use `longhaul lab exec NODE -- COMMAND`",
+        "up" | "start" | "create" => START_LAB,
+        "down" | "stop" | "destroy" | "delete" | "rm" => STOP_LAB,
+        "exec" | "shell" | "ssh" | "enter" => {
+            "to run a program on a node, use `longhaul lab exec NODE -- COMMAND`"
+        }
         "init" => "`longhaul example DIR` writes starter files, and `longhaul plan new` a plan",
         "logs" => "`longhaul lab programs` shows where the output of a lab's programs is",
         "test" => "to run a test command with delays, use `longhaul ci`",
@@ -29,8 +41,16 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
         "check" => "to check a file, use `longhaul matrix check` or `longhaul plan check`",
         "reset" => "to remove all delays, use `longhaul clear`",
         "version" => "use `longhaul --version`",
-        "apply" | "set" | "status" | "measure" | "clear" | "partition" => {
-            "this is a top-level command; leave out `lab`"
+        "tc" | "qdisc" | "netem" | "add" | "loss" | "jitter" => {
+            "to impair a path, use `longhaul set FROM TO --delay 50ms`; for one command, `longhaul wrap`"
+        }
+        "kube" | "k8s" | "docker" | "compose" | "hosts" => {
+            "choose the testbed with an option, as in `longhaul apply net.csv` with --hosts, --containers, --compose or --kube"
+        }
+        "apply" | "set" | "status" | "measure" | "clear" | "partition" | "heal" | "verify"
+        | "watch" | "replay" => "this is a top-level command; leave out `lab`",
+        _ if word.contains('.') => {
+            "name a command before the file, as in `longhaul lab up FILE` or `longhaul verify FILE`"
         }
         _ => return None,
     })
@@ -60,9 +80,11 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         | (["apply" | "verify", ..] | ["lab", "up" | "run"], "--queue") => {
             "put it into an impairment file, or change a running testbed with `longhaul set`"
         }
-        (["lab", "exec" | "run"], word) if !word.starts_with('-') => {
-            "put `--` before the command to run"
+        (["set" | "partition" | "heal", ..], "--from" | "--to" | "--src" | "--dst") => {
+            "name the nodes without an option, as in `paris tokyo`"
         }
+        (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",
+        (_, "--verbose" | "--debug") => "for a detailed log, set RUST_LOG=debug",
         (["heal", ..], "--all") => "without arguments, `longhaul heal` ends all partitions",
         (["lab", "up"], "-d") => "use --detach",
         (_, "--lab") => "to choose one of several running labs, use --name",
@@ -70,7 +92,54 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
     })
 }
 
-/// Replaces clap's suggestions, which go by spelling, if the mistake is a known one.
+/// Returns a hint for `word`, a positional argument for which the command has no room.
+fn surplus_hint(words: &[&str], word: &str) -> Option<&'static str> {
+    let position = words.iter().rposition(|other| *other == word)?;
+    Some(match (&words[..position], word) {
+        (["lab", "exec" | "run", ..] | ["ci", ..] | ["policy", "try", ..], _)
+            if !words.contains(&"--") =>
+        {
+            "put `--` before the command to run"
+        }
+        (["lab", "exec", ..], _) => "name one node before `--`, and choose a lab with --name",
+        (["run", ..], _) if words.contains(&"--") => {
+            "`run` takes a plan; to run a command, use `longhaul wrap` or `longhaul lab run`"
+        }
+        ([.., "--hosts" | "--containers", names], _)
+            if !names.contains(',') && !Path::new(names).exists() =>
+        {
+            "separate the names with commas, as in web1,db1"
+        }
+        (["set", .., "--delay", _], _) if word.parse::<Span>().is_ok() => {
+            "jitter has its own option, as in --delay 100ms --jitter 10ms"
+        }
+        (["set", ..], _) if word.contains('.') && Path::new(word).exists() => {
+            "quote '*', which the shell replaces with file names; to apply a file, use `longhaul apply`"
+        }
+        (["set", ..], _) => {
+            "name FROM and TO, and give each change as an option, as in `longhaul set paris oslo,tokyo --delay 100ms --loss 1%`"
+        }
+        (["partition", ..], _) if word.parse::<Span>().is_ok() => {
+            "give the duration with --for, as in --for 10s"
+        }
+        (["partition" | "heal", ..], _) => {
+            "a partition has two sides; join the nodes of a side with commas, as in `paris,oslo tokyo`"
+        }
+        (["clear"], _) => {
+            "to undo the changes to one path, use `longhaul set FROM TO --clear`; to choose a lab, --name"
+        }
+        (["measure"], _) if word.contains('.') => {
+            "`measure` probes a running testbed; to emulate and measure a file, use `longhaul verify FILE`"
+        }
+        (["status" | "measure" | "watch"], _) => {
+            "leave it out, as the command covers all nodes; choose a lab with --name, or hosts with --hosts"
+        }
+        _ => return None,
+    })
+}
+
+/// Replaces clap's suggestions, which go by spelling, with the hint for a known mistake, or else
+/// with tips from the command's help.
 pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
     let words: Vec<&str> = arguments
         .iter()
@@ -87,7 +156,11 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
             command_hint(first, &word)
         }
         (ErrorKind::UnknownArgument, Some(ContextValue::String(argument)), _) => {
-            argument_hint(command, &argument)
+            if argument.starts_with('-') {
+                argument_hint(command, &argument)
+            } else {
+                surplus_hint(&words, &argument)
+            }
         }
         (ErrorKind::MissingRequiredArgument, Some(ContextValue::Strings(missing)), ["set", ..]) => {
             // clap lists the whole group of options that change something.
@@ -123,6 +196,14 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
             ContextKind::Suggested,
             ContextValue::StyledStrs(vec![hint.into()]),
         );
+    } else if error.use_stderr() {
+        // clap's own tip is to pass an unknown option as a value, which is rarely the intent.
+        error.remove(ContextKind::Suggested);
+        let tips = Invocation::new(&Cli::command(), &words).tips(&mut error);
+        if !tips.is_empty() {
+            let tips = tips.into_iter().map(Into::into).collect();
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+        }
     }
     error
 }

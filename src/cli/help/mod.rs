@@ -4,6 +4,7 @@ mod command_hints;
 #[cfg(test)]
 mod command_reference;
 mod layout;
+mod usage_tips;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;

@@ -94,7 +94,8 @@ pub(super) fn run(args: &ConvertArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
         (None, files) => {
             anyhow::bail!(
-                "expected one file, but got {}; to combine several, give their format with --from",
+                "expected one file, but got {}; name the output with --output, or to combine \
+             several, give their format with --from",
                 files.len()
             )
         }

@@ -97,6 +97,13 @@ impl FileKind {
                 spot: YamlLocation::File,
                 words: format!("the file is {}", other.description()),
             }),
+            None if self == Self::Plan && keys.is_empty() && is_table(&head) => Err(YamlError {
+                spot: YamlLocation::File,
+                words:
+                    "the file is a table, not a plan; write a plan with `longhaul plan new`, or \
+                        pass a delay matrix to `longhaul lab up`"
+                        .to_owned(),
+            }),
             _ => Ok(()),
         }
     }
@@ -112,7 +119,41 @@ impl FileKind {
                         `apply`, and a trace to `longhaul replay`, under a name that ends in .csv"
                         .to_owned(),
             },
-            Ok(()) => error,
+            Ok(()) => match self.layout_remedy(&error, &head(bytes)) {
+                Some(remedy) => YamlError {
+                    words: format!("{}; {remedy}", error.words),
+                    ..error
+                },
+                None => error,
+            },
+        })
+    }
+
+    /// Returns the remedy for a top-level field that is misplaced or has the wrong shape.
+    fn layout_remedy(self, error: &YamlError, text: &str) -> Option<&'static str> {
+        let (line, _) = error.spot.position();
+        let line = usize::try_from(line)
+            .ok()
+            .filter(|line| *line <= text.lines().count())?;
+        let key = text.lines().take(line).flat_map(top_level_keys).last()?;
+        let needs_mapping = error.words.ends_with("{name: value}");
+        Some(match (self, key) {
+            (Self::Network, "delay" | "latency" | "jitter" | "loss" | "rate" | "bandwidth")
+                if error.words.starts_with("unknown field") =>
+            {
+                "impairments belong under `defaults`, or in a rule under `paths`"
+            }
+            (Self::Network, "nodes") if needs_mapping => {
+                "`matrix` or `regions` names the nodes, and `nodes` only holds their settings, as \
+                 in {paris: {up: 10mbit}}"
+            }
+            (Self::Network, "regions") if needs_mapping => {
+                "list the nodes of each region, as in {eu: [paris, oslo]}"
+            }
+            (Self::Inventory, "hosts") if needs_mapping => {
+                "write each host as {name: web1, addresses: [192.0.2.1]}"
+            }
+            _ => return None,
         })
     }
 }

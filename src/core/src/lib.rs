@@ -35,6 +35,8 @@ pub mod processes;
 pub mod program;
 pub mod random;
 #[doc(hidden)]
+pub mod remedy;
+#[doc(hidden)]
 pub mod routing;
 pub mod sanitize;
 pub mod sheet;

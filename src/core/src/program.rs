@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
+use crate::remedy::with_remedy;
 use crate::sanitize::{elide_long_words, excerpt};
 use crate::sheet::TextDecodeError;
 use crate::terminal;
@@ -78,7 +79,7 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
     if reasons.any(|reason: &io::Error| reason.kind() == io::ErrorKind::BrokenPipe) {
         return ExitCode::SUCCESS;
     }
-    let message = elide_long_words(&format_chain(error));
+    let message = elide_long_words(&with_remedy(&format_chain(error)));
     let _ = writeln!(terminal::errors(), "error: {message}");
     ExitCode::from(2)
 }
@@ -86,9 +87,16 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
 /// Formats an error and its causes, stopping at a [`TextDecodeError`], whose message already
 /// includes its source.
 fn format_chain(error: &anyhow::Error) -> String {
-    let mut messages = Vec::new();
+    let mut messages = Vec::<String>::new();
     for cause in error.chain() {
-        messages.push(cause.to_string());
+        let message = cause.to_string();
+        // Some errors both quote their source and return it.
+        if messages
+            .last()
+            .is_none_or(|last| !last.ends_with(&format!(": {message}")))
+        {
+            messages.push(message);
+        }
         if cause.is::<TextDecodeError>() {
             break;
         }

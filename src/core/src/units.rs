@@ -52,8 +52,17 @@ pub enum UnitError {
         /// The rate if the ambiguous unit is read as bytes per second.
         bytes: Rate,
     },
-    #[error("`{}` is too large for a {what}", excerpt(.text))]
+    #[error("`{}` is too large for a {what}{}", excerpt(.text), limit_hint(.what))]
     TooLarge { what: &'static str, text: String },
+}
+
+/// Names the maximum of a quantity, if it is one that users reach.
+fn limit_hint(what: &str) -> &'static str {
+    if what == "probability" {
+        "; write at most 100%"
+    } else {
+        ""
+    }
 }
 
 /// Defines a newtype over unsigned nanoseconds, with the conversions common to all time types.

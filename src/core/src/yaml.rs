@@ -4,10 +4,13 @@ mod error_collection;
 mod error_messages;
 mod located;
 mod path_tracking;
+mod remedies;
 
 #[allow(deprecated)]
 pub use error_collection::MOST_MISTAKES;
 pub use error_collection::{MAX_ERRORS, ParseOutcome, check};
+#[doc(hidden)]
+pub use remedies::{missing_field_remedy, unknown_field_remedy};
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -86,7 +89,7 @@ pub const MAX_DEPTH: usize = 64;
 /// Deserializes a YAML file, stopping at the first error.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, YamlError> {
     let (result, _) = error_collection::read(bytes, &[], false);
-    result.map_err(|error| error_messages::complaint(&error, bytes))
+    result.map_err(|error| error_messages::first_complaint(&error, bytes))
 }
 
 fn options() -> serde_saphyr::Options {

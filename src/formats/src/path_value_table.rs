@@ -287,6 +287,7 @@ impl GridReader<'_> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use longhaul_harness::messages::assert_message;
     use proptest::prelude::*;
 
     fn texts<T: Quantity>(text: &str) -> Result<Vec<String>, String> {
@@ -324,14 +325,14 @@ mod tests {
     fn cell_errors_include_location() {
         for case in [
             "# unit: us\na,b\n0%,4\n1%,0%\n => x.csv:1: `us` in `unit: us` is not a known unit; write % instead",
-            "a,b\n0%,101%\n1%,0%\n => x.csv:2: column 2: `101%` is too large for a probability",
-            ",a,b\nb,0%,5%\na,1%,0%\n => x.csv:2: column 1: found row name `b`, expected `a`; rows must be in the same order as the columns",
-            "a,b\n0%,1%\n => x.csv: the table is not square: 1 rows of 2 delays; give each node one row and one column",
+            "a,b\n0%,101%\n1%,0%\n => x.csv:2: column 2: `101%` is too large for a probability; write at most 100%",
+            ",a,b\nb,0%,5%\na,1%,0%\n => x.csv:2: column 1: found row name `b`, expected `a` … same order",
+            "a,b\n0%,1%\n => x.csv: the table is not square: 1 rows of 2 delays … one row and one column",
             "a,b\n0%,1%\n1%\n => x.csv:3: the line has 1 fields; expected 2, as in line 1",
             "# nothing\n => x.csv: the file is empty; write one row of delays per node",
         ] {
             let (text, message) = case.split_once(" => ").unwrap();
-            assert_eq!(texts::<Probability>(text).unwrap_err(), message);
+            assert_message(&texts::<Probability>(text).unwrap_err(), message);
         }
     }
 

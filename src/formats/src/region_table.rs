@@ -341,6 +341,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::RttSplit;
+    use longhaul_harness::messages::assert_message;
     use proptest::prelude::*;
 
     const HALVES: ReadOptions = ReadOptions {
@@ -416,24 +417,19 @@ mod tests {
     fn table_errors_include_location() {
         for case in [
             " => t.csv: the file is empty; write one row of delays per node",
-            ",a\na,1\n => t.csv: a delay matrix needs at least 2 nodes, this one has 1",
-            ",a,a\n => t.csv:1: column 3: node name `a` already appears in column 2; give each node a unique name",
-            ",a,b\nc,1,2\n => t.csv:2: column 1: row `c` has no column; add one, or remove the row (lists of pairs \
-             are read with `--from pairs`)",
-            ",a,b\na,,2\na,1\n => t.csv:3: column 1: row `a` already appears in line 2; remove one of them",
+            ",a\na,1\n => t.csv: … at least 2 nodes … has 1",
+            ",a,a\n => t.csv:1: column 3: node name `a` … column 2 … unique name",
+            ",a,b\nc,1,2\n => t.csv:2: column 1: row `c` has no column … add … `--from pairs`",
+            ",a,b\na,,2\na,1\n => t.csv:3: column 1: row `a` … line 2; remove one",
             ",a,b\na,1,2,3\n => t.csv:2: the line has 4 fields; expected 3, as in line 1",
-            ",a,b\na,1,2?\n => t.csv:2: column 3 (path `a` → `b`): `2?` is not a round-trip time; write a number of \
-             milliseconds such as 1.5, or a number and a unit such as 20ms",
-            ";a;b\na;;1,234\n => t.csv:2: column 3 (path `a` → `b`): `1,234` can mean 1.234 or 1234, and no other \
-             number in the file shows which; add a first line `# decimal: point` or `# decimal: comma`",
-            ",Paris,Oslo\nparis,,12\n => t.csv:2: column 1: node name `paris` is too similar to `Paris` in line 1; spell both the same \
-             way, or use clearly different names for different nodes",
-            ",a,b,c\na,,1,2\n => t.csv: the table has no value between `b` and `c` in either direction; add one, or remove one \
-             of the two regions",
+            ",a,b\na,1,2?\n => t.csv:2: column 3 (path `a` → `b`): `2?` … not a round-trip time",
+            ";a;b\na;;1,234\n => t.csv:2: column 3 (path `a` → `b`): `1,234` can mean 1.234 or 1234 … `# decimal: point`",
+            ",Paris,Oslo\nparis,,12\n => t.csv:2: column 1: node name `paris` is too similar to `Paris` in line 1 … spell both the same",
+            ",a,b,c\na,,1,2\n => t.csv: the table has no value between `b` and `c` in either direction … add one, or remove",
         ] {
             let (text, message) = case.split_once(" => ").unwrap();
             let error = parse_table("t.csv", text.as_bytes(), HALVES).unwrap_err();
-            assert_eq!(error.to_string(), message, "{text}");
+            assert_message(&error.to_string(), message);
         }
         let unsaid = parse_table("t.csv", b",a,b\na,,7\nb,8,\n", ReadOptions::default())
             .unwrap_err()

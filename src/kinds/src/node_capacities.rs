@@ -366,7 +366,7 @@ pub(crate) fn known(
     {
         None => Ok(()),
         Some(topology) => {
-            let known = format!(" in {}", topology.name);
+            let known = crate::shared_plan_fields::node_hint(topology, node.as_str());
             Err(unknown(spot, "node", node.as_str(), known))
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::topology::{NodeName, lookup};
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_dataplane::workload::load::{RequestTrace, TraceError};
@@ -13,7 +14,7 @@ use longhaul_dataplane::workload::{
     ArrivalProcess, RateProfile, RateRamp, RequestRate, ServiceTime,
 };
 use longhaul_experiment::plan::{
-    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, out_of_range,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, out_of_range,
 };
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
@@ -288,4 +289,19 @@ pub(crate) fn delays_only(part: &ScenarioInput) -> Result<(), PlanBuildError> {
         to: "balancing",
     };
     Err((part.spot("topologies"), problem).into())
+}
+
+/// Completes the message that there is no node `name` with the topology and the nodes that it has.
+pub(crate) fn node_hint(topology: &Topology, name: &str) -> String {
+    let known: Vec<&str> = topology
+        .matrix
+        .names()
+        .iter()
+        .map(NodeName::as_str)
+        .collect();
+    format!(
+        " in {}; {}",
+        topology.name,
+        lookup::suggest_or_list(name, &known)
+    )
 }

@@ -119,7 +119,8 @@ pub enum ImpairmentField {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ImpairmentError {
     #[error(
-        "a jitter of {jitter} is more than the delay of {delay}; a packet cannot arrive before it is sent"
+        "a jitter of {jitter} is more than the delay of {delay}; a packet cannot arrive before it \
+         is sent, so lower the jitter or raise the delay"
     )]
     JitterAboveDelay { jitter: Span, delay: Delay },
     #[error("a jitter of {jitter} exceeds the maximum of {MAX_JITTER}")]

@@ -228,7 +228,11 @@ fn replace(target: &Path, existing: Option<&Metadata>, content: WriteFn<'_>) -> 
         Ok(temp) => temp,
         // The file is writable, but its directory is not.
         Err(_) if existing.is_some() => return overwrite(target, content),
-        Err(error) => return Err(error),
+        Err(error) => {
+            // Prefer the folder's error, which does not name the temporary file.
+            access(folder_of(target), AccessFlags::W_OK | AccessFlags::X_OK)?;
+            return Err(error);
+        }
     };
     if let Some(old) = existing {
         // Only root can change the owner; otherwise the file now belongs to this user.

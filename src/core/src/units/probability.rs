@@ -171,7 +171,7 @@ mod tests {
             "0.5 => `0.5` is not a probability; write a number and a unit, such as 0.5% or 10%",
             "% => `%` is not a probability; write a number and a unit, such as 0.5% or 10%",
             "-1% => `-1%` is negative; a probability must be zero or more",
-            "100.1% => `100.1%` is too large for a probability",
+            "100.1% => `100.1%` is too large for a probability; write at most 100%",
         ] {
             let (text, message) = case.split_once(" => ").unwrap();
             assert_eq!(

@@ -1,9 +1,27 @@
 //! Turns the YAML parser's errors into messages for the author of a file.
 
+use serde::de::IgnoredAny;
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::{DefaultMessageFormatter, Error, MessageFormatter};
 
+use super::error_collection::read;
+use super::remedies::remedy;
 use super::{MAX_DEPTH, MAX_VALUES, YamlError, YamlLocation};
+
+/// Like [`complaint`], but prefers a syntax error that may have caused `error`. After a missing
+/// comma or a wrong indentation, a value runs into the next key, as in `1% jitter`, and is rejected
+/// before the parser sees the colon.
+pub(super) fn first_complaint(error: &Error, bytes: &[u8]) -> YamlError {
+    let first = complaint(error, bytes);
+    let value = first.words.split('`').nth(1).unwrap_or_default();
+    if value.contains(' ')
+        && let Err(later) = read::<IgnoredAny>(bytes, &[], false).0
+        && matches!(cause(&later), Error::ExternalMessage { .. })
+    {
+        return complaint(&later, bytes);
+    }
+    first
+}
 
 /// Converts a parser error into a user-facing message with its position. `bytes` is the file's
 /// contents.
@@ -16,7 +34,14 @@ pub(super) fn complaint(error: &Error, bytes: &[u8]) -> YamlError {
         spot: location.map_or(YamlLocation::File, YamlLocation::from_location),
         words: location
             .and_then(|at| decimal_comma(bytes, at.line(), at.column()))
-            .unwrap_or_else(|| describe(cause(error))),
+            .unwrap_or_else(|| describe_with_remedy(cause(error), bytes)),
+    }
+}
+
+fn describe_with_remedy(error: &Error, bytes: &[u8]) -> String {
+    match remedy(error, bytes) {
+        Some(remedy) => format!("{}; {remedy}", describe(error)),
+        None => describe(error),
     }
 }
 

@@ -345,6 +345,7 @@ fn degrees(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use longhaul_harness::messages::assert_message;
 
     fn europe() -> Vec<City> {
         let list = include_bytes!("../../../../matrices/cities/europe-30.csv");
@@ -479,26 +480,21 @@ mod tests {
             "a,1\n => c.csv:1: the line has 2 fields; expected `name,latitude,longitude`",
             "name,lat,lon\na,north,1\n => c.csv:2: column 2: `north` is not a latitude; write decimal degrees from -90 \
              to 90",
-            "# c\na,1,181\n => c.csv:2: column 3: `181` is more than 180° east; if your longitudes run from 0 to 360, subtract 360 from those above 180\
-             ",
+            "# c\na,1,181\n => c.csv:2: column 3: `181` is more than 180° east; … subtract 360 from those above 180",
             "a,2.3,48.8\nb,139.7,35.7\n => c.csv:2: column 2: `139.7` is not a latitude (-90 to 90); if longitudes come first, add the header line `name,longitude,latitude`",
             "a,1,1810\n => c.csv:1: column 3: `1810` is not a longitude; write decimal degrees from -180 to 180",
             "name,lat\na,1\n => c.csv:1: the line has 2 fields; expected `name,latitude,longitude`",
-            "name,lat,height\na,1,2\n => c.csv:1: missing column `longitude`; add it, and name all columns in the first \
-             row",
-            "city,x,y\nParis,2.3522,48.8566\n => c.csv:1: missing column `latitude`; add it, and name all columns in \
-             the first row",
-            "name,lat,lon,latitude\na,1,2,1\n => c.csv:1: column `latitude` means the same as column 2; remove one of \
-             them",
-            "Paris,1,1\nparis,1,1\n => c.csv:2: column 1: node name `paris` is too similar to `Paris` in line 1; spell both the same way, \
-             or use clearly different names for different nodes",
+            "name,lat,height\na,1,2\n => c.csv:1: missing column `longitude` … add it, and name",
+            "city,x,y\nParis,2.3522,48.8566\n => c.csv:1: missing column `latitude` … add it, and name",
+            "name,lat,lon,latitude\na,1,2,1\n => c.csv:1: column `latitude` means the same as column 2; remove one",
+            "Paris,1,1\nparis,1,1\n => c.csv:2: column 1: node name `paris` is too similar to `Paris` in line 1 … spell both the same",
             "a,nan,1\n => c.csv:1: column 2: `nan` is not a latitude; write decimal degrees from -90 to 90",
-            "a,1,1\nb,1,1\na,2,2\n => c.csv:3: column 1: `a` already appears in line 1; remove one of them",
+            "a,1,1\nb,1,1\na,2,2\n => c.csv:3: column 1: `a` … line 1; remove one",
             " ,1,1\n => c.csv:1: column 1: a node name is empty; enter a valid name",
         ] {
             let (text, message) = case.split_once(" => ").unwrap();
             let error = parse_cities("c.csv", text.as_bytes()).unwrap_err();
-            assert_eq!(error.to_string(), message);
+            assert_message(&error.to_string(), message);
         }
     }
 

@@ -317,7 +317,7 @@ fn node(
         .map_err(|_| unknown(spot, "node", name, String::new()))?;
     for topology in topologies {
         if find(&topology.matrix, &parsed).is_none() {
-            let known = format!(" in {}", topology.name);
+            let known = crate::shared_plan_fields::node_hint(topology, name);
             return Err(unknown(spot, "node", name, known));
         }
     }

@@ -45,6 +45,13 @@ pub enum KubectlError {
     Malformed(serde_json::Error),
 }
 
+/// Phrases with which kubectl reports that it has no cluster to talk to.
+const UNREACHABLE: [&str; 3] = [
+    "The connection to the server",
+    "Unable to connect to the server",
+    "context was not found",
+];
+
 /// The reason for which the API server rejected a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RejectionReason {
@@ -91,6 +98,10 @@ impl KubectlError {
             }
             RejectionReason::UnknownKind => {
                 "; install the agents first: longhaul manifests measure | kubectl apply -f -"
+            }
+            RejectionReason::Other if UNREACHABLE.iter().any(|text| message.contains(text)) => {
+                " (check the cluster with `kubectl cluster-info`, or choose another with --context \
+                 or KUBECONFIG)"
             }
             _ => "",
         };

@@ -15,12 +15,20 @@ pub(super) type LocatedFileError = (YamlLocation, ImpairmentFileErrorKind);
 pub enum NetworkLoadError {
     #[error(transparent)]
     Matrix(#[from] ReadError),
-    #[error("{file}{}", OneLine(format_args!("{}: {}", .spot, .problem)))]
+    #[error("{file}{}", OneLine(format_args!("{}: {}{}", .spot, .problem, remedy(.problem))))]
     File {
         file: String,
         spot: YamlLocation,
         problem: Box<ImpairmentFileErrorKind>,
     },
+}
+
+/// Returns the remedy for a problem whose own message also appears where no file is involved.
+fn remedy(problem: &ImpairmentFileErrorKind) -> &'static str {
+    match problem {
+        ImpairmentFileErrorKind::UnknownNode(_) => "; use a name from the matrix or from `regions`",
+        _ => "",
+    }
 }
 
 impl NetworkLoadError {
@@ -72,9 +80,9 @@ pub enum ImpairmentFileErrorKind {
     BetweenWithEnds,
     #[error("there is no node and no region called `{0}`")]
     UnknownNode(String),
-    #[error("this rule matches no path: `from` and `to` are the same node")]
+    #[error("this rule matches no path: `from` and `to` are the same node; name two nodes")]
     NoPath,
-    #[error("this rule matches no path: both of its ends are the same node")]
+    #[error("this rule matches no path: both of its ends are the same node; name two nodes")]
     NoPathBetween,
     #[error(
         "`service` has no effect on its own; add an impairment, such as `loss: 1%`, or remove it"
@@ -125,7 +133,10 @@ pub enum ImpairmentFileErrorKind {
     OtherNodes(String),
     #[error(transparent)]
     Matrix(#[from] MatrixError),
-    #[error("the path from {from} to {to}: cannot subtract {less} from its delay of {delay}")]
+    #[error(
+        "the path from {from} to {to}: cannot subtract {less} from its delay of {delay}; \
+         subtract at most {delay}"
+    )]
     BelowZero {
         from: NodeName,
         to: NodeName,

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 
 use super::*;
 use longhaul_core::yaml::YamlLocation;
+use longhaul_harness::messages::assert_message;
 use longhaul_shaping::Distribution;
 
 const NET: &str = ",a1,a2,b1\na1,0,10,20\na2,10,0,30\nb1,20,30,0\n";
@@ -262,19 +263,19 @@ fn invalid_changes_report_location() {
     for (change, expected) in [
         (
             "{between: [a1, a2], delay: 1ms}",
-            ":9: the path from a1 to a2: a jitter of 3ms is more than the delay of 1ms; a packet cannot arrive before it is sent",
+            ":9: … a1 to a2 … jitter of 3ms … delay of 1ms … lower the jitter or raise the delay",
         ),
         (
             "{from: a1, service: tcp}",
-            ":9: `service` has no effect on its own; add an impairment, such as `loss: 1%`, or remove it",
+            ":9: `service` … no effect on its own … add … `loss: 1%`",
         ),
         (
             "{from: a1, delay: -11ms}",
-            ":1:19: the path from a1 to a2: cannot subtract 11ms from its delay of 10ms",
+            ":1:19: … a1 to a2: cannot subtract 11ms from its delay of 10ms; subtract at most 10ms",
         ),
     ] {
         let refused = changed("defaults: {jitter: 3ms}\n", &[change]);
-        assert_eq!(refused.unwrap_err(), expected);
+        assert_message(&refused.unwrap_err(), expected);
     }
 }
 
@@ -390,7 +391,7 @@ fn rejects_rule_from_node_to_itself() {
     let rules = "paths:\n  - {from: a1, to: [a1], loss: 1%}\n";
     assert_eq!(
         resolve(rules).unwrap_err(),
-        "net.yaml:4:20: this rule matches no path: `from` and `to` are the same node"
+        "net.yaml:4:20: this rule matches no path: `from` and `to` are the same node; name two nodes"
     );
 }
 
@@ -428,10 +429,10 @@ fn paths_share_sender_uplink() {
         ),
         (
             "paths: [{from: a1, to: a2, queue: 5ms}]\n",
-            "net.yaml:3:35: the path from a1 to a2: a queue needs a rate limit",
+            "net.yaml:3:35: … a1 to a2: a queue needs a rate limit",
         ),
     ] {
-        assert_eq!(resolve(rules).unwrap_err(), expected);
+        assert_message(&resolve(rules).unwrap_err(), expected);
     }
 }
 

@@ -250,9 +250,17 @@ fn choose(
     }
     match found.as_slice() {
         [(_, only)] => Ok((*only).clone()),
-        [] if reasons.is_empty() => Err(format!("there is no container `{name}`")),
+        [] if reasons.is_empty() && answers.iter().all(|(_, answer)| answer.is_err()) => {
+            Err(format!(
+                "there is no container `{name}`; install Docker, Podman or nerdctl, as none is in PATH"
+            ))
+        }
+        [] if reasons.is_empty() => Err(format!(
+            "there is no container `{name}`; use a name that `docker ps` or `podman ps` lists"
+        )),
         [] => Err(format!(
-            "there is no container `{name}` ({})",
+            "there is no container `{name}` ({}); check the name, and that its engine runs and \
+             accepts this user",
             error::join(reasons)
         )),
         [(first, _), (second, _), ..] => {
@@ -304,12 +312,17 @@ mod tests {
             (
                 Ok(vec![]),
                 Err(EngineError::NotInstalled(Engine::Podman)),
-                Err("there is no container `web`"),
+                Err(
+                    "there is no container `web`; use a name that `docker ps` or `podman ps` lists",
+                ),
             ),
             (
                 down(),
                 Ok(vec![]),
-                Err("there is no container `web` (docker: no daemon)"),
+                Err(
+                    "there is no container `web` (docker: no daemon); check the name, and that its \
+                     engine runs and accepts this user",
+                ),
             ),
         ] {
             let answers = [(Engine::Docker, docker), (Engine::Podman, podman)];

@@ -25,7 +25,7 @@ pub(super) enum EngineError {
 /// The reason why the nodes of a compose project cannot be listed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProjectError {
-    #[error("cannot reach any container engine: {}", join(.0))]
+    #[error("cannot reach any container engine: {}; start one, and check that this user may use it", join(.0))]
     NoEngine(Vec<EngineError>),
     #[error("container `{container}`: {cause}")]
     Name { container: String, cause: NameError },

@@ -77,7 +77,11 @@ impl SshCommandBuilder {
     }
 
     pub(super) fn failed(&self, error: &io::Error) -> TestbedError {
-        format!("cannot run `{}`: {error}", self.name).into()
+        let remedy = match error.kind() {
+            io::ErrorKind::NotFound => "; install it, or add its folder to PATH",
+            _ => "",
+        };
+        format!("cannot run `{}`: {error}{remedy}", self.name).into()
     }
 
     /// Builds the command that runs the agent with `args` on `host`.

@@ -87,6 +87,16 @@ fn describe_ssh_error(lines: &[&str]) -> Option<String> {
                 .to_owned(),
         );
     }
+    if let Some(line) = lines.last() {
+        if line.starts_with("ssh: Could not resolve ") {
+            return Some(format!(
+                "{line}; correct the name, or define it in ~/.ssh/config"
+            ));
+        }
+        if line.starts_with("ssh: connect to host ") {
+            return Some(format!("{line}; check that the host is up and runs sshd"));
+        }
+    }
     let denied = last_containing(lines, "Permission denied (")?;
     let denied = denied.split_once(": ").map_or(denied, |(_, rest)| rest);
     let denied = denied.trim_end_matches('.').replacen('P', "p", 1);
@@ -120,7 +130,7 @@ mod tests {
             (
                 Some(255),
                 "ssh: connect to host h port 22: Connection refused\r\n",
-                "ssh: connect to host h port 22: Connection refused",
+                "ssh: connect to host h port 22: Connection refused; check that the host is up and runs sshd",
             ),
             (
                 Some(255),

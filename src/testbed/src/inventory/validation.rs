@@ -291,7 +291,7 @@ fn address(field: &Located<String>) -> Result<IpAddr, ValidationError> {
     let text = field.value.as_str();
     let address: IpAddr = text.parse().map_err(|_| {
         let network = if text.contains('/') {
-            "; list prefixes under `networks`"
+            "; remove the prefix length, or list prefixes under `networks`"
         } else {
             ""
         };
@@ -332,7 +332,7 @@ fn check_names(entries: &[HostEntry], hosts: &[Host]) -> Result<(), ValidationEr
     for (entry, host) in entries.iter().zip(hosts) {
         if let Some(line) = seen.insert(&host.name, entry.name.spot.position().0) {
             let message = format!(
-                "duplicate host name `{}`; it is first used on line {line}",
+                "duplicate host name `{}`; it is first used on line {line}, so rename one",
                 host.name
             );
             return Err(at(&entry.name, message));

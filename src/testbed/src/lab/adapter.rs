@@ -95,7 +95,8 @@ impl TestbedAdapter for LabAdapter {
             .filter(|program| program.state == program_control::ProgramState::Ended)
             .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
                 let code = exit_code.filter(|code| *code != 0)?;
-                Some(format!("program `{name}` on `{node}` has ended with exit code {code}; see `longhaul lab programs`"))
+                let remedy = longhaul_core::remedy::for_exit_code(code);
+                Some(format!("program `{name}` on `{node}` has ended with exit code {code}{remedy}; see `longhaul lab programs`"))
             })
             .collect();
         Ok(AdapterStatus {

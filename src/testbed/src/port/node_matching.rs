@@ -33,7 +33,8 @@ pub fn in_order(
     let entries = intended.matrix().names();
     if entries.len() != names.len() {
         return Err(mismatch(format!(
-            "{source} has {} nodes, but {owner} has {}",
+            "{source} has {} nodes, but {owner} has {}; use a file with the nodes that \
+             `longhaul status` lists, or start a lab for this file",
             entries.len(),
             names.len()
         )));
@@ -49,7 +50,8 @@ pub fn in_order(
                 .position(|entry| entry == name)
                 .ok_or_else(|| {
                     mismatch(format!(
-                        "{source} does not list the node `{name}` of {owner}"
+                        "{source} does not list the node `{name}` of {owner}; use the same node \
+                         names in both"
                     ))
                 })
         })

@@ -106,7 +106,7 @@ pub(super) fn resolve_nodes(
                 .iter()
                 .all(|other| other.as_str() != name)
             {
-                let known = format!(" in {}", topology.name);
+                let known = crate::shared_plan_fields::node_hint(topology, name);
                 return Err(unknown(*spot, "node", name, known));
             }
         }

@@ -332,8 +332,9 @@ impl LabFileSupervisor<'_> {
             if self.stage.plan.start[instance.0].is_crash(code) && !self.stopped.contains(&instance)
             {
                 self.crashes.push(format!(
-                    "{} has ended with exit code {code}{}",
+                    "{} has ended with exit code {code}{}{}",
                     self.name(instance),
+                    longhaul_core::remedy::for_exit_code(code),
                     self.last_output(lab, instance)
                 ));
             }

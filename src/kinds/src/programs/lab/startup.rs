@@ -173,8 +173,14 @@ impl<'a> ReadinessWait<'a> {
         };
         if Instant::now() > self.deadline {
             let service = &stage.plan.start[self.number];
+            let condition = match &self.ready.test {
+                ReadyCondition::Port(port) => format!("that it listens on port {port}"),
+                ReadyCondition::Log(_) => "that it prints the text of `ready.log`".to_owned(),
+                ReadyCondition::Run(_) => "the command of `ready.run`".to_owned(),
+            };
             bail!(ProgramFailure::new(format!(
-                "{} is not ready on {} within {}{}; its log is {}",
+                "{} is not ready on {} within {}{}; its log is {}; check {condition}, or raise \
+                 `ready.within`",
                 service.name,
                 stage.site.names[first.node],
                 self.ready.within,

@@ -126,7 +126,8 @@ impl fmt::Display for Partition {
 
 fn list(partitions: &[Partition]) -> String {
     if partitions.is_empty() {
-        return "no partition is active".to_owned();
+        return "no partition is active, so to undo other changes, use `longhaul set --clear`"
+            .to_owned();
     }
     let all: Vec<String> = partitions.iter().map(ToString::to_string).collect();
     format!(

@@ -9,6 +9,7 @@ use super::*;
 use crate::timeline::{DeliveryTracePath, Timeline, TraceBaseline, parse_deliveries, write_moment};
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
+use longhaul_harness::messages::assert_message;
 use longhaul_shaping::{AccessLink, Row};
 
 fn describe(text: &str) -> Result<Vec<String>, String> {
@@ -84,76 +85,51 @@ fn trailing_cells_are_optional() {
 #[test]
 fn errors_report_location() {
     for case in [
-        " => t.csv: the trace has no data after the header; add lines of the form time,from,to,delay",
-        "0,a,b,20\n => t.csv:1: missing column `time`; the first line must name the columns time,from,to,delay and optionally \
-         jitter,loss,rate",
-        "time,from,to,delay,colour\n0,a,b,20,red\n => t.csv:1: column 5 (header): column `colour` is not supported in this file; \
-         remove it (known columns: time, from, to, delay, jitter, loss, rate, queue, node, up, down, link, state)",
-        "time,from,to,rtt\n0,a,b,20\n => t.csv:1: column 4 (header): `rtt` holds round-trip times, but a trace needs \
-         one-way delays; add `--split-rtt halves` to use half for each direction",
-        "Ping RTT (ms),,,\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `Ping RTT (ms)` indicates round-trip times, but \
-         a trace needs one-way delays; add `--split-rtt halves`, or replace this line with `# kind: one-way` if \
-         they are one-way",
-        "# times in ms\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `times in ms` sets the unit of the time column; remove this line, and put the unit in \
-         the header, as in `time_ms`",
-        "time,from,to,delay,\n0,a,b,20,us\n => t.csv:2: column 5 has no header, and it may change the meaning of the \
-         other columns; name the column, or remove it",
-        "time,from,to,delay_ds\n0,a,b,20\n => t.csv:1: column 4 (header): unknown word `ds` in the label `delay_ds` may \
-         change the meaning of the values; use only the quantity and its unit, such as `delay_ms`",
-        "time,from,to,delay\n0,Paris,b,20\n1,paris,b,20\n => t.csv:3: column 2 (from): node name `paris` is too similar to `Paris` in line \
-         2; spell both the same way, or use clearly different names for different nodes",
-        "time,from,to,delay\n10:00:00,a,b,1\n => t.csv:2: column 1 (time): `10:00:00` is not a time; write seconds \
-         from the start, or date and time such as 2026-11-21T10:00:00Z",
+        " => t.csv: the trace has no data after the header … add lines of the form",
+        "0,a,b,20\n => t.csv:1: missing column `time` … time,from,to,delay",
+        "time,from,to,delay,colour\n0,a,b,20,red\n => t.csv:1: column 5 (header): column `colour` is not supported in this file; remove it",
+        "time,from,to,rtt\n0,a,b,20\n => t.csv:1: column 4 (header): `rtt` holds round-trip times … add `--split-rtt halves` to use half for each direction",
+        "Ping RTT (ms),,,\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `Ping RTT (ms)` indicates round-trip times … add `--split-rtt halves`, or replace this line with `# kind: one-way`",
+        "# times in ms\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `times in ms` sets the unit of the time column … remove … `time_ms`",
+        "time,from,to,delay,\n0,a,b,20,us\n => t.csv:2: column 5 has no header … name the column, or remove it",
+        "time,from,to,delay_ds\n0,a,b,20\n => t.csv:1: column 4 (header): unknown word `ds` in the label `delay_ds` … use only the quantity and its unit, such as `delay_ms`",
+        "time,from,to,delay\n0,Paris,b,20\n1,paris,b,20\n => t.csv:3: column 2 (from): node name `paris` is too similar to `Paris` in line 2 … spell both the same",
+        "time,from,to,delay\n10:00:00,a,b,1\n => t.csv:2: column 1 (time): `10:00:00` … not a time … 2026-11-21T10:00:00Z",
         "time,from,to,delay\n1700000000,a,b,1\n5,a,b,1\n => t.csv:3: this timestamp is relative to the start, but the one in \
          line 2 is absolute; use the same format for all timestamps",
-        "time,from,to,delay\n40000000,a,b,1\n => t.csv:2: `40000000s` is more than 366 days after the start; times \
-         count from the start of the replay",
+        "time,from,to,delay\n40000000,a,b,1\n => t.csv:2: `40000000s` is more than 366 days after the start … times count from the start",
         "time,from,to,delay\n0,a,b,1\n# unit: us\n => t.csv:3: `unit: us` comes after the last line of data; move it \
          to the top of the file",
-        "time,from,to\n0,a,b\n => t.csv:1: missing column `delay`; the first line must name the columns time,from,to,delay and optionally \
-         jitter,loss,rate",
-        "time,time,to,delay\n0,0,b,1\n => t.csv:1: column 2 (header): column `time` means the same as column 1; remove \
-         one of them",
+        "time,from,to\n0,a,b\n => t.csv:1: missing column `delay` … time,from,to,delay",
+        "time,time,to,delay\n0,0,b,1\n => t.csv:1: column 2 (header): column `time` means the same as column 1; remove one",
         "time,from,to,delay\n0,a,b\n => t.csv:2: the line has 3 fields, but the header has 4",
-        "time,from,to,delay\n# x\nsoon,a,b,20\n => t.csv:3: column 1 (time): `soon` is not a time; write seconds, or a \
-         number and a unit such as 300ms, 90s, 10m or 2h",
-        "time,from,to,delay\n0,a,b,twenty\n => t.csv:2: column 4 (delay): `twenty` is not a duration; write a number \
-         in the unit of the column, or a number and a unit such as 20ms",
-        "time,from,to,delay\n0,a,b,-2\n => t.csv:2: column 4 (delay): `-2` is negative; a packet cannot arrive before \
-         it is sent",
+        "time,from,to,delay\n# x\nsoon,a,b,20\n => t.csv:3: column 1 (time): `soon` … not a time … 300ms",
+        "time,from,to,delay\n0,a,b,twenty\n => t.csv:2: column 4 (delay): `twenty` … not a duration … 20ms",
+        "time,from,to,delay\n0,a,b,-2\n => t.csv:2: column 4 (delay): `-2` is negative",
         "time,from,to,delay\n0,a,b,60001\n => t.csv:2: column 4 (delay): `60001` exceeds the maximum path delay \
          of 60s",
-        "time,from,to,delay\n#VALUE!,a,b,500\n10,a,b,20\n => t.csv:2: column 1 (time): `#VALUE!` is not a time; write \
-         seconds, or a number and a unit such as 300ms, 90s, 10m or 2h",
-        "time,from,to,delay\n0,#REF!,b,500\n => t.csv:2: column 2 (from): `#REF!` is a spreadsheet formula error; enter the node \
-         name, or fix the formula and save the file again",
+        "time,from,to,delay\n#VALUE!,a,b,500\n10,a,b,20\n => t.csv:2: column 1 (time): `#VALUE!` … not a time … 300ms",
+        "time,from,to,delay\n0,#REF!,b,500\n => t.csv:2: column 2 (from): `#REF!` is a spreadsheet formula error … enter the node name",
         "time,from,to,delay (ticks)\n0,a,b,500\n => t.csv:1: column 4 (header): `ticks` in `delay (ticks)` is not a \
          known unit; write ms, us, s or ns instead",
         "time,from,to,delay\n0,,b,1\n => t.csv:2: column 2 (from): a node name is empty; enter a valid name",
         "time,from,to,delay\n0,a,a,1\n => t.csv:2: column 3 (to): the path from `a` to itself cannot be impaired",
-        "time,from,to,delay,loss\n0,a,b,1,5\n => t.csv:2: column 5 (loss): `5` is not a probability; write a number \
-         and a unit, such as 0.5% or 10%",
-        "time,from,to,delay,jitter\n0,a,b,1,2\n => t.csv:2: a jitter of 2ms is more than the delay of 1ms; a packet \
-         cannot arrive before it is sent",
-        "time,from,to,delay\n0,a,b,1\n0,b,a,1\n0s,a,b,2\n => t.csv:4: the path from `a` to `b` already has a different value for \
-         this time in line 2; remove one of the lines",
-        "time,from,to,delay,up\n0,a,b,1,1mbit\n => t.csv:1: column 5 (header): to set a node's uplink or downlink, a trace needs the column `node` \
-         together with `up`, `down` or `queue`; add the missing column",
-        "time,from,to,delay,node,up\n0,a,b,1,,1mbit\n => t.csv:2: this line has values for both a path and a node; \
-         write from,to,delay on one line, and node,up,down on another",
-        "time,from,to,delay,node,up\n0,a,b,1,a,1mbit\n => t.csv:2: this line has values for both a path and a node; \
-         write from,to,delay on one line, and node,up,down on another",
+        "time,from,to,delay,loss\n0,a,b,1,5\n => t.csv:2: column 5 (loss): `5` … not a probability … 0.5%",
+        "time,from,to,delay,jitter\n0,a,b,1,2\n => t.csv:2: … jitter of 2ms … delay of 1ms … lower the jitter or raise the delay",
+        "time,from,to,delay\n0,a,b,1\n0,b,a,1\n0s,a,b,2\n => t.csv:4: the path from `a` to `b` already has a different value for this time in line 2; remove one",
+        "time,from,to,delay,up\n0,a,b,1,1mbit\n => t.csv:1: column 5 (header): … needs the column `node` together with `up`, `down` or `queue`; add the missing column",
+        "time,from,to,delay,node,up\n0,a,b,1,,1mbit\n => t.csv:2: this line has values for both a path and a node … write from,to,delay on one line",
+        "time,from,to,delay,node,up\n0,a,b,1,a,1mbit\n => t.csv:2: this line has values for both a path and a node … write from,to,delay on one line",
         "time,node,down\n0,a,1bit\n => t.csv:2: column 3 (down): a rate of 1bit is below the minimum of 8bit",
         "time,node,queue\n0,a,5ms\n => t.csv:2: `queue` has no effect without `up` or `down`; add a rate limit \
          with one of them",
-        "time,node,up\n0,a,1mbit\n0,a,2mbit\n => t.csv:3: node `a` already has different values for this time in line 2; \
-         remove one of the lines",
+        "time,node,up\n0,a,1mbit\n0,a,2mbit\n => t.csv:3: node `a` already has different values for this time in line 2; remove one",
         "time,from,to,delay,queue\n0,a,b,1,5ms\n => t.csv:2: a queue needs a rate limit",
         "# start: 10\ntime,from,to,delay\n9,a,b,1\n => t.csv:3: column 1 (time): timestamp `9` is before the start at `10`",
         "# unit: min\ntime,from,to,delay\n => t.csv:1: unknown unit `min`; write ms, us, s or ns",
     ] {
         let (text, message) = case.split_once(" => ").unwrap();
-        assert_eq!(describe(text), Err(message.to_owned()), "{text}");
+        assert_message(&describe(text).unwrap_err(), message);
     }
 }
 

@@ -22,11 +22,7 @@ use super::{StateReport, process_tree, suspend};
 use crate::lab::namespaces::{mount_system, remount_sysfs};
 use crate::lab::proxy_exceptions::{is_proxy_variable, proxy_exceptions};
 use longhaul_core::host_info::monotonic_ns;
-
-/// Words that start a command only in a shell.
-const SHELL_WORDS: [&str; 11] = [
-    "cd", "export", "exec", "source", ".", "set", "ulimit", "umask", "for", "while", "if",
-];
+use longhaul_core::remedy;
 
 /// Runs the program to completion and returns its exit code.
 pub(super) fn run(config: &ProgramConfig, output: OwnedFd, group: Option<&ProgramCgroups>) -> i32 {
@@ -52,10 +48,10 @@ pub(super) fn run(config: &ProgramConfig, output: OwnedFd, group: Option<&Progra
         Err(error) => {
             let name = config.words.first().map_or("", String::as_str);
             let is_missing = error.kind() == io::ErrorKind::NotFound;
-            let hint = if is_missing && (SHELL_WORDS.contains(&name) || name.contains('=')) {
+            let hint = if is_missing && remedy::is_shell_syntax(name) {
                 "; this is the syntax of a shell, which needs `shell: true`"
             } else {
-                ""
+                remedy::for_program(name.as_ref(), &error)
             };
             let _ = writeln!(io::stderr(), "`{name}` cannot be started: {error}{hint}");
             return if is_missing { NOT_FOUND } else { NOT_STARTED };
