@@ -36,6 +36,8 @@ pub mod processes;
 pub mod program;
 pub mod random;
 #[doc(hidden)]
+pub mod remedy;
+#[doc(hidden)]
 pub mod routing;
 pub mod sanitize;
 pub mod shell_quoting;
