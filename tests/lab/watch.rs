@@ -182,3 +182,27 @@ fn watch_exits_when_lab_stops() {
         user.succeed(&["lab", "down"]);
     }
 }
+
+#[test]
+fn watch_exits_when_its_terminal_closes() {
+    const SCRIPT: &str = "
+import os, pty, signal, sys
+pid, terminal = pty.fork()
+if not pid:
+    os.execv(sys.argv[1], ['longhaul', 'watch'])
+signal.signal(signal.SIGALRM, lambda *_: os.kill(pid, signal.SIGKILL))
+signal.alarm(30)
+shown = b''
+while b'[?25l' not in shown:
+    shown += os.read(terminal, 4096)
+os.close(terminal)
+print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+";
+    for user in User::all() {
+        user.write("net.csv", MATRIX);
+        let program = user.command(&[]).get_program().to_str().unwrap().to_owned();
+        let code = user.succeed(&["lab", "run", "net.csv", "--", "/usr/bin/python3", "-c", SCRIPT, &program]);
+        // The signal of the hangup races with the next attempt to draw.
+        assert!(matches!(code.lines().last(), Some("129" | "2")), "{code}");
+    }
+}

@@ -203,7 +203,7 @@ fn worst(
     area: Rect,
     name_width: usize,
 ) -> Vec<Line<'static>> {
-    let what = "worst, in ms";
+    let what = "worst (ms)";
     let expected = "expected";
     let title = format!("{what:name_width$}{expected:>8}{:>8}{:>9}", "p50", "error");
     let max_paths = usize::from(area.height).saturating_sub(1);
@@ -433,7 +433,7 @@ mod tests {
         insta::assert_snapshot!(drawn(&screen, (80, 14), ColourSupport::None).0, @r#"
         lab trade · 4 nodes · round 3 at 2026-11-21T23:00:00Z, 4 s ago · waiting
         total: 12 probes, 1 lost, 2 dropped by the backends, failed rounds: 1
-                  n1       n2       n3       n4   worst, in ms expected     p50    error
+                  n1       n2       n3       n4   worst (ms)   expected     p50    error
         n1         ·     +999       +5       +5   !n4→n3           10.0 1/1 lost
         n2        +5        ·       +5       +5   !n1→n2           10.0   45.00   +35.00
         n3        +5       +5        ·       +5    n1→n3           10.0   10.05    +0.05

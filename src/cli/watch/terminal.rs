@@ -1,6 +1,6 @@
 //! Terminal handling of the live view: raw mode, drawing, key input, and restoring on exit.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::panic;
 use std::process::ExitCode;
 use std::thread;
@@ -81,7 +81,7 @@ fn show(
                     return Ok(exit_code(verdict));
                 }
             }
-            while event::poll(Duration::ZERO).context("cannot poll the terminal for input")? {
+            while has_input()? {
                 changed = true;
                 let Some(key) = key(&event::read().context("cannot read a key press")?) else {
                     continue;
@@ -94,6 +94,12 @@ fn show(
             }
         }
     }
+}
+
+fn has_input() -> anyhow::Result<bool> {
+    // After a hangup, crossterm would read the end of the input forever.
+    Ok(io::stdout().is_terminal()
+        && event::poll(Duration::ZERO).context("cannot poll the terminal for input")?)
 }
 
 fn key(input: &Input) -> Option<KeyPress> {

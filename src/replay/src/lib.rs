@@ -1,5 +1,5 @@
-//! Follows a replay on a testbed, measures it, and judges each of its steps. Also records the
-//! traces that replays play.
+//! Loads a timeline, follows its replay on a testbed, measures it, and judges each of its steps.
+//! Also measures the rounds of `watch`, and records the traces that replays play.
 //!
 //! A [`ReplayTracker`] reports each step while a [`BackgroundMeasurement`] probes the paths, and
 //! [`MeasuredReplay`] has the result. A [`TraceRecorder`] appends measurements to a trace:

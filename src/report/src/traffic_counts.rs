@@ -48,7 +48,7 @@ pub fn traffic_table(nodes: &[NodeTraffic], max_lines: usize) -> Vec<String> {
     let widths = rows.iter().map(|(name, _)| name.chars().count());
     let width = widths.max().unwrap_or_default();
     let lines = rows.iter().map(|(name, cells)| {
-        let cells = cells.each_ref().map(|cell| format!("{cell:>11}"));
+        let cells = cells.each_ref().map(|cell| format!("{cell:>12}"));
         format!("{name:width$}{}", cells.concat())
     });
     lines.collect()
