@@ -196,6 +196,9 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let names = match (args.all, args.lab.name()) {
         (true, _) => lab::living(),
         (false, Some(name)) => vec![name.to_owned()],
+        (false, None) if lab::living().is_empty() => {
+            anyhow::bail!("no lab is running, so there is nothing to stop; a lab that was started with sudo needs sudo here too")
+        }
         (false, None) => vec![lab::find_running(None)?.info().name.clone()],
     };
     for name in names {

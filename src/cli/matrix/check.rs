@@ -9,6 +9,8 @@ use serde_json::json;
 use super::{MatrixSource, print_note};
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::output_formatting::json_instead;
+use crate::cli::shared_args::read_text;
+use longhaul_kinds::programs::LabPrograms;
 use longhaul_core::formats;
 use longhaul_formats::DelayUnit;
 use longhaul_matrix::statistics::asymmetry;
@@ -48,6 +50,9 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         other => other?,
     };
     let matrix = intended.matrix();
+    if let Some(file) = args.source.impairment_file() {
+        LabPrograms::parse(file, &read_text(file)?, matrix.names())?;
+    }
     let delays: Vec<_> = matrix
         .paths()
         .map(|(from, to)| matrix.delay(from, to))

@@ -21,8 +21,15 @@ pub enum DelayUnit {
 
 /// An unrecognized delay unit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown unit `{0}`; write ms, us, s or ns")]
+#[error("unknown unit `{0}`; {}", unit_remedy(.0))]
 pub struct UnknownUnit(pub String);
+
+fn unit_remedy(unit: &str) -> &'static str {
+    match unit.to_lowercase().trim_start_matches(['k', 'm', 'g', 'i']) {
+        "b" | "bytes" | "bit" | "bit/s" | "bps" | "%" => "this is no table of delays, so check the order of the files",
+        _ => "write ms, us, s or ns",
+    }
+}
 
 /// Lowercase names of each unit in English, German, French and Spanish.
 const NAMES: [(DelayUnit, &str); 4] = [

@@ -53,6 +53,10 @@ impl ProgramsScenario {
         // A test suite may start a lab for each test.
         stage.first_retry = TICK;
         stage.start_all(&lab)?;
+        // Nothing has waited yet for the programs without `ready`.
+        for program in stage.services.values_mut() {
+            program.confirm(&lab, ActionKind::Start)?;
+        }
         lab.start = Instant::now();
         let mut supervisor = LabFileSupervisor {
             stage,
