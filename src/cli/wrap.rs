@@ -9,11 +9,13 @@ use std::process::{Command, ExitCode};
 use clap::{ArgGroup, Args};
 
 use super::hold::print_notes;
+use super::matrix::print_note;
 use super::path_options::PathOptions;
-use super::replay::wrapped_trace::{self, parse_ends};
+use super::shared_args::table_text;
 use super::terminal;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{NameScope, Regions, Rules};
+use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::exec::SignalForwarder;
@@ -55,10 +57,14 @@ const BACKENDS: [BackendChoice; 2] = [BackendChoice::Userspace; 2];
 pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let scope = NameScope::new(&wrap::nodes(), &Regions::default());
     let unimpaired = [Row::default(), Row::default()];
-    let trace = args.trace.as_deref();
-    let timeline = trace
-        .map(|file| wrapped_trace::load(file, args.path.clone(), &scope))
-        .transpose()?;
+    let timeline = match &args.trace {
+        Some(file) => {
+            let text = table_text(file)?;
+            let ends = args.path.clone();
+            Some(wrapped_trace::load(file, &text, ends, &scope, &print_note)?)
+        }
+        None => None,
+    };
     let base = timeline.as_ref().map_or_else(
         || unimpaired.to_vec(),
         |timeline| wrapped_trace::first_rows(timeline, &scope),
@@ -100,8 +106,9 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
         Err(error) => {
             writeln!(
                 terminal::errors(),
-                "error: cannot run `{}`: {error}",
-                program.display()
+                "error: cannot run `{}`: {error}{}",
+                program.display(),
+                start_remedy(&program, &error)
             )?;
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound {
                 127
@@ -129,6 +136,19 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(
         code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2),
     ))
+}
+
+/// Returns the remedy for a program that cannot start, which may be an impairment without `--`.
+fn start_remedy(program: &std::ffi::OsStr, error: &std::io::Error) -> &'static str {
+    let word = program.to_string_lossy();
+    let is_impairment = word.parse::<longhaul_core::units::Span>().is_ok()
+        || word.ends_with('%')
+        || ["delay", "rtt", "loss", "rate", "3g", "4g", "5g", "lte"].contains(&&*word);
+    if is_impairment {
+        return "; give each impairment as an option, as in `--rtt 100ms --jitter 5ms` or \
+                `--profile lte`";
+    }
+    longhaul_core::remedy::for_program(program, error)
 }
 
 fn summary_lines(summary: &WrapSummary) -> Vec<String> {

@@ -10,6 +10,11 @@ pub type LeaseTime = Duration;
 /// Maximum time that delays may outlive their session: one year.
 const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
 
+/// The leases of one node.
+///
+/// An expired session keeps the delays in place until the caller removes it with
+/// [`leave`](Self::leave). A detached lease begins only when its session leaves, and the one that
+/// ends last counts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LeaseTable {
     sessions: BTreeMap<u64, Lease>,
@@ -78,6 +83,11 @@ impl LeaseTable {
             .filter(|(_, lease)| lease.until <= now)
             .map(|(session, _)| *session)
             .collect()
+    }
+
+    /// Removes a detached lease that has ended, so that [`next`](Self::next) lies in the future.
+    pub(crate) fn expire_detached(&mut self, now: LeaseTime) {
+        self.detached.take_if(|until| *until <= now);
     }
 
     pub fn wanted(&self, now: LeaseTime) -> bool {
@@ -155,6 +165,19 @@ mod tests {
         leases.leave(3, at(41));
         // The longer detached lease wins.
         assert_eq!(leases.detached_until(), Some(at(65)));
+    }
+
+    #[test]
+    fn ended_detached_lease_is_no_deadline() {
+        let mut leases = LeaseTable::default();
+        leases.join(1, at(10), at(0));
+        leases.join(2, at(10), at(0));
+        leases.detach(1, at(3));
+        leases.leave(1, at(0));
+        leases.expire_detached(at(2));
+        assert_eq!(leases.next(), Some(at(3)));
+        leases.expire_detached(at(3));
+        assert_eq!(leases.next(), Some(at(10)));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Terminal handling of the live view: raw mode, drawing, key input, and restoring on exit.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::panic;
 use std::process::ExitCode;
 use std::thread;
@@ -19,12 +19,13 @@ use ratatui::crossterm::terminal::{
 };
 
 use super::exit_code;
-use super::measurement_thread::{MeasurementEvent, MeasurementHandle};
 use super::render::{FrameGeometry, paint};
 use super::view_state::{KeyAction, KeyPress, ViewState};
+use crate::cli::hold::print_notes;
 use crate::cli::matrix::terminal_colour;
-use crate::cli::signal_queue::SignalQueue;
 use longhaul_measure::Verdict;
+use longhaul_replay::{MeasurementEvent, MeasurementHandle};
+use longhaul_testbed::supervision::SignalQueue;
 
 /// Maximum latency between a key press or a finished round and the redraw.
 const TICK: Duration = Duration::from_millis(50);
@@ -73,13 +74,14 @@ fn show(
                     last_round = Instant::now();
                     changed = true;
                 }
+                Some(MeasurementEvent::Note(note)) => print_notes([note]),
                 Some(MeasurementEvent::Finished) => {
                     let last = screen.round.as_ref();
                     let verdict = last.map_or(Verdict::Pass, |round| round.comparison.verdict);
                     return Ok(exit_code(verdict));
                 }
             }
-            while event::poll(Duration::ZERO).context("cannot poll the terminal for input")? {
+            while has_input()? {
                 changed = true;
                 let Some(key) = key(&event::read().context("cannot read a key press")?) else {
                     continue;
@@ -92,6 +94,12 @@ fn show(
             }
         }
     }
+}
+
+fn has_input() -> anyhow::Result<bool> {
+    // After a hangup, crossterm would read the end of the input forever.
+    Ok(io::stdout().is_terminal()
+        && event::poll(Duration::ZERO).context("cannot poll the terminal for input")?)
 }
 
 fn key(input: &Input) -> Option<KeyPress> {

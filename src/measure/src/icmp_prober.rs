@@ -3,6 +3,8 @@
 //! The peer's kernel answers each request, which gives the round trip, and passes a timestamped
 //! copy to the peer's prober, which gives the one-way delay. The send timestamp is taken before the
 //! qdisc, so that the injected delay is included.
+//!
+//! `surge-ping` is not used because it takes timestamps in user space, and only for round trips.
 
 use std::io;
 use std::net::IpAddr;
@@ -220,13 +222,20 @@ impl ProbeBurst {
     }
 }
 
+/// One node's part of a measurement: it sends all probes on schedule, waits for the outstanding
+/// packets, and becomes a report.
+///
+/// Pacing uses the monotonic clock, whereas `ledger` holds real times, which other nodes can
+/// compare with theirs.
 struct ProbeRun<'a> {
     order: &'a ProbeRequest,
     sockets: Vec<IcmpSocket>,
     ledger: ProbeLog,
     stop: &'a StopSignal,
     phase: MeasurementPhase,
+    /// The start time that all nodes share, on this node's monotonic clock.
     start: Instant,
+    /// True if a probe may leave early, together with the previous one to another peer.
     is_batched: bool,
 }
 

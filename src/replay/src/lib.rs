@@ -1,8 +1,29 @@
-//! Follows a replay on a testbed, measures it, and judges each of its steps. Also records the
-//! traces that replays play.
+//! Loads a timeline, follows its replay on a testbed, measures it, and judges each of its steps.
+//! Also measures the rounds of `watch`, and records the traces that replays play.
+//!
+//! A [`ReplayTracker`] reports each step while a [`BackgroundMeasurement`] probes the paths, and
+//! [`MeasuredReplay`] has the result. A [`TraceRecorder`] appends measurements to a trace:
+//!
+//! ```no_run
+//! use std::path::Path;
+//! use std::time::SystemTime;
+//!
+//! use longhaul_replay::{PathSample, TraceRecorder};
+//!
+//! let sample = PathSample {
+//!     from: "paris".into(),
+//!     to: "tokyo".into(),
+//!     delay_ms: Some(115.2),
+//!     loss: Some(0.0),
+//! };
+//! TraceRecorder::new(Path::new("day.csv"))?.append(SystemTime::now(), &[sample])?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod error;
+pub mod loading;
 mod measurement;
+mod measurement_thread;
 mod network_file_settings;
 mod progress_tracker;
 mod recording;
@@ -10,6 +31,7 @@ mod results;
 
 pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;
+pub use measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule, WatchError};
 pub use network_file_settings::NetworkFileSettings;
 pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
 pub use recording::{PathSample, RecordingError, TraceRecorder};

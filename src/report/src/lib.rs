@@ -1,5 +1,20 @@
 //! Renders the tables, plots and files of a run as text and bytes. Pure: no file, clock or terminal
 //! access.
+//!
+//! A [`RunRecord`] describes a measurement, and a [`page::Page`] holds the tables and figures of a
+//! report. [`plot`] draws figures such as a [`HeatMap`], and [`statistics`] computes their
+//! confidence intervals.
+//!
+//! ```
+//! use longhaul_formats::{ReadOptions, parse};
+//! use longhaul_report::{HeatMap, plot};
+//!
+//! let csv = b",paris,tokyo\nparis,0,115\ntokyo,117,0\n";
+//! let matrix = parse("net.csv", csv, ReadOptions::default())?;
+//! let svg = plot::heat_map(&HeatMap::from_matrix("Delays", "one-way", &matrix));
+//! assert!(svg.contains("<svg") && svg.contains("tokyo"));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod heat_map;
 pub mod impairment_table;
@@ -9,6 +24,7 @@ mod latex;
 pub mod link_results;
 pub mod matrix_tiles;
 pub mod measurement_rounds;
+mod number_format;
 pub mod page;
 mod palette;
 pub mod path_tables;
@@ -26,9 +42,9 @@ pub mod traffic_counts;
 pub mod unverified_properties;
 pub mod verdict_text;
 
-pub use heat_map::number;
 pub use heat_map::{HeatMap, HeatMapError, HeatMapKind};
 pub use latex::latex;
 pub use longhaul_core::host_info::{HostNoise, MachineInfo};
+pub use number_format::number;
 pub use palette::Rgb;
 pub use run_record::{MatrixProvenance, NodeBackend, ProbeQuality, RunRecord};

@@ -28,8 +28,7 @@ use super::shared_state::{ProxyState, RoutingTable};
 use super::watch::watch;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, ShutdownSender};
 use longhaul_core::limited_reader;
-use longhaul_core::sheet::TextDecodeError;
-use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_core::units::{Moment, Span};
 
 /// Interval for closing idle connections and flushing the access log.
@@ -282,6 +281,7 @@ struct MaintenanceTask {
     ids: InstanceIdAllocator,
     prober: Prober,
     sockets: (UdpSocket, Option<UdpSocket>),
+    /// Time of the next probe, which is before `next_round` only for recently added peers.
     next_probe: Moment,
     /// Time of the next round of probes to all peers.
     next_round: Moment,

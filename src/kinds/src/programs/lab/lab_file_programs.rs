@@ -53,6 +53,10 @@ impl ProgramsScenario {
         // A test suite may start a lab for each test.
         stage.first_retry = TICK;
         stage.start_all(&lab)?;
+        // Nothing has waited yet for the programs without `ready`.
+        for program in stage.services.values_mut() {
+            program.confirm(&lab, ActionKind::Start)?;
+        }
         lab.start = Instant::now();
         let mut supervisor = LabFileSupervisor {
             stage,
@@ -77,6 +81,11 @@ impl ProgramsScenario {
     }
 }
 
+/// The programs of a running lab.
+///
+/// `state` derives an instance's state in this order: it has ended if it is in `exit_codes`, was
+/// killed if `stage` does not run it, and otherwise is paused or running. The exit of an instance
+/// in `stopped` is never a crash.
 struct LabFileSupervisor<'a> {
     stage: TrialProcesses<'a>,
     lab_folder: &'a Path,
@@ -332,8 +341,9 @@ impl LabFileSupervisor<'_> {
             if self.stage.plan.start[instance.0].is_crash(code) && !self.stopped.contains(&instance)
             {
                 self.crashes.push(format!(
-                    "{} has ended with exit code {code}{}",
+                    "{} has ended with exit code {code}{}{}",
                     self.name(instance),
+                    longhaul_core::remedy::for_exit_code(code),
                     self.last_output(lab, instance)
                 ));
             }

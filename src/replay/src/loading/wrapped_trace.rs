@@ -1,0 +1,109 @@
+//! The `--trace` of `longhaul wrap`: a replay between its two nodes.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::TimelineLoadError;
+use super::rate_trace::{self, ParseTargetError, RateTrace, parse_path};
+use longhaul_core::topology::NodeName;
+use longhaul_formats::RttSplit;
+use longhaul_network::intended::{NameScope, Rules};
+use longhaul_network::timeline::{
+    ReplaySchedule, Timeline, Trace, TraceTarget, parse_deliveries, parse_trace_for,
+};
+use longhaul_shaping::{BackendChoice, Row};
+use longhaul_testbed::{OperationError, Testbed};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+pub fn parse_ends(text: &str) -> Result<[NodeName; 2], ParseTargetError> {
+    match parse_path(text)? {
+        TraceTarget::Path(from, to) => Ok([from, to]),
+        TraceTarget::Link { .. } => Err(ParseTargetError::NoPath),
+    }
+}
+
+/// Parses the `text` of `file` as the timeline of both directions. `ends` selects two of its nodes.
+pub fn load(
+    file: &Path,
+    text: &str,
+    ends: Option<[NodeName; 2]>,
+    scope: &NameScope,
+    on_note: &dyn Fn(&str),
+) -> Result<Timeline, TimelineLoadError> {
+    let names = [0, 1].map(|node| scope.nodes[node].name.clone());
+    let [client, server] = names.clone();
+    let name = file.display().to_string();
+    if parse_deliveries(&name, text).is_ok() {
+        if ends.is_some() {
+            return Err(TimelineLoadError::PathForDeliveries { name });
+        }
+        let directions = [(client.clone(), server.clone()), (server, client)];
+        let options = directions.map(|(from, to)| RateTrace {
+            target: TraceTarget::Path(from, to),
+            file: file.to_owned(),
+        });
+        let mut trace = Trace::empty(&name);
+        let pace = ReplaySchedule {
+            length: Some(rate_trace::add(&options, &mut trace, None, on_note)?),
+            ..ReplaySchedule::default()
+        };
+        return Ok(Timeline::from_trace(names.to_vec(), &trace)?.paced(pace)?);
+    }
+    let split = Some(RttSplit::Halves);
+    let nameless = TraceTarget::Path(client, server);
+    let trace = match parse_trace_for(&name, text, split, None, false) {
+        Err(error) if error.lacks_names() => {
+            parse_trace_for(&name, text, split, Some(&nameless), false)?
+        }
+        Err(error) if error.is_no_trace() => return Err(TimelineLoadError::MissingTime { name }),
+        trace => trace?,
+    };
+    for note in trace.notes() {
+        on_note(&format!("{name}: {note}"));
+    }
+    let trace = trace
+        .between(ends, &names)
+        .map_err(|source| TimelineLoadError::Ends { name, source })?;
+    Ok(Timeline::from_trace(names.to_vec(), &trace)?)
+}
+
+/// Returns the rows of the timeline's first step.
+pub fn first_rows(timeline: &Timeline, scope: &NameScope) -> Vec<Row> {
+    let first = timeline.intents().next().unwrap_or_default();
+    (0..scope.nodes.len())
+        .map(|node| first.row(&scope.nodes, node))
+        .collect()
+}
+
+/// Starts the replay beneath `rules`, and waits until its first step is in force.
+pub fn start(
+    testbed: &mut dyn Testbed,
+    timeline: &Timeline,
+    rules: &Rules,
+    scope: &NameScope,
+    backends: &[BackendChoice],
+) -> Result<(), OperationError> {
+    // The rules hold from the start, even if the trace's first line comes later.
+    testbed.apply(
+        rules.rows(scope, &vec![Row::default(); backends.len()]),
+        backends,
+    )?;
+    testbed.order_replay_under(rules, scope, "--trace", timeline, backends)?;
+    let start = testbed.begin_replay()?;
+    let starts_at_once = timeline
+        .steps()
+        .first()
+        .is_some_and(|step| step.at.as_nanos() == 0);
+    std::thread::sleep(Duration::from_nanos(
+        start.start_ns.saturating_sub(testbed.now_ns()),
+    ));
+    loop {
+        let statuses = testbed.status()?;
+        let mut replays = statuses.iter().filter_map(|status| status.replay.as_ref());
+        if !starts_at_once || replays.all(|replay| replay.last.is_some()) {
+            return Ok(());
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,117 @@
+//! Receives termination signals through a `signalfd`, so that commands can shut down cleanly.
+
+use std::cell::Cell;
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+
+use super::SupervisionError;
+
+/// Signals within this interval count as one: `timeout(1)` signals the program and then its whole
+/// process group.
+const DEBOUNCE: Duration = Duration::from_millis(500);
+
+/// A queue of blocked termination signals.
+pub struct SignalQueue {
+    queue: SignalFd,
+    /// Arrival time of the last signal that was not a duplicate.
+    last: Cell<Option<Instant>>,
+}
+
+/// Clears the signal mask in the child, which would otherwise inherit the signals that this process
+/// blocks.
+#[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
+pub fn unblocked(command: &mut Command) -> &mut Command {
+    // SAFETY: only `sigprocmask` is called, which is allowed between fork and exec.
+    unsafe { command.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) }
+}
+
+impl SignalQueue {
+    /// Blocks and queues `SIGTERM`, `SIGINT` and `SIGHUP` for this thread and those it spawns.
+    /// `SIGHUP` is left alone if it is ignored, as under `nohup`.
+    pub fn take() -> Result<Self, SupervisionError> {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let all = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
+        Self::take_only(&all[..if ignores_hangups(&status) { 2 } else { 3 }])
+    }
+
+    /// Like [`Self::take`], but only for `signals`. Others keep their default action.
+    pub fn take_only(signals: &[Signal]) -> Result<Self, SupervisionError> {
+        let set: SigSet = signals.iter().copied().collect();
+        set.thread_block().map_err(SupervisionError::BlockSignals)?;
+        let queue = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
+            .map_err(SupervisionError::SignalFd)?;
+        Ok(Self {
+            queue,
+            last: Cell::default(),
+        })
+    }
+
+    /// Waits up to `timeout` for a signal, and returns its number.
+    pub fn wait(&self, timeout: Duration) -> Option<u8> {
+        let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
+        // An interrupted poll only shortens the wait; callers check the time themselves.
+        let _ = poll(
+            &mut [PollFd::new(self.queue.as_fd(), PollFlags::POLLIN)],
+            timeout,
+        );
+        let signal = self.queue.read_signal().ok().flatten()?;
+        let now = Instant::now();
+        if !is_new(self.last.get(), now) {
+            return None;
+        }
+        self.last.set(Some(now));
+        Some(u8::try_from(signal.ssi_signo).unwrap_or(0))
+    }
+
+    /// Blocks until a signal arrives, and returns its number.
+    pub fn next(&self) -> u8 {
+        loop {
+            if let Some(signal) = self.wait(Duration::MAX) {
+                return signal;
+            }
+        }
+    }
+}
+
+/// Returns `true` if the text of `/proc/PID/status` shows `SIGHUP`, bit 0 of the mask, as ignored.
+fn ignores_hangups(status: &str) -> bool {
+    let mask = status
+        .lines()
+        .find_map(|line| line.strip_prefix("SigIgn:"))
+        .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & 1 == 1)
+}
+
+/// Returns `true` if a signal arriving `now` is distinct from the one that arrived at `last`.
+fn is_new(last: Option<Instant>, now: Instant) -> bool {
+    last.is_none_or(|last| now.duration_since(last) >= DEBOUNCE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_ignored_sighup() {
+        let status = |mask| format!("Name:\tx\nSigIgn:\t{mask}\nSigCgt:\t1\n");
+        assert!(ignores_hangups(&status("0000000000001001")));
+        assert!(!ignores_hangups(&status("0000000000001000")) && !ignores_hangups(""));
+    }
+
+    #[test]
+    fn signals_in_quick_succession_count_as_one() {
+        let first = Instant::now();
+        assert!(is_new(None, first));
+        assert_eq!(
+            [0, 1, 499, 500, 10_000]
+                .map(|ms| is_new(Some(first), first + Duration::from_millis(ms))),
+            [false, false, false, true, true]
+        );
+    }
+}
