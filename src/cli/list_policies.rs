@@ -10,7 +10,7 @@ use super::json_option::JsonOutputArgs;
 use super::output_formatting;
 use super::shell_completion;
 use longhaul_core::formats;
-use longhaul_experiment::kind_traits::PolicyDescriptor;
+use longhaul_experiment::plan::PolicyDescriptor;
 use longhaul_kinds::{KINDS, policies};
 
 /// List load-balancing and placement policies and their parameters.

@@ -81,7 +81,7 @@ use longhaul_core::terminal;
 use longhaul_dataplane::proxy::command as proxy;
 use longhaul_dataplane::workload::service::command as service;
 use longhaul_experiment::campaign::engine::pod_shard_runner;
-use longhaul_experiment::lab::virtual_time as virtual_trial;
+use longhaul_experiment::execute::virtual_time as virtual_trial;
 use longhaul_manager::{ManagerArgs, manage};
 use longhaul_testbed::containers::container_watcher;
 use longhaul_testbed::lab::program::{HOLD_COMMAND, STEWARD_COMMAND, hold_main, serve};

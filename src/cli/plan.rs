@@ -14,8 +14,10 @@ use super::shell_completion;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::storage;
 use longhaul_core::terminal;
-use longhaul_experiment::plan::{Plan, PlanOverride, TestbedOptions, Trial};
+use longhaul_experiment::kind_traits::Trial;
+use longhaul_experiment::plan::{PlanOverride, TestbedOptions};
 use longhaul_experiment::run::{InputDigests, PlanFileCopies, RunDirectory};
+use longhaul_experiment::trials::Plan;
 use longhaul_kinds::KINDS;
 use longhaul_network::intended::IntendedNetwork;
 

@@ -37,19 +37,19 @@ pub mod experiment {
     pub mod kind {
         pub use longhaul_experiment::compat::kind::Shown;
         pub use longhaul_experiment::kind_traits::{
-            CommandDependencies as Mentioned, ExperimentKind as Kind,
-            PerRequestMetrics as ByRequest, PolicyDescriptor as Policy, ReportParameters as Facts,
+            CommandDependencies as Mentioned, ExperimentKind as Kind, ReportParameters as Facts,
             Scenario, SimulationResult as Simulated, TrialClock as Clock,
             TrialClockReading as Reading, TrialError as Unplayed,
         };
+        pub use longhaul_experiment::plan::PolicyDescriptor as Policy;
+        pub use longhaul_experiment::trial_outcome::PerRequestMetrics as ByRequest;
     }
 
     pub mod lab {
         pub use longhaul_experiment::compat::remote::{BringUp, Reach, RemoteNodes};
         pub use longhaul_experiment::compat::run::{LabExecutor, estimate};
-        pub use longhaul_experiment::lab::{
-            ProgressCallback as Steps, RealProcessScenario as Live, about,
-        };
+        pub use longhaul_experiment::execute::{ProgressCallback as Steps, about};
+        pub use longhaul_experiment::kind_traits::RealProcessScenario as Live;
     }
 
     pub mod placement {
@@ -64,11 +64,11 @@ pub mod experiment {
 
     pub mod plan {
         pub use longhaul_experiment::compat::plan::{Claim, Expectation, Plan, Source};
+        pub use longhaul_experiment::kind_traits::{SweepPoint as Point, Trial};
         pub use longhaul_experiment::plan::{
             CrossCheckBound as Bound, MAX_POINTS, MAX_TRIALS, PlanBuildError as Failure, PlanError,
             PlanErrorKind as PlanProblem, PlanOverride as Setting, ScenarioInput as Part, Strategy,
-            SweepPoint as Point, SweepPointSelection as Points, TestbedLabels as Testbed, Topology,
-            Trial, TrialId,
+            SweepPointSelection as Points, TestbedLabels as Testbed, Topology, TrialId,
         };
     }
 
@@ -102,11 +102,14 @@ pub mod experiment {
         pub use longhaul_experiment::compat::run::{
             Description, Inputs, RunDirectory, Simulation, Sources, TrialRecord, run, versions,
         };
-        pub use longhaul_experiment::run::{
-            CONVERSATION, Executable as Tool, ExecuteError, FailedTrial, MetricDescription,
-            PointDescription, ProgramFailure, RunSummary as Ended, StrategyDescription,
-            TopologyDescription, TrialExecutor as Executor,
+        pub use longhaul_experiment::execute::{
+            ExecuteError, FailedTrial, RunSummary as Ended, TrialExecutor as Executor,
         };
+        pub use longhaul_experiment::kind_traits::{
+            PointDescription, StrategyDescription, TopologyDescription,
+        };
+        pub use longhaul_experiment::program_failure::ProgramFailure;
+        pub use longhaul_experiment::run::{CONVERSATION, Executable as Tool, MetricDescription};
     }
 
     pub mod table {

@@ -520,7 +520,7 @@ fn many(count: usize, line: &dyn Fn(usize) -> String) -> String {
 #[test]
 fn yaml_limits_match_docs() {
     use longhaul_dataplane::workload::load::RequestMix;
-    use longhaul_experiment::plan::Plan;
+    use longhaul_experiment::trials::Plan;
 
     let page = page_of_limits();
     let head = "apiVersion: longhaul/v1\n";

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::{ReadError, read_bytes};
 use longhaul_kinds::KINDS;
 

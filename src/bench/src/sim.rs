@@ -14,7 +14,9 @@ use super::results::{ResultRow, ResultUnit};
 use super::runner::{BenchOptions, BenchRun};
 use longhaul_console::progress::Progress;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::plan::{Plan, PlanError, Trial};
+use longhaul_experiment::kind_traits::Trial;
+use longhaul_experiment::plan::PlanError;
+use longhaul_experiment::trials::Plan;
 use longhaul_kinds::balancing::{BalancingScenario, PreparedTrial};
 use longhaul_sim::{EventQueue, RandomStreams};
 

@@ -6,10 +6,12 @@ use std::process::ExitCode;
 
 use super::RunArgs;
 use longhaul_core::shell_quoting::quoted;
-use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::{Plan, TestbedKind};
-use longhaul_experiment::run::{FailedTrial, RunDirectory, RunSummary};
-use longhaul_experiment::search::is_undecided;
+use longhaul_experiment::execute::virtual_time::RecordingMode;
+use longhaul_experiment::execute::{FailedTrial, RunSummary};
+use longhaul_experiment::failure_reason::is_undecided;
+use longhaul_experiment::plan::TestbedKind;
+use longhaul_experiment::run::RunDirectory;
+use longhaul_experiment::trials::Plan;
 
 /// Prints the number of trials and what to do next, and returns the exit code.
 pub(super) fn finish(

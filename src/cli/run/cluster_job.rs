@@ -21,8 +21,9 @@ use longhaul_experiment::campaign::engine::{
     ENGINES, EngineError, JobEngine, JobRequest, JobStatus, SubmittedJob, first_error,
 };
 use longhaul_experiment::campaign::{MergeSummary, Shard, run_history};
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::run::RunDirectory;
+use longhaul_experiment::trials::Plan;
 use longhaul_kubernetes::parse_image;
 
 const DEFAULT_SHARDS: usize = 20;

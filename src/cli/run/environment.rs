@@ -9,9 +9,10 @@ use super::RunArgs;
 use crate::cli::virtual_time::find_kernel;
 use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_experiment::campaign::RerunComparison;
-use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::{Plan, TestbedKind};
+use longhaul_experiment::execute::virtual_time::RecordingMode;
+use longhaul_experiment::plan::TestbedKind;
 use longhaul_experiment::run::{ExecutionPlatform, GuestKernel, PlanFileCopies};
+use longhaul_experiment::trials::Plan;
 use longhaul_uml::{GuestSettings, UmlMachine};
 
 pub(super) struct RunEnvironment {

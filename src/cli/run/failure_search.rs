@@ -8,12 +8,14 @@ use super::{RunArgs, local_trials};
 use crate::cli::progress::Progress;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::shell_quoting::quoted;
+use longhaul_experiment::execute::FailedTrial;
+use longhaul_experiment::failure_reason::{is_undecided, reason};
 use longhaul_experiment::lab::InterruptedError;
-use longhaul_experiment::plan::Plan;
-use longhaul_experiment::run::{FailedTrial, RunDirectory};
+use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::search::{
-    FailureInvestigation, ReplayOutcome, ShrinkOutcome, ShrunkTrial, is_undecided, reason,
+    FailureInvestigation, ReplayOutcome, ShrinkOutcome, ShrunkTrial,
 };
+use longhaul_experiment::trials::Plan;
 
 /// Maximum number of failures that one search examines.
 const MAX_EXAMINED: usize = 3;

@@ -3,8 +3,9 @@
 use super::RunArgs;
 use crate::cli::plan::load;
 use longhaul_experiment::campaign;
-use longhaul_experiment::plan::{Plan, PlanOverride, TestbedKind};
+use longhaul_experiment::plan::{PlanOverride, TestbedKind};
 use longhaul_experiment::run::RunDirectory;
+use longhaul_experiment::trials::Plan;
 
 /// The field of a plan that gives each repetition its own random nodes.
 const REDRAW: &str = "redraw";

@@ -12,12 +12,14 @@ use crate::cli::progress::TrialProgress;
 use longhaul_core::formats;
 use longhaul_core::host_info;
 use longhaul_experiment::campaign::{self, run_history};
-use longhaul_experiment::lab::virtual_time::VirtualTimeExecutor;
-use longhaul_experiment::lab::{self, LabExecutor, RemoteConnector};
-use longhaul_experiment::plan::{Plan, Trial};
-use longhaul_experiment::run::{
-    self, InputDigests, RunDirectory, RunSummary, SimulationExecutor, TrialExecutor,
+use longhaul_experiment::execute::virtual_time::VirtualTimeExecutor;
+use longhaul_experiment::execute::{
+    self, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor,
 };
+use longhaul_experiment::kind_traits::Trial;
+use longhaul_experiment::lab::RemoteConnector;
+use longhaul_experiment::run::{InputDigests, RunDirectory};
+use longhaul_experiment::trials::Plan;
 
 pub(super) fn run_all(
     args: &RunArgs,
@@ -40,7 +42,7 @@ pub(super) fn run_all(
     });
     let is_live = !plan.testbed.is_simulated() && machine.is_none();
     let progress = Arc::new(if is_live {
-        TrialProgress::timed(trials.len(), lab::estimate(plan, trials))
+        TrialProgress::timed(trials.len(), execute::estimate(plan, trials))
     } else {
         TrialProgress::new(trials.len())
     });
@@ -65,7 +67,7 @@ pub(super) fn run_all(
         .iter()
         .any(|trial| trial.point.scenario.is_timed(trial.strategy));
     let workers = workers(args, is_live || is_timed && machine.is_none());
-    let ended = run::run(
+    let ended = execute::run(
         trials,
         directory,
         executor,

@@ -31,11 +31,11 @@ use super::virtual_time::VirtualTimeArgs;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_core::storage::output_directory;
 use longhaul_experiment::campaign::{self, Shard};
-use longhaul_experiment::lab;
-use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::execute::virtual_time::RecordingMode;
+use longhaul_experiment::execute::{self, RunSummary};
 use longhaul_experiment::report;
-use longhaul_experiment::run::{RunDescription, RunDirectory, RunLock, RunSummary};
+use longhaul_experiment::run::{RunDescription, RunDirectory, RunLock};
+use longhaul_experiment::trials::Plan;
 use longhaul_report::plot::PageFormat;
 
 /// Run the trials of an experiment plan, and write a report.
@@ -179,7 +179,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
                 out,
                 "  {}, the trials take {}",
                 plan.testbed.labels().there,
-                lab::about(lab::estimate(&plan, &trials))
+                execute::about(execute::estimate(&plan, &trials))
             )?;
         }
         return Ok(ExitCode::SUCCESS);

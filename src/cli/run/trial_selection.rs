@@ -6,7 +6,8 @@ use anyhow::Context;
 
 use super::RunArgs;
 use longhaul_core::limited_reader::LimitedReader;
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::kind_traits::Trial;
+use longhaul_experiment::trials::Plan;
 
 impl RunArgs {
     /// Reads the file of `--skip`, which may be a pipe.

@@ -20,6 +20,10 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static dyn ExperimentKind> {
         .copied()
 }
 
+pub(crate) fn kind_names() -> Vec<&'static str> {
+    kinds().map(ExperimentKind::name).collect()
+}
+
 impl<'de> Deserialize<'de> for ReportParameters {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         for (name, written) in Map::<String, Value>::deserialize(deserializer)? {

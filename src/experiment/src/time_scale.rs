@@ -5,8 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::kind_traits::PolicyDescriptor;
-use crate::plan::PlanErrorKind;
+use crate::plan::{PlanErrorKind, PolicyDescriptor};
 use longhaul_core::units::{Delay, Moment, Rate, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_policies::balance::Qos;

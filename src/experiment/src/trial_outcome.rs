@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
 
@@ -184,4 +185,13 @@ pub(crate) fn limits(name: &str, unit: MetricUnit) -> (f64, f64) {
 pub enum MetricDirection {
     More,
     Less,
+}
+
+/// Metrics that are broken down by request kind.
+#[derive(Debug, Clone, Copy)]
+pub struct PerRequestMetrics<'a> {
+    pub kinds: &'a [String],
+    pub metrics: &'static [&'static str],
+    /// Name of the trial table that holds the per-request-kind metrics.
+    pub table: &'static str,
 }

@@ -20,7 +20,8 @@ mod timeline;
 mod trial_backend;
 
 use longhaul_experiment::kind_registry::KindRegistration;
-use longhaul_experiment::kind_traits::{ExperimentKind, PolicyDescriptor};
+use longhaul_experiment::kind_traits::ExperimentKind;
+use longhaul_experiment::plan::PolicyDescriptor;
 
 /// All experiment kinds, in the order in which messages list them.
 pub static KINDS: &[&dyn ExperimentKind] = &[

@@ -1,6 +1,7 @@
 //! [`StrategyCurves`]: plot lines that show each strategy's mean over its trials.
 
-use longhaul_experiment::report::{FigureInput, TrialTables, extent, mean_point};
+use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
+use longhaul_experiment::report::{extent, mean_point};
 use longhaul_report::plot::{Line, LinePoint};
 use longhaul_report::statistics::TrialValues;
 

@@ -6,7 +6,8 @@ use std::path::Path;
 use longhaul_core::yaml::{MAX_ERRORS, YamlLocation};
 use longhaul_dataplane::proxy;
 use longhaul_dataplane::serving::{FramingError, FramingParser};
-use longhaul_experiment::plan::{MAX_TRIALS, Plan, PlanError};
+use longhaul_experiment::plan::{MAX_TRIALS, PlanError};
+use longhaul_experiment::trials::Plan;
 use longhaul_kinds::placement::ServiceGraph;
 
 use crate::claims;

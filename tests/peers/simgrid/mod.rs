@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trials::Plan;
 use longhaul_harness::programs;
 // Links the kinds, which then register themselves.
 use longhaul_kinds as _;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::run_history;
-use crate::plan::{CampaignMetadata, Plan, TrialId};
+use crate::kind_traits::TrialRecord;
+use crate::plan::TrialId;
 use crate::run::{
     DirectoryError, GuestKernel, InputDigests, PlanFileCopies, Provenance, ProvenanceMismatch,
-    RunDescription, RunDirectory, TrialRecord, missing_trials,
+    RunDescription, RunDirectory, missing_trials,
 };
+use crate::trials::{CampaignMetadata, Plan};
 use longhaul_core::random::fnv1a;
 use longhaul_core::sanitize::shown_path;
 

@@ -14,9 +14,11 @@ pub use shard::Shard;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::plan::{CampaignMetadata, MAX_REPETITIONS, Trial};
+use crate::kind_traits::Trial;
+use crate::plan::MAX_REPETITIONS;
 use crate::report::{JudgedClaim, ReportError, Verdict, judged};
 use crate::run::{DirectoryError, RunDescription, RunDirectory};
+use crate::trials::CampaignMetadata;
 
 /// Returns the trials that still have to run, keeping only the first of those with identical
 /// inputs.

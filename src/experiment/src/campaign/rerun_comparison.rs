@@ -5,11 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::merge::SourceRun;
+use crate::kind_traits::TrialRecord;
 use crate::lab::packet_and_log_recorder;
 use crate::plan::{TestbedKind, TrialId};
-use crate::run::{
-    DirectoryError, Provenance, ProvenanceMismatch, TRIALS, TrialRecord, list_trials, read_json,
-};
+use crate::run::{DirectoryError, Provenance, ProvenanceMismatch, TRIALS, list_trials, read_json};
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_testbed::lab::program::LOGS;
 

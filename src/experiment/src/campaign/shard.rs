@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::plan::{CampaignMetadata, Plan, Trial};
+use crate::kind_traits::Trial;
+use crate::trials::{CampaignMetadata, Plan};
 
 /// One of `count` disjoint subsets of a plan's trials, to be run on its own machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use longhaul_formats::ReadError;
 use longhaul_network::compat::{FromEngine, released};
 use longhaul_report::plot::PlotError;
 
+use crate::execute::{self, ExecuteError};
 use crate::report;
-use crate::run::{self, ExecuteError, describe_settings};
+use crate::run::{self, describe_settings};
 
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
@@ -97,10 +98,10 @@ pub enum RunError {
 }
 
 impl FromEngine for RunError {
-    type Engine = run::RunError;
+    type Engine = execute::RunError;
 
     fn from_engine(error: Self::Engine) -> Self {
-        use run::RunError as Engine;
+        use crate::execute::RunError as Engine;
         match error {
             Engine::Trial {
                 id,

@@ -9,15 +9,14 @@ use longhaul_report::page::Block;
 use serde::Serialize;
 
 use super::run::TrialRecord;
-use crate::kind_traits::{self as engine, PerRequestMetrics, ReportParameters};
+use crate::kind_traits::{self as engine, self, PointDescription, ReportParameters};
 use crate::metric_validity::MetricValidity;
-use crate::report;
 use crate::result_table::{ResultTable, TableRow};
-use crate::run::{self, PointDescription};
+use crate::trial_outcome::PerRequestMetrics;
 
 mirror! {
     #[derive(Debug, Clone)]
-    pub struct TrialTables: exact report::TrialTables {
+    pub struct TrialTables: exact kind_traits::TrialTables {
         pub record: TrialRecord,
         pub tables: BTreeMap<String, ResultTable>,
     }
@@ -102,7 +101,7 @@ pub fn figures(report: &dyn engine::KindReportSections, given: &Given) -> Vec<Bl
         over,
     } = *given;
     let trials = &trials.to_vec().to_engine();
-    report.figures(&report::FigureInput {
+    report.figures(&kind_traits::FigureInput {
         point,
         trials,
         matrix,
@@ -136,7 +135,7 @@ impl<T: Shown> engine::KindReportSections for Adapter<T> {
         }
     }
 
-    fn figures(&self, given: &report::FigureInput) -> Vec<Block> {
+    fn figures(&self, given: &kind_traits::FigureInput) -> Vec<Block> {
         self.0.figures(&Given {
             point: given.point,
             trials: &released::<Vec<TrialTables>>(given.trials.to_vec()),
@@ -145,7 +144,7 @@ impl<T: Shown> engine::KindReportSections for Adapter<T> {
         })
     }
 
-    fn compare(&self, records: &mut [run::TrialRecord]) {
+    fn compare(&self, records: &mut [kind_traits::TrialRecord]) {
         let mut changed: Vec<TrialRecord> = released(records.to_vec());
         self.0.compare(&mut changed);
         for (record, changed) in records.iter_mut().zip(changed) {
@@ -155,7 +154,10 @@ impl<T: Shown> engine::KindReportSections for Adapter<T> {
 }
 
 /// Applies a change of the engine's records to released ones.
-pub fn change_in_engine(records: &mut [TrialRecord], change: impl FnOnce(&mut [run::TrialRecord])) {
+pub fn change_in_engine(
+    records: &mut [TrialRecord],
+    change: impl FnOnce(&mut [kind_traits::TrialRecord]),
+) {
     let mut changed = records.to_vec().to_engine();
     change(&mut changed);
     for (record, changed) in records.iter_mut().zip(changed) {

@@ -6,15 +6,17 @@ use std::path::{Path, PathBuf};
 use longhaul_formats::ReadError;
 use longhaul_network::compat::{ToEngine, mirror, released, serialized};
 
+use crate::kind_traits::{SweepPoint, Trial};
 use crate::plan::{
-    self as engine, CrossCheckBound, DrawDefault, PlanError, PlanOverride, SweepPoint,
-    SweepPointSelection, TestbedLabels, Trial,
+    self as engine, CrossCheckBound, DrawDefault, PlanError, PlanOverride, SweepPointSelection,
+    TestbedLabels,
 };
 use crate::time_scale::TimeScale;
+use crate::trials;
 
 subset! {
     #[derive(Debug, Clone)]
-    pub struct Plan: engine::Plan {
+    pub struct Plan: trials::Plan {
         pub name: String,
         pub question: String,
         pub testbed: TestbedLabels,
@@ -49,7 +51,7 @@ impl Plan {
         settings: &[PlanOverride],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
-        let mut plan = engine::Plan::load_drawing(DrawDefault::Once, path, settings, read)?;
+        let mut plan = trials::Plan::load_drawing(DrawDefault::Once, path, settings, read)?;
         for conversion in inventory::iter::<ScenarioConversion> {
             plan.points.iter_mut().for_each(conversion.0);
         }
@@ -64,12 +66,12 @@ impl Plan {
             .map(|(path, _)| path)
             .chain([&self.text]);
         let redraws = texts.any(|text| text.contains("redraw")) && self.complete().redraws_layout();
-        engine::trials(&self.points, self.seed, self.repetitions, redraws)
+        trials::trials(&self.points, self.seed, self.repetitions, redraws)
     }
 
     /// Converts to the engine's plan. The fields that this type lacks are read again from its text,
     /// or take their defaults if the caller has made that invalid.
-    pub(super) fn complete(&self) -> engine::Plan {
+    pub(super) fn complete(&self) -> trials::Plan {
         let settings: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
         let read = |file: &Path| {
             if file.as_os_str().is_empty() {
@@ -78,9 +80,9 @@ impl Plan {
             let kept = self.files.get(file).cloned();
             kept.map_or_else(|| longhaul_formats::read_bytes(&self.folder.join(file)), Ok)
         };
-        let base = engine::Plan::load_drawing(DrawDefault::Once, Path::new(""), &settings, read)
+        let base = trials::Plan::load_drawing(DrawDefault::Once, Path::new(""), &settings, read)
             .unwrap_or_default();
-        engine::Plan {
+        trials::Plan {
             claims: claims_over(&self.claims, &base.claims),
             ..self.over(base)
         }

@@ -10,8 +10,9 @@ use super::error::ReportError;
 use super::plan::Claim;
 use super::run::{Description, RunDirectory, TrialRecord};
 use crate::claims_page;
+use crate::kind_traits::PointDescription;
 use crate::report::{self as engine, RunMetadata};
-use crate::run::{self, MetricDescription, PointDescription};
+use crate::run::{self, MetricDescription};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {

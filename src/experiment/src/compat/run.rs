@@ -12,13 +12,12 @@ use serde::{Deserialize, Serialize};
 use super::error::{DirectoryError, RunError};
 use super::plan::{Claim, Plan, claims_over};
 use super::remote::{self, BringUp};
-use crate::lab::{self, ProgressCallback};
-use crate::plan::{CrossCheckBound, Trial, TrialId};
+use crate::execute::{self, ExecuteError, ProgressCallback, RunSummary, TrialExecutor};
+use crate::kind_traits::{self, PointDescription, Trial};
+use crate::plan::{CrossCheckBound, TrialId};
+use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
-use crate::run::{
-    self as engine, Executable, ExecuteError, MetricDescription, PointDescription, ProgramFailure,
-    RunSummary, TrialExecutor,
-};
+use crate::run::{self as engine, Executable, MetricDescription};
 use crate::trial_outcome::TrialOutcome;
 
 subset! {
@@ -68,7 +67,7 @@ impl Description {
 
 subset! {
     #[derive(Debug, Clone, PartialEq)]
-    pub struct TrialRecord: engine::TrialRecord {
+    pub struct TrialRecord: kind_traits::TrialRecord {
         pub id: String,
         pub version: Option<String>,
         pub point: usize,
@@ -205,11 +204,11 @@ impl Sources {
 }
 
 #[derive(Debug, Default)]
-pub struct Simulation(engine::SimulationExecutor);
+pub struct Simulation(execute::SimulationExecutor);
 
 impl Simulation {
     pub fn from_plan(plan: &Plan) -> Self {
-        Self(engine::SimulationExecutor::from_plan(&plan.complete()))
+        Self(execute::SimulationExecutor::from_plan(&plan.complete()))
     }
 
     #[deprecated(since = "0.3.0", note = "renamed to `from_plan`")]
@@ -228,7 +227,7 @@ impl TrialExecutor for Simulation {
     }
 }
 
-pub struct LabExecutor(lab::LabExecutor);
+pub struct LabExecutor(execute::LabExecutor);
 
 impl LabExecutor {
     pub fn new(
@@ -237,7 +236,7 @@ impl LabExecutor {
         stop: &Arc<AtomicBool>,
         steps: ProgressCallback,
     ) -> Self {
-        Self(lab::LabExecutor::new(
+        Self(execute::LabExecutor::new(
             &plan.complete(),
             &directory.0,
             stop,
@@ -258,7 +257,7 @@ impl TrialExecutor for LabExecutor {
 }
 
 pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
-    lab::estimate(&plan.complete(), trials)
+    execute::estimate(&plan.complete(), trials)
 }
 
 pub fn run(
@@ -269,5 +268,5 @@ pub fn run(
     stop: &AtomicBool,
     on_finished: &(dyn Fn(&Trial, &TrialOutcome) + Sync),
 ) -> Result<RunSummary, RunError> {
-    engine::run(trials, &directory.0, executor, workers, stop, on_finished).map_err(released)
+    execute::run(trials, &directory.0, executor, workers, stop, on_finished).map_err(released)
 }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::lab_trial::LabTrial;
-use crate::run::ProgramFailure;
+use crate::program_failure::ProgramFailure;
 use crate::trial_outcome::TrialOutcome;
 
 /// Hint for a program that cannot be started on a remote node.

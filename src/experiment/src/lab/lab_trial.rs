@@ -1,7 +1,7 @@
 //! [`LabTrial`]: a trial's access to its lab: nodes, programs, files, delays and the clock.
 
 use std::collections::BTreeSet;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,17 +13,18 @@ use anyhow::Context;
 use super::desired_network::DesiredNetwork;
 use super::fault_tables::{DRAWN, SampledFaults};
 use super::link_traffic_table::{self, LinkTrafficRow};
+use super::tcp_record::TcpRecord;
 use super::testbed_health::{EmulationCounters, EventTimingRow, TestbedHealth};
-use super::testbed_setup::PreparedTestbed;
+use super::testbed_setup::{InterruptedError, PreparedTestbed};
 use super::trial_files::TrialFiles;
 use super::trial_process::TrialProcess;
-use super::{InterruptedError, KEPT};
 use crate::link_change_event::LinkChangeEvent;
 use crate::plan::Topology;
 use crate::result_table::ResultTable;
-use crate::run::{TcpRecord, write_atomic};
 use crate::time_scale::TimeScale;
 use longhaul_core::host_info::NoiseMeter;
+use longhaul_core::sanitize::shown_path;
+use longhaul_core::storage;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_kubernetes::kubectl::Kubectl;
@@ -47,7 +48,7 @@ pub struct LabTrial<'a> {
     /// The instant at which the load starts.
     pub start: Instant,
     /// True if the output of all programs is merged into one log.
-    pub(super) is_recorded: bool,
+    pub(crate) is_recorded: bool,
     stop: &'a AtomicBool,
     situation: DesiredNetwork,
     noise: NoiseMeter,
@@ -60,7 +61,7 @@ pub struct LabTrial<'a> {
 
 impl<'a> LabTrial<'a> {
     /// Creates a trial whose files go to `folder`, which must exist and be empty.
-    pub(super) fn new(
+    pub(crate) fn new(
         setup: &'a mut PreparedTestbed,
         topology: &Topology,
         (folder, plan_folder): (PathBuf, PathBuf),
@@ -91,7 +92,7 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Returns the TCP settings in force on the nodes.
-    pub(super) fn tcp(&self) -> Option<TcpRecord> {
+    pub(crate) fn tcp(&self) -> Option<TcpRecord> {
         if self.files.are_local() {
             return self.setup.tcp.clone().map(TcpRecord::Uniform);
         }
@@ -234,13 +235,22 @@ impl<'a> LabTrial<'a> {
     ) -> anyhow::Result<()> {
         let events = ResultTable::from_rows(self.events.clone());
         for table in tables.iter().chain([&events]) {
-            let path = self.kept.join(format!("{}.csv", table.name));
-            write_atomic(&path, table.to_csv().as_bytes())?;
+            self.keep_file(&format!("{}.csv", table.name), table.to_csv().as_bytes())?;
         }
         if !drawn.faults.is_empty() {
-            write_atomic(&self.kept.join(DRAWN), &serde_json::to_vec(drawn)?)?;
+            self.keep_file(DRAWN, &serde_json::to_vec(drawn)?)?;
         }
         Ok(())
+    }
+
+    /// Writes a file atomically to the folder for logs and results.
+    fn keep_file(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+        fs::create_dir_all(&self.kept)
+            .with_context(|| format!("cannot create {}", shown_path(&self.kept)))?;
+        let path = self.kept.join(name);
+        storage::write(&path, bytes)
+            .map_err(|failure| failure.error)
+            .with_context(|| format!("cannot write {}", shown_path(&path)))
     }
 
     /// Records the current emulation counters as the baseline for this trial.
@@ -293,3 +303,6 @@ impl<'a> LabTrial<'a> {
         })
     }
 }
+
+/// Subfolder of the programs' working folder whose content is saved with the trial's results.
+pub(crate) const KEPT: &str = "keep";

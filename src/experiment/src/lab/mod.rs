@@ -3,288 +3,35 @@
 
 pub mod balancer_query_counts;
 pub mod desired_network;
-mod estimate;
-pub mod external_program;
 pub mod fault_tables;
 pub mod instance_changes;
 pub mod lab_trial;
 mod link_traffic_table;
+mod node_backends;
 pub(crate) mod packet_and_log_recorder;
+mod tcp_record;
 mod testbed_health;
-mod testbed_setup;
-mod trial_files;
+pub(crate) mod testbed_setup;
+pub(crate) mod trial_files;
 pub mod trial_process;
 pub mod trial_programs;
-#[doc(hidden)]
-pub mod virtual_time;
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::AtomicBool;
 
-use anyhow::Context;
-
-use self::desired_network::DesiredNetwork;
 use self::lab_trial::LabTrial;
-use self::packet_and_log_recorder::TrialRecorder;
 use self::testbed_setup::PreparedTestbed;
-use crate::plan::{Plan, PlanErrorKind, Topology, Trial};
-use crate::run::{
-    ExecuteError, NetworkConsistencyCheck, PlanFileCopies, ProgramFailure, RunDirectory,
-    TrialExecutor, TrialNetworkSettings, failed, simulated,
-};
+use crate::plan::Topology;
 use crate::time_scale::TimeScale;
-use crate::trial_outcome::TrialOutcome;
-use longhaul_core::storage::remove_all;
-use longhaul_core::units::Span;
-use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::BackendChoice;
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 use longhaul_testbed::port::{ProgramLauncher, TrialNodes};
 
-pub use estimate::{about, estimate};
+pub(crate) use lab_trial::KEPT;
 pub(crate) use link_traffic_table::LinkTrafficRow;
+pub(crate) use node_backends::NodeBackends;
+pub use tcp_record::TcpRecord;
 pub(crate) use testbed_health::{EventTimingRow, HealthQuantity, HealthRow};
-
-/// Working folder of running programs, inside the run directory.
-const WORK: &str = "work";
-
-/// Subfolder of [`WORK`] whose content is saved with the trial's results.
-pub(crate) const KEPT: &str = "keep";
-
-/// An experiment that runs with real processes.
-pub trait RealProcessScenario {
-    /// Checks that a lab can run the experiment at the given time scale.
-    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind>;
-
-    /// Returns the duration of a trial, in plan time.
-    fn duration(&self) -> Span;
-
-    /// Runs a trial. All of its programs have exited when this returns, even on error.
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome>;
-}
-
-/// The error returned when the user interrupts a run.
-#[derive(Debug, thiserror::Error)]
-#[error("interrupted")]
-pub struct InterruptedError;
-
-/// A function that connects to remote nodes for a topology.
-pub type RemoteConnector = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<TrialNodes> + Send + Sync>;
-
-/// A callback that receives a description of each step of a trial.
-pub type ProgressCallback = Box<dyn Fn(&str) + Send + Sync>;
-
-/// Runs trials in labs, one at a time. Trials of one topology share a lab.
-///
-/// Use it from a single thread: programs die with the thread that started them.
-pub struct LabExecutor {
-    /// The plan, if its trials draw their own links.
-    redrawing: Option<Plan>,
-    scale: TimeScale,
-    /// True if each trial is also simulated, so that lab and simulation can be compared.
-    simulates: bool,
-    directory: RunDirectory,
-    /// The directory that contains the plan file.
-    folder: PathBuf,
-    stop: Arc<AtomicBool>,
-    /// Progress callback.
-    steps: ProgressCallback,
-    /// Function that starts remote hosts, if they are used instead of a local lab.
-    remote: Option<RemoteConnector>,
-    kubectl: Option<Kubectl>,
-    /// True if the packets and output of all nodes are recorded. Requires root.
-    records: bool,
-    stage: Mutex<Option<PreparedTestbed>>,
-    /// The plan's backend at each sweep point.
-    backends: Vec<BackendChoice>,
-    /// The run from which the plan was loaded.
-    original: Option<PathBuf>,
-    admission: Mutex<Option<NetworkConsistencyCheck>>,
-}
-
-impl LabExecutor {
-    /// Creates an executor. No lab is started yet.
-    pub fn new(
-        plan: &Plan,
-        directory: &RunDirectory,
-        stop: &Arc<AtomicBool>,
-        steps: ProgressCallback,
-    ) -> Self {
-        Self {
-            redrawing: plan.has_redrawn_links().then(|| plan.clone()),
-            scale: plan.time_scale,
-            simulates: !plan.cross_check.is_empty(),
-            directory: directory.clone(),
-            folder: plan.folder.clone(),
-            stop: Arc::clone(stop),
-            steps,
-            remote: None,
-            kubectl: None,
-            records: false,
-            stage: Mutex::new(None),
-            backends: plan.options.iter().map(|point| point.backend).collect(),
-            original: PlanFileCopies::origin(plan).map(Path::to_path_buf),
-            admission: Mutex::new(None),
-        }
-    }
-
-    /// Runs trials on remote hosts instead of a local lab.
-    #[must_use]
-    pub fn on_hosts(self, remote: Option<RemoteConnector>) -> Self {
-        Self { remote, ..self }
-    }
-
-    /// Sets the `kubectl` to use if the remote hosts are Kubernetes nodes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_kubectl(self, kubectl: Option<Kubectl>) -> Self {
-        Self { kubectl, ..self }
-    }
-
-    fn trial(&self, trial: &Trial) -> anyhow::Result<TrialOutcome> {
-        let scenario = &trial.point.scenario;
-        let live = scenario
-            .live()
-            .context("this kind of experiment cannot run in a lab")?;
-        let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut admission = self
-            .admission
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let admission = match &mut *admission {
-            Some(admission) => admission,
-            empty => empty.insert(NetworkConsistencyCheck::new(
-                &self.directory,
-                self.original.as_deref(),
-            )?),
-        };
-        let planned = self.backends.get(trial.id.point).copied();
-        let backend = admission.backend(trial.id, planned.unwrap_or_default());
-        let setup = self.prepare(&mut stage, trial, backend)?;
-        let backends = Some(setup.initial_backends.clone());
-        (self.steps)(&format!(
-            "{} on {}",
-            trial.strategy.name, trial.topology.name
-        ));
-        let work = self.directory.path().join(WORK);
-        recreate(&work)?;
-        // Use an absolute path, because programs also start in other folders.
-        let folder =
-            fs::canonicalize(&work).with_context(|| format!("cannot find {}", work.display()))?;
-        // The folder is empty for a plan in the current directory.
-        let plan_folder = std::path::absolute(Path::new(".").join(&self.folder))
-            .context("cannot find the plan's folder")?;
-        let recorder = self
-            .records
-            .then(|| TrialRecorder::start(&setup.launcher, &folder.join(KEPT)))
-            .transpose()?;
-        let folders = (folder, plan_folder);
-        let mut lab = LabTrial::new(setup, trial.topology, folders, self.scale, &self.stop)?;
-        lab.kubectl.clone_from(&self.kubectl);
-        lab.is_recorded = self.records;
-        let network = TrialNetworkSettings {
-            backends,
-            tcp: lab.tcp(),
-        };
-        admission.admit(trial.id, &network)?;
-        let played = live.play(trial, lab);
-        recorder.map(TrialRecorder::finish).transpose()?;
-        let mut outcome = match played {
-            Ok(outcome) => outcome,
-            Err(error) => return Err(self.keep_logs(trial, &work, error)),
-        };
-        self.directory.adopt(trial.id, &work.join(KEPT))?;
-        self.directory.keep_network(trial.id, &network)?;
-        // Files of a failed trial are kept for inspection.
-        let _ = remove_all(&work);
-        if self.simulates {
-            let simulated = simulated(trial, &self.folder)?;
-            scenario.compare(&mut outcome, &simulated.outcome);
-            outcome.simulated = Some(Box::new(simulated.outcome));
-        }
-        Ok(outcome)
-    }
-
-    /// Moves a failed program's logs to the trial's failure folder, since the next trial empties
-    /// `work`.
-    fn keep_logs(&self, trial: &Trial, work: &Path, error: anyhow::Error) -> anyhow::Error {
-        let mut failure = match error.downcast::<ProgramFailure>() {
-            Ok(failure) => failure,
-            Err(error) => return error,
-        };
-        let kept = work.join(KEPT);
-        let folder = self.directory.failure_folder(trial.id);
-        if let Ok(absolute) = fs::canonicalize(&kept) {
-            failure.why = failure
-                .why
-                .replace(&*absolute.to_string_lossy(), &folder.to_string_lossy());
-        }
-        if let Err(error) = self.directory.adopt_failed(trial.id, &kept) {
-            return error.into();
-        }
-        let _ = remove_all(work);
-        failure.into()
-    }
-
-    /// Returns the lab for the trial's topology with its delays applied, starting it if necessary.
-    fn prepare<'a>(
-        &self,
-        stage: &'a mut Option<PreparedTestbed>,
-        trial: &Trial,
-        backend: BackendChoice,
-    ) -> anyhow::Result<&'a mut PreparedTestbed> {
-        let key = (trial.id.point, trial.id.topology);
-        let situation = DesiredNetwork::new(trial.topology, self.scale)?;
-        // The lab of any other topology is dropped here. So is one whose routes select the
-        // congestion control, because a trial that takes an interface down removes them.
-        let mut kept = stage
-            .take()
-            .filter(|stage| stage.key == key && stage.tcp.as_ref().is_none_or(|tcp| !tcp.by_route));
-        if let Some(setup) = &mut kept {
-            setup.restore(&situation)?;
-            // An event of the previous trial may have moved a node from netem to the line.
-            if setup.current_backends()? != setup.initial_backends {
-                kept = None;
-            }
-        }
-        let built = if let Some(kept) = kept {
-            kept
-        } else {
-            PreparedTestbed::build(
-                (key, backend),
-                &situation,
-                self.remote.as_ref(),
-                self.scale,
-                &self.directory,
-                &self.steps,
-                &|| self.stop.load(Ordering::Relaxed),
-            )?
-        };
-        Ok(stage.insert(built))
-    }
-}
-
-impl TrialExecutor for LabExecutor {
-    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
-        let execute = |trial: &Trial| {
-            self.trial(trial).map_err(|error| {
-                if error.is::<InterruptedError>() {
-                    let _ = remove_all(&self.directory.path().join(WORK));
-                    return ExecuteError::Interrupted;
-                }
-                failed(error)
-            })
-        };
-        match &self.redrawing {
-            Some(plan) => plan.with_drawn_links(trial, execute),
-            None => execute(trial),
-        }
-    }
-}
+pub use testbed_setup::{InterruptedError, RemoteConnector};
 
 /// Calls `run` with a trial on an already running lab. `work` is the programs' working directory,
 /// and logs and results go to `kept`.
@@ -304,15 +51,4 @@ pub fn on_running_lab(
     let stop = AtomicBool::new(false);
     let trial = LabTrial::new(&mut setup, topology, folders, TimeScale::ONE, &stop)?;
     run(trial.keeping_in(kept.to_path_buf()))
-}
-
-/// Creates an empty folder, removing any previous content.
-fn recreate(folder: &Path) -> anyhow::Result<()> {
-    match remove_all(folder) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(error).with_context(|| format!("cannot clear {}", folder.display()));
-        }
-        _ => {}
-    }
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }

@@ -62,14 +62,14 @@ enum LogSource {
     Node(usize),
 }
 
-pub(super) struct TrialRecorder {
+pub(crate) struct TrialRecorder {
     stop: PipeWriter,
     thread: JoinHandle<io::Result<()>>,
 }
 
 impl TrialRecorder {
     /// Starts recording into `folder`, and tails the logs in its log subfolder.
-    pub(super) fn start(launcher: &ProgramLauncher, folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start(launcher: &ProgramLauncher, folder: &Path) -> anyhow::Result<Self> {
         let ProgramLauncher::Local(nodes) = launcher else {
             bail!("only trials in a lab can be recorded");
         };
@@ -93,7 +93,7 @@ impl TrialRecorder {
         Ok(Self { stop, thread })
     }
 
-    pub(super) fn finish(self) -> anyhow::Result<()> {
+    pub(crate) fn finish(self) -> anyhow::Result<()> {
         drop(self.stop);
         self.thread
             .join()

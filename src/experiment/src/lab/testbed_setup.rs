@@ -7,9 +7,8 @@ use std::time::SystemTime;
 use anyhow::Context;
 
 use super::desired_network::DesiredNetwork;
+use super::node_backends::NodeBackends;
 use super::testbed_health::EmulationCounters;
-use super::{InterruptedError, RemoteConnector};
-use crate::run::{NodeBackends, RunDirectory};
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::AwakeGuard;
 use longhaul_agent::entry_points::lab_environment;
@@ -31,9 +30,9 @@ use longhaul_testbed::verification::{
 };
 
 /// Number of probes per path that verify the delays.
-pub(super) const PROBES: u32 = 10;
+pub(crate) const PROBES: u32 = 10;
 
-pub(super) const PROBE_INTERVAL: Span = Span::from_millis(8);
+pub(crate) const PROBE_INTERVAL: Span = Span::from_millis(8);
 
 /// Deviation from the intended delay above which trials get a caveat. It equals the default of
 /// `longhaul verify`.
@@ -56,14 +55,14 @@ const DIFFERS: &str = "A node's network differed from the plan during the trial,
 pub(super) type LabKey = (usize, usize);
 
 /// A testbed with the delays of a topology.
-pub(super) struct PreparedTestbed {
-    pub(super) key: LabKey,
+pub(crate) struct PreparedTestbed {
+    pub(crate) key: LabKey,
     pub(super) target: ConnectedTestbed,
-    pub(super) launcher: ProgramLauncher,
+    pub(crate) launcher: ProgramLauncher,
     /// The TCP settings in force, if the nodes are a lab.
-    pub(super) tcp: Option<EffectiveTcpSettings>,
+    pub(crate) tcp: Option<EffectiveTcpSettings>,
     /// The backends with which the topology was first applied.
-    pub(super) initial_backends: NodeBackends,
+    pub(crate) initial_backends: NodeBackends,
     /// The choice of backend for each node.
     backends: Vec<BackendChoice>,
     /// A caveat for all trials, if the measured delays are not as intended.
@@ -96,13 +95,14 @@ impl PreparedTestbed {
     }
 
     /// Connects to the remote nodes or, if there are none, starts a lab, and applies the network
-    /// state `situation`. Measured delays are written to the run directory in plan time.
-    pub(super) fn build(
+    /// state `situation`. `write_file` receives the name and text of each measured matrix, whose
+    /// delays are in plan time.
+    pub(crate) fn build(
         (key, backend): (LabKey, BackendChoice),
         situation: &DesiredNetwork,
         remote: Option<&RemoteConnector>,
         scale: TimeScale,
-        directory: &RunDirectory,
+        write_file: &dyn Fn(&str, &str) -> anyhow::Result<()>,
         progress: &dyn Fn(&str),
         is_interrupted: &dyn Fn() -> bool,
     ) -> anyhow::Result<Self> {
@@ -129,7 +129,7 @@ impl PreparedTestbed {
                 let mut measured = scale.matrix_in_plan(&measured)?;
                 measured.metadata.source = Some("longhaul run, medians in plan time".to_owned());
                 let text = to_csv(&measured, CsvOptions::default());
-                directory.write(&format!("matrices/{kind}-p{point}-t{topology}.csv"), &text)?;
+                write_file(&format!("matrices/{kind}-p{point}-t{topology}.csv"), &text)?;
             }
         }
         setup.initial_backends = setup.current_backends()?;
@@ -144,7 +144,7 @@ impl PreparedTestbed {
         }
     }
 
-    pub(super) fn current_backends(&mut self) -> anyhow::Result<NodeBackends> {
+    pub(crate) fn current_backends(&mut self) -> anyhow::Result<NodeBackends> {
         let testbed = self.target.testbed();
         let statuses = testbed
             .status()
@@ -226,7 +226,7 @@ impl PreparedTestbed {
     }
 
     /// Restores the topology's network if it has been changed.
-    pub(super) fn restore(&mut self, situation: &DesiredNetwork) -> anyhow::Result<()> {
+    pub(crate) fn restore(&mut self, situation: &DesiredNetwork) -> anyhow::Result<()> {
         // A failed trial has ended without an audit.
         self.audit()?;
         if self.changed {
@@ -376,3 +376,11 @@ fn own_name() -> String {
         .unwrap_or_default();
     format!("run-{}-{:08x}", std::process::id(), now.subsec_nanos())
 }
+
+/// The error returned when the user interrupts a run.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted")]
+pub struct InterruptedError;
+
+/// A function that connects to remote nodes for a topology.
+pub type RemoteConnector = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<TrialNodes> + Send + Sync>;

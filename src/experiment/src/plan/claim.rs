@@ -1,138 +1,24 @@
 //! Claims: statements to test, and the results expected if they hold.
 
 mod better_side;
+pub(super) mod definition;
 mod expectation;
 mod points;
 
-use std::borrow::Cow;
-
-use serde::{Deserialize, Serialize};
-
-pub use self::better_side::FavourableBoundSide;
+use self::definition::{Claim, ClaimSource};
 pub use self::expectation::ExpectedResult;
 use self::points::{point, points};
-use super::claim_bounds::{self, ClaimBounds, SweepAxis};
+use super::claim_bounds::{self, ClaimBounds};
 use super::document::{
     ClaimDocument, ClaimSourceDocument, CurveCrossingDocument, RatioBaselineDocument,
 };
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, both};
-use crate::kind_traits::ReportParameters;
+use super::known_names::{ReferenceableNames, known};
 use crate::trial_outcome::MetricSpec;
 use longhaul_core::yaml::{Located, OrderedMap, YamlLocation};
-use longhaul_report::statistics::DistributionAssumption;
-
-/// A statement to test, for example from a paper.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Claim {
-    /// Short identifier of the claim, such as a figure number in the publication.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source: Option<ClaimSource>,
-    pub says: String,
-    /// How this experiment differs from the published one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deviation: Option<String>,
-    pub expectation: ExpectedResult,
-    /// Bounds on the difference between the means that `above` or `below` compares. A run stores
-    /// them in `campaign.json`.
-    #[serde(skip)]
-    pub margin: Option<(f64, f64)>,
-    /// Restricts the claim to this kind of request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub request: Option<String>,
-    /// Restricts the claim to this topology.
-    pub topology: Option<String>,
-    /// The sweep points at which the claim is judged; `None` for the plan as written.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<SweepPointSelection>,
-    /// Whether the bounds apply to the best sweep point.
-    #[serde(default, rename = "upTo", skip_serializing_if = "std::ops::Not::not")]
-    pub up_to: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exceeded: Option<FavourableBoundSide>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub assume: Option<DistributionAssumption>,
-    /// Formulas and constants that the experimenter chose, because the publication has none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ours: Vec<String>,
-}
-
-impl Claim {
-    /// Returns the metric's key in trial records, qualified by the claim's request kind, if any.
-    pub(crate) fn metric_key<'a>(&self, metric: &'a str) -> Cow<'a, str> {
-        match &self.request {
-            Some(request) => Cow::Owned(format!("{metric} of {request}")),
-            None => Cow::Borrowed(metric),
-        }
-    }
-}
-
-/// The publication that makes a claim.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClaimSource {
-    pub paper: String,
-    /// The section, figure or table that makes the claim.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub place: Option<String>,
-}
-
-/// A selection of sweep points.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum SweepPointSelection {
-    /// The plan as written and all points of its sweep.
-    Everywhere,
-    /// The sweep points that match these `(axis label, value)` pairs.
-    With(Vec<(String, String)>),
-}
-
-/// The names that claims may refer to. A list that is unknown because of another error is `None`
-/// and is not checked.
-pub(super) struct ReferenceableNames<'a> {
-    /// The experiment's metrics.
-    pub(super) metrics: Option<&'a [MetricSpec]>,
-    pub(super) strategies: Option<Vec<String>>,
-    pub(super) topologies: Option<Vec<String>>,
-    /// The scenario parameters that the report uses.
-    pub(super) facts: Option<ReportParameters>,
-    pub(super) varied: Vec<SweepAxis<'a>>,
-}
-
-impl ReferenceableNames<'_> {
-    pub(super) fn metric(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
-        let Some(metrics) = self.metrics else {
-            return Ok(at.value.clone());
-        };
-        let names: Vec<&str> = metrics.iter().map(|metric| &*metric.name).collect();
-        known(at, "metric", &names)
-    }
-
-    fn strategy(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
-        known_if(at, "strategy", self.strategies.as_deref())
-    }
-
-    fn topology(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
-        known_if(at, "topology", self.topologies.as_deref())
-    }
-
-    /// Parses a claim's bounds in the unit of `metric`. Returns infinite bounds if the experiment's
-    /// metrics are unknown.
-    fn bounds(&self, given: &ClaimBounds, metric: &str) -> Result<(f64, f64), LocatedPlanError> {
-        let Some(metrics) = self.metrics else {
-            return Ok((f64::NEG_INFINITY, f64::INFINITY));
-        };
-        given.for_metric(metrics.iter().find(|known| known.name == metric))
-    }
-
-    pub(super) fn labels(&self) -> Vec<&str> {
-        self.varied.iter().map(|varied| varied.label).collect()
-    }
-}
 
 /// Builds a claim and validates the names that it uses.
-pub(super) fn claim(
+pub(crate) fn claim(
     Located { value, spot }: &Located<ClaimDocument>,
     all: &ReferenceableNames,
 ) -> Result<Claim, PlanBuildError> {
@@ -329,12 +215,12 @@ fn request(
     expectation: &ExpectedResult,
     all: &ReferenceableNames,
 ) -> Result<Option<String>, LocatedPlanError> {
-    let (Some(at), Some(facts)) = (&claim.request, &all.facts) else {
+    let Some(at) = claim.request.as_ref().filter(|_| all.has_scenario) else {
         return Ok(None);
     };
-    let by_request = facts.report().by_request();
     let is_compared = !expectation.is_crossing();
-    let (Some(by_request), Some(metric), true) = (by_request, expectation.metric(), is_compared)
+    let (Some(by_request), Some(metric), true) =
+        (all.by_request, expectation.metric(), is_compared)
     else {
         let field = "`request`";
         let to = "claims about a strategy in experiments with several request kinds, such as rescheduling";
@@ -392,33 +278,4 @@ fn crossing(
         over,
         bounds: bounds.unwrap_or_default(),
     })
-}
-
-/// Checks that a name is valid, unless the valid names are unknown because of another error.
-fn known_if(
-    name: &Located<String>,
-    what: &'static str,
-    all: Option<&[String]>,
-) -> Result<String, LocatedPlanError> {
-    let Some(all) = all else {
-        return Ok(name.value.clone());
-    };
-    let all: Vec<&str> = all.iter().map(String::as_str).collect();
-    known(name, what, &all)
-}
-
-pub(super) fn known(
-    name: &Located<String>,
-    what: &'static str,
-    all: &[&str],
-) -> Result<String, LocatedPlanError> {
-    if all.contains(&name.value.as_str()) {
-        return Ok(name.value.clone());
-    }
-    let problem = PlanErrorKind::Unknown {
-        what,
-        name: name.value.clone(),
-        known: format!("; expected one of {}", all.join(", ")),
-    };
-    Err((name.spot, problem))
 }

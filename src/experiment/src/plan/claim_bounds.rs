@@ -14,13 +14,13 @@ use crate::trial_outcome::{MetricSpec, MetricUnit, limits};
 const ABOUT_TOLERANCE: f64 = 0.1;
 
 /// The label and values of a sweep axis.
-pub(super) struct SweepAxis<'a> {
+pub(crate) struct SweepAxis<'a> {
     pub(super) label: &'a str,
     pub(super) values: Vec<String>,
 }
 
 impl<'a> SweepAxis<'a> {
-    pub(super) fn new(axis: &'a SweepAxisDocument) -> Self {
+    pub(crate) fn new(axis: &'a SweepAxisDocument) -> Self {
         Self {
             label: axis.label.as_ref().unwrap_or(&axis.vary.value),
             values: axis

@@ -4,10 +4,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::claim::{ReferenceableNames, known};
 use super::claim_bounds::axis_range;
 use super::document::{AxisScaleDocument, FigureDimensions, FigureDocument};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, all, out_of_range};
+use super::known_names::{ReferenceableNames, known};
 use super::name_validation::folder_name;
 use super::value_conversion::plain_text;
 use longhaul_core::yaml::Located;
@@ -88,13 +88,13 @@ impl FigureDocument {
         names.metric(&self.y)?;
         self.name.as_ref().map(folder_name).transpose()?;
         let mut dimensions = [&[STRATEGY, TOPOLOGY][..], &names.labels()].concat();
-        let by_request = (names.facts.as_ref())
-            .and_then(|facts| facts.report().by_request())
+        let by_request = names
+            .by_request
             .filter(|by_request| by_request.metrics.contains(&self.y.value.as_str()))
             .filter(|_| !dimensions.contains(&REQUEST));
         let requests = by_request.map(|by_request| by_request.kinds.to_vec());
         // Without a valid scenario, the kinds of request are unknown.
-        if requests.is_some() || names.facts.is_none() {
+        if requests.is_some() || !names.has_scenario {
             dimensions.push(REQUEST);
         }
         let mut used = vec![self.x.clone()];
@@ -180,7 +180,7 @@ fn twice(what: &'static str, name: &Located<String>) -> LocatedPlanError {
 
 /// Builds the figures. They must refer only to names defined in the plan, and have unique file
 /// names.
-pub(super) fn figures(
+pub(crate) fn figures(
     documents: &[FigureDocument],
     names: &ReferenceableNames,
 ) -> Result<Vec<CustomFigure>, PlanBuildError> {

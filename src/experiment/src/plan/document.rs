@@ -8,7 +8,6 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::node_draws::DrawDefault;
-use super::testbed_options::VirtualTimeDocument;
 use super::value_conversion::plain_text;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
@@ -41,10 +40,10 @@ pub(super) const FIELDS: [&str; 20] = [
     "figures",
 ];
 /// Name of the field that holds the events, which each experiment kind parses itself.
-pub(super) const TIMELINE: &str = "timeline";
+pub(crate) const TIMELINE: &str = "timeline";
 
 /// Name of the field for faults that each trial draws, which its experiment kind parses.
-pub(super) const FAULTS: &str = "faults";
+pub(crate) const FAULTS: &str = "faults";
 
 /// Fields that every plan has.
 pub(super) const REQUIRED: [&str; 6] = [
@@ -62,43 +61,43 @@ pub(super) const REQUIRED: [&str; 6] = [
 /// others can still be validated.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct PlanDocument {
+pub(crate) struct PlanDocument {
     #[serde(default, deserialize_with = "present")]
-    pub(super) api_version: Option<Located<String>>,
+    pub(crate) api_version: Option<Located<String>>,
     #[serde(default, deserialize_with = "present")]
-    pub(super) name: Option<Located<String>>,
+    pub(crate) name: Option<Located<String>>,
     #[serde(default, deserialize_with = "present")]
-    pub(super) question: Option<String>,
+    pub(crate) question: Option<String>,
     #[serde(default, deserialize_with = "present")]
-    pub(super) testbed: Option<Located<String>>,
-    pub(super) seed: Option<Located<u64>>,
-    pub(super) repetitions: Option<Located<u32>>,
+    pub(crate) testbed: Option<Located<String>>,
+    pub(crate) seed: Option<Located<u64>>,
+    pub(crate) repetitions: Option<Located<u32>>,
     /// The only trial that runs, unless the command line selects others.
-    pub(super) trial: Option<Located<String>>,
+    pub(crate) trial: Option<Located<String>>,
     /// False if all repetitions get the same random nodes.
-    pub(super) redraw: Option<Located<bool>>,
+    pub(crate) redraw: Option<Located<bool>>,
     #[serde(skip)]
-    pub(super) draws: DrawDefault,
+    pub(crate) draws: DrawDefault,
     /// Plan seconds per testbed second, for testbeds that have their own clock.
-    pub(super) time_scale: Option<Located<f64>>,
+    pub(crate) time_scale: Option<Located<f64>>,
     /// TCP settings of all topologies, which override those of their impairment files.
-    pub(super) tcp: Option<Located<TcpSettings>>,
+    pub(crate) tcp: Option<Located<TcpSettings>>,
     pub(super) backend: Option<Located<FromStrValue<BackendChoice>>>,
     #[serde(rename = "virtual")]
     pub(super) kernel: Option<Located<VirtualTimeDocument>>,
     #[serde(default, deserialize_with = "present")]
-    pub(super) topologies: Option<Located<Vec<TopologyDocument>>>,
+    pub(crate) topologies: Option<Located<Vec<TopologyDocument>>>,
     #[serde(default, deserialize_with = "present")]
-    pub(super) strategies: Option<Located<Vec<Located<StrategyDocument>>>>,
+    pub(crate) strategies: Option<Located<Vec<Located<StrategyDocument>>>>,
     #[serde(default)]
-    pub(super) sweep: Vec<SweepAxisDocument>,
+    pub(crate) sweep: Vec<SweepAxisDocument>,
     /// Maximum deviation of the lab's metrics from those of a simulation.
-    pub(super) cross_check: Option<Located<OrderedMap<Located<String>>>>,
+    pub(crate) cross_check: Option<Located<OrderedMap<Located<String>>>>,
     /// Claims that this run tests.
     #[serde(default)]
-    pub(super) claims: Vec<Located<ClaimDocument>>,
+    pub(crate) claims: Vec<Located<ClaimDocument>>,
     #[serde(default)]
-    pub(super) figures: Vec<FigureDocument>,
+    pub(crate) figures: Vec<FigureDocument>,
 }
 
 /// Deserializes a field that may be absent but not null.
@@ -110,26 +109,26 @@ fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
 /// Values that a run overrides without rewriting the plan's text.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct PlanValueOverrides {
-    pub(super) seed: Option<u64>,
-    pub(super) repetitions: Option<u32>,
-    pub(super) redraw: Option<bool>,
-    pub(super) draws: DrawDefault,
+pub(crate) struct PlanValueOverrides {
+    pub(crate) seed: Option<u64>,
+    pub(crate) repetitions: Option<u32>,
+    pub(crate) redraw: Option<bool>,
+    pub(crate) draws: DrawDefault,
 }
 
 impl PlanDocument {
-    pub(super) fn seed(&self) -> u64 {
+    pub(crate) fn seed(&self) -> u64 {
         self.seed.as_ref().map_or(1, |at| at.value)
     }
 
-    pub(super) fn redraws(&self) -> bool {
+    pub(crate) fn redraws(&self) -> bool {
         let default = self.draws == DrawDefault::EachRepetition;
         self.redraw.as_ref().map_or(default, |at| at.value)
     }
 
     /// Returns `true` if nodes are drawn as up to 0.4.0, where `redraw: true` affected only links,
     /// and existed only in virtual time.
-    pub(super) fn has_released_draws(&self) -> bool {
+    pub(crate) fn has_released_draws(&self) -> bool {
         let is_virtual = self
             .testbed
             .as_ref()
@@ -137,7 +136,7 @@ impl PlanDocument {
         self.draws == DrawDefault::Once && (is_virtual || !self.redraws())
     }
 
-    pub(super) fn apply(&mut self, overrides: PlanValueOverrides) {
+    pub(crate) fn apply(&mut self, overrides: PlanValueOverrides) {
         let spot = YamlLocation::File;
         self.draws = overrides.draws;
         if let Some(value) = overrides.redraw {
@@ -155,7 +154,7 @@ impl PlanDocument {
 /// A topology as written in a plan: one source of delays, and options that modify them.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct TopologyDocument {
+pub(crate) struct TopologyDocument {
     pub(super) name: Option<Located<String>>,
     /// Path of a delay matrix file, relative to the plan.
     pub(super) matrix: Option<Located<PathBuf>>,
@@ -183,7 +182,7 @@ pub(super) struct TopologyDocument {
     pub(super) rate: Option<Located<serde_json::Value>>,
     pub(super) queue: Option<Located<serde_json::Value>>,
     /// TCP settings, which override those of the plan.
-    pub(super) tcp: Option<Located<TcpSettings>>,
+    pub(crate) tcp: Option<Located<TcpSettings>>,
     /// Overrides for values in the impairment file, keyed by their path in that file.
     pub(super) set: Option<Located<OrderedMap<serde_json::Value>>>,
 }
@@ -214,18 +213,18 @@ pub(super) struct UniformMatrixDocument {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct StrategyDocument {
-    pub(super) name: Option<Located<String>>,
-    pub(super) policy: Option<Located<String>>,
+pub(crate) struct StrategyDocument {
+    pub(crate) name: Option<Located<String>>,
+    pub(crate) policy: Option<Located<String>>,
     /// Command line of an external program that replaces a built-in policy.
-    pub(super) program: Option<Located<Vec<String>>>,
+    pub(crate) program: Option<Located<Vec<String>>>,
     #[serde(default)]
-    pub(super) parameters: OrderedMap<Located<String>>,
+    pub(crate) parameters: OrderedMap<Located<String>>,
 }
 
 impl StrategyDocument {
     /// Returns the strategy's display name, which defaults to the name of its policy.
-    pub(super) fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         let name = self.name.as_ref().or(self.policy.as_ref());
         name.map(|at| at.value.as_str())
     }
@@ -250,17 +249,17 @@ pub struct TimelineEntryDocument<E> {
 /// A sweep axis: a plan field and the values that it takes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct SweepAxisDocument {
+pub(crate) struct SweepAxisDocument {
     /// Dot-separated path of the varied value, made of field names and list indices.
-    pub(super) vary: Located<String>,
-    pub(super) over: Located<SweepValuesDocument>,
-    pub(super) label: Option<String>,
+    pub(crate) vary: Located<String>,
+    pub(crate) over: Located<SweepValuesDocument>,
+    pub(crate) label: Option<String>,
 }
 
 /// The named values of a sweep axis: either a list, in which each value is its own name, or a map
 /// from names to values.
 #[derive(Debug)]
-pub(super) struct SweepValuesDocument(pub(super) Vec<(String, serde_json::Value)>);
+pub(crate) struct SweepValuesDocument(pub(crate) Vec<(String, serde_json::Value)>);
 
 impl<'de> Deserialize<'de> for SweepValuesDocument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -298,7 +297,7 @@ pub(super) type RawBounds = (String, String);
 /// A claim: its statement and the expected result.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct ClaimDocument {
+pub(crate) struct ClaimDocument {
     /// Short identifier of the claim, such as a figure number in the publication.
     pub(super) id: Option<Located<String>>,
     pub(super) source: Option<ClaimSourceDocument>,
@@ -438,7 +437,7 @@ pub(super) struct CurveCrossingDocument {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct FigureDocument {
+pub(crate) struct FigureDocument {
     pub(super) name: Option<Located<String>>,
     pub(super) x: Located<String>,
     pub(super) y: Located<String>,
@@ -466,4 +465,14 @@ pub(super) enum FigureDimensions {
 pub(crate) enum AxisScaleDocument {
     Linear,
     Log,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct VirtualTimeDocument {
+    pub(super) memory: Option<Located<u32>>,
+    pub(super) syscall_cost: Option<Located<FromStrValue<Span>>>,
+    pub(super) fsync_cost: Option<Located<FromStrValue<Span>>>,
+    #[serde(default)]
+    pub(super) env: OrderedMap<Located<String>>,
 }

@@ -41,7 +41,7 @@ impl DocumentTree {
     }
 
     /// Returns the field with this name or the list entry with this index.
-    pub(super) fn part_mut(&mut self, part: &str) -> Option<&mut Self> {
+    pub(crate) fn part_mut(&mut self, part: &str) -> Option<&mut Self> {
         match self {
             Self::Scalar(_) => None,
             Self::List(entries) => {

@@ -67,12 +67,12 @@ impl PlanError {
     }
 
     /// Returns `true` if the error depends on a topology's nodes.
-    pub(super) fn is_about_nodes(&self) -> bool {
+    pub(crate) fn is_about_nodes(&self) -> bool {
         matches!(self, Self::Plan { problem, .. } if problem.is_about_nodes())
     }
 
     /// Returns `true` if both errors are equal apart from their location.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Plan { problem: own, .. }, Self::Plan { problem, .. }) => {
                 own.to_string() == problem.to_string()
@@ -185,7 +185,7 @@ pub fn out_of_range(
 impl PlanErrorKind {
     /// Returns `true` if the problem depends on a topology's nodes, and so may be caused by an
     /// invalid topology.
-    pub(super) fn is_about_nodes(&self) -> bool {
+    pub(crate) fn is_about_nodes(&self) -> bool {
         match self {
             Self::Unknown { what, .. } => ["node", "matrix"].contains(what),
             Self::Bounds { what, .. } => {
@@ -306,9 +306,9 @@ pub enum PlanErrorKind {
     },
     #[error("{0}")]
     PointFile(String),
-    #[error("the plan asks for {0} trials; at most {most} can be run", most = super::MAX_TRIALS)]
+    #[error("the plan asks for {0} trials; at most {most} can be run", most = super::limits::MAX_TRIALS)]
     TooMany(u64),
-    #[error("the sweep has {0} points; at most {most} can be run", most = super::MAX_POINTS)]
+    #[error("the sweep has {0} points; at most {most} can be run", most = super::limits::MAX_POINTS)]
     TooManyPoints(u64),
     #[error("`{}` cannot be used as a label in a figure; use at most 100 characters and no control characters", excerpt(.0))]
     Label(String),

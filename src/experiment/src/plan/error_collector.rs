@@ -7,23 +7,23 @@ use longhaul_core::yaml::{MAX_ERRORS, YamlLocation};
 
 /// The errors found so far, with their source locations.
 #[derive(Debug, Default)]
-pub(super) struct ErrorCollector {
+pub(crate) struct ErrorCollector {
     found: Vec<(YamlLocation, PlanError)>,
     /// Messages already collected, to drop duplicates.
     seen: HashSet<String>,
 }
 
 impl ErrorCollector {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.found.is_empty()
     }
 
-    pub(super) fn add(&mut self, error: impl Into<PlanBuildError>) {
+    pub(crate) fn add(&mut self, error: impl Into<PlanBuildError>) {
         self.add_near(YamlLocation::File, error);
     }
 
     /// Adds an error. An error in another file is sorted as if it were located at `near`.
-    pub(super) fn add_near(&mut self, near: YamlLocation, error: impl Into<PlanBuildError>) {
+    pub(crate) fn add_near(&mut self, near: YamlLocation, error: impl Into<PlanBuildError>) {
         for error in error.into().each() {
             let spot = match &error {
                 PlanError::Plan { spot, .. } => *spot,
@@ -35,16 +35,16 @@ impl ErrorCollector {
         }
     }
 
-    pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = PlanBuildError>) {
+    pub(crate) fn extend(&mut self, errors: impl IntoIterator<Item = PlanBuildError>) {
         errors.into_iter().for_each(|error| self.add(error));
     }
 
     /// Returns the value of `result`, or records its errors and returns `None`.
-    pub(super) fn take<T>(&mut self, result: Result<T, impl Into<PlanBuildError>>) -> Option<T> {
+    pub(crate) fn take<T>(&mut self, result: Result<T, impl Into<PlanBuildError>>) -> Option<T> {
         self.take_near(YamlLocation::File, result)
     }
 
-    pub(super) fn take_near<T>(
+    pub(crate) fn take_near<T>(
         &mut self,
         near: YamlLocation,
         result: Result<T, impl Into<PlanBuildError>>,
@@ -54,7 +54,7 @@ impl ErrorCollector {
 
     /// Adds the errors of a sweep point. An error that occurs at several points is reported only
     /// for the first.
-    pub(super) fn at_point(
+    pub(crate) fn at_point(
         &mut self,
         spot: YamlLocation,
         values: &[(String, String)],
@@ -86,7 +86,7 @@ impl ErrorCollector {
     }
 
     /// Fails with the collected errors, sorted by location and limited in number.
-    pub(super) fn finish(&mut self) -> Result<(), PlanBuildError> {
+    pub(crate) fn finish(&mut self) -> Result<(), PlanBuildError> {
         let mut found = std::mem::take(self).found;
         found.sort_by_key(|(spot, _)| match *spot {
             YamlLocation::At { line, column } => (line, column),

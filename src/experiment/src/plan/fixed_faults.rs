@@ -1,17 +1,11 @@
-//! Rewrites a plan so that its random choices are fixed for one trial.
+//! [`FixedFault`]: a drawn fault as an entry of a timeline.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::document::{FAULTS, PlanDocument, TIMELINE};
 use super::document_tree::DocumentTree;
-use super::kind_section::parse;
-use super::value_override::applied;
-use super::{Plan, PlanOverride, TrialId, sweep, yaml_writer};
+use super::yaml_writer;
 use longhaul_core::units::Span;
-
-/// The fields that have no meaning for a single trial with fixed faults.
-const DROPPED: [&str; 4] = [FAULTS, "sweep", "claims", "figures"];
 
 /// A fault that a trial has drawn, as an entry of a timeline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -22,7 +16,7 @@ pub struct FixedFault {
 }
 
 impl FixedFault {
-    fn entry(&self) -> DocumentTree {
+    pub(crate) fn entry(&self) -> DocumentTree {
         let fields = [
             ("at", self.at.to_string().into()),
             ("for", self.lasts.to_string().into()),
@@ -41,47 +35,5 @@ impl std::fmt::Display for FixedFault {
     /// Formats the fault as it is written in a timeline.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&yaml_writer::inline(&self.entry()))
-    }
-}
-
-impl Plan {
-    /// Returns the plan's text with its settings applied.
-    fn applied_text(&self) -> Option<String> {
-        let settings: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
-        applied(&parse(self.text.as_bytes()).ok()?, &settings).ok()
-    }
-
-    /// Returns `true` if an event has `between: random`, and all repetitions get the same nodes.
-    pub fn shares_random_links(&self) -> bool {
-        let text = self.applied_text().unwrap_or_default();
-        !self.redraws && text.contains(r#""between":"random""#)
-    }
-
-    /// Returns the text of a plan that runs only the trial `id`, with `faults` in its timeline
-    /// instead of drawn ones. The trial keeps its random numbers.
-    pub(crate) fn with_fixed_faults(&self, id: TrialId, faults: &[FixedFault]) -> Option<String> {
-        let mut text = self.applied_text()?;
-        if id.point > 0 {
-            let document: PlanDocument = parse(text.as_bytes()).ok()?;
-            let points = sweep::varied(&parse(text.as_bytes()).ok()?, &document.sweep).ok()?;
-            text = points.into_iter().nth(id.point - 1)?.text;
-        }
-        let mut tree: DocumentTree = parse(text.as_bytes()).ok()?;
-        tree.insert("repetitions", (id.repetition + 1).into());
-        if self.shares_random_links() {
-            tree.insert("redraw", false.into());
-        }
-        tree.insert("trial", TrialId { point: 0, ..id }.to_string().into());
-        let mut timeline = match tree.part_mut(TIMELINE) {
-            Some(DocumentTree::List(entries)) => std::mem::take(entries),
-            _ => Vec::new(),
-        };
-        timeline.extend(faults.iter().map(FixedFault::entry));
-        let DocumentTree::Fields(mut fields) = tree else {
-            return None;
-        };
-        fields.retain(|(name, _)| name != TIMELINE && !DROPPED.contains(&name.as_str()));
-        fields.push((TIMELINE.to_owned(), DocumentTree::List(timeline)));
-        Some(yaml_writer::document(&fields))
     }
 }

@@ -9,11 +9,10 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::document::{FIELDS, REQUIRED, TIMELINE};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
+use super::file_reader::PlanFileReader;
 use super::node_draws::NodeDraw;
-use super::topology::{PlanFileReader, Simulator, Topology};
+use super::topology::{Simulator, Topology};
 use crate::folder_listing;
-use crate::kind_registry::kinds;
-use crate::kind_traits::ExperimentKind;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
@@ -22,8 +21,8 @@ use longhaul_network::intended::PathRule;
 /// The input from which an experiment kind builds its scenario.
 #[derive(Clone, Copy)]
 pub struct ScenarioInput<'a> {
-    pub(super) bytes: &'a [u8],
-    pub(super) fields: &'a TopLevelFields,
+    pub(crate) bytes: &'a [u8],
+    pub(crate) fields: &'a TopLevelFields,
     pub topologies: &'a [Topology],
     /// The changes of a topology that follows a trace, with their times.
     pub recorded: &'a [Located<(Span, PathRule)>],
@@ -34,7 +33,7 @@ pub struct ScenarioInput<'a> {
     /// False for the runs of 0.4.0 and earlier, whose seeds keep their faults.
     #[doc(hidden)]
     pub mixes_faults: bool,
-    pub(super) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
+    pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulator: Option<Simulator>,
 }
@@ -98,7 +97,7 @@ struct ApiVersionField {
 }
 
 /// Deserializes a plan as `T`, stopping at the first error.
-pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedPlanError> {
+pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedPlanError> {
     yaml::parse(bytes).map_err(|complaint| (complaint.spot, PlanErrorKind::Form(complaint.words)))
 }
 
@@ -113,7 +112,7 @@ pub fn parse_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PlanBuildError>
 }
 
 /// Combines the parser's errors into one, or returns `None` if there are none.
-pub(super) fn mistakes(complaints: Vec<yaml::YamlError>) -> Option<PlanBuildError> {
+pub(crate) fn mistakes(complaints: Vec<yaml::YamlError>) -> Option<PlanBuildError> {
     let errors = complaints.into_iter().map(|complaint| {
         let problem = PlanErrorKind::Form(complaint.words);
         PlanBuildError::from((complaint.spot, problem))
@@ -122,12 +121,15 @@ pub(super) fn mistakes(complaints: Vec<yaml::YamlError>) -> Option<PlanBuildErro
 }
 
 /// The top-level fields of a plan with their locations.
-pub(super) struct TopLevelFields(OrderedMap<Located<IgnoredAny>>);
+pub(crate) struct TopLevelFields(OrderedMap<Located<IgnoredAny>>);
 
 impl TopLevelFields {
     /// Parses the top-level fields, and returns them with any errors about unknown or missing ones.
-    /// Fails if there are no fields.
-    pub(super) fn parse(bytes: &[u8]) -> Result<(Self, Option<PlanBuildError>), PlanBuildError> {
+    /// `kinds` names the sections of all kinds of experiment. Fails if there are no fields.
+    pub(crate) fn parse(
+        bytes: &[u8],
+        kinds: &[&str],
+    ) -> Result<(Self, Option<PlanBuildError>), PlanBuildError> {
         let checked = yaml::check(bytes);
         let complaints = mistakes(checked.complaints);
         let fields = Self(checked.value.unwrap_or_default());
@@ -136,7 +138,7 @@ impl TopLevelFields {
             parse::<ApiVersionField>(bytes)?;
         }
         let errors = fields
-            .unknown()
+            .unknown(kinds)
             .take(MAX_ERRORS)
             .chain(fields.missing())
             .map(PlanBuildError::from)
@@ -147,13 +149,13 @@ impl TopLevelFields {
 
     /// Returns an error for each top-level field that is neither a common field nor the section of
     /// an experiment kind.
-    fn unknown(&self) -> impl Iterator<Item = LocatedPlanError> {
+    fn unknown(&self, kinds: &[&str]) -> impl Iterator<Item = LocatedPlanError> {
         let mut known = FIELDS.to_vec();
         let timeline = FIELDS
             .iter()
             .position(|field| *field == TIMELINE)
             .unwrap_or(0);
-        known.splice(timeline..timeline, kinds().map(ExperimentKind::name));
+        known.splice(timeline..timeline, kinds.iter().copied());
         self.0
             .0
             .iter()
@@ -183,39 +185,9 @@ impl TopLevelFields {
             })
     }
 
-    pub(super) fn value(&self, field: &str) -> Option<YamlLocation> {
+    pub(crate) fn value(&self, field: &str) -> Option<YamlLocation> {
         let (_, value) = self.0.0.iter().find(|(name, _)| name.value == field)?;
         Some(value.spot)
-    }
-
-    /// Returns the plan's experiment kind. If there is none, the error points to the source
-    /// location `name`.
-    pub(super) fn kind(
-        &self,
-        name: YamlLocation,
-    ) -> Result<&'static dyn ExperimentKind, LocatedPlanError> {
-        let found: Vec<(&dyn ExperimentKind, YamlLocation)> = kinds()
-            .filter_map(|kind| Some((kind, self.value(kind.name())?)))
-            .collect();
-        match found.as_slice() {
-            [(kind, _)] => Ok(*kind),
-            [] => {
-                let names: Vec<_> = kinds().map(|kind| format!("`{}:`", kind.name())).collect();
-                Err((name, PlanErrorKind::NoKind(listed(&names, "or"))))
-            }
-            [.., (_, spot)] => {
-                let names: Vec<_> = kinds().map(|kind| kind.name().to_owned()).collect();
-                Err((*spot, PlanErrorKind::Kinds(listed(&names, "and"))))
-            }
-        }
-    }
-}
-
-/// Joins names as in `a, b and c`.
-pub(super) fn listed(names: &[String], last: &str) -> String {
-    match names {
-        [before @ .., end] if !before.is_empty() => format!("{} {last} {end}", before.join(", ")),
-        names => names.concat(),
     }
 }
 
@@ -230,7 +202,7 @@ mod tests {
             .map(|number| format!("x{number}: 1\n"))
             .collect::<Vec<_>>()
             .concat();
-        let (_, errors) = TopLevelFields::parse(text.as_bytes()).unwrap();
+        let (_, errors) = TopLevelFields::parse(text.as_bytes(), &[]).unwrap();
         let count = errors.unwrap().each().len();
         assert_eq!(count, MAX_ERRORS + REQUIRED.len());
     }

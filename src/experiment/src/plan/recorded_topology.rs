@@ -2,7 +2,7 @@
 
 use super::document::TopologyDocument;
 use super::error::{PlanError, PlanErrorKind};
-use super::topology::PlanFileReader;
+use super::file_reader::PlanFileReader;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_matrix::DelayMatrix;
@@ -59,7 +59,7 @@ pub(super) fn read(
 }
 
 /// Returns the changes of the plan's trace, if it has one. They become events of its timeline.
-pub(super) fn changes(
+pub(crate) fn changes(
     topologies: &[TopologyDocument],
     reader: PlanFileReader,
 ) -> Result<Vec<Located<(Span, PathRule)>>, PlanError> {

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::claim;
 use super::error::{LocatedPlanError, out_of_range};
+use super::known_names;
 use crate::trial_outcome::{MetricSpec, MetricUnit};
 use longhaul_core::units::{Probability, Span};
 use longhaul_core::yaml::{Located, OrderedMap};
@@ -17,14 +17,14 @@ pub struct CrossCheckBound {
 
 /// Parses a plan's cross-check bounds, in order. `metrics` lists the metrics that they may refer
 /// to.
-pub(super) fn bounds(
+pub(crate) fn bounds(
     document: &OrderedMap<Located<String>>,
     metrics: &[MetricSpec],
 ) -> Result<Vec<CrossCheckBound>, LocatedPlanError> {
     let mut bounds = Vec::new();
     for (name, Located { value: text, spot }) in &document.0 {
         let known: Vec<&str> = metrics.iter().map(|metric| &*metric.name).collect();
-        let metric = claim::known(name, "metric", &known)?;
+        let metric = known_names::known(name, "metric", &known)?;
         let unit = metrics.iter().find(|known| known.name == metric);
         let (max, wanted) = match unit.map(|metric| metric.unit) {
             Some(MetricUnit::Milliseconds) => (milliseconds(text), "a time, such as 3ms"),

@@ -6,19 +6,19 @@ use serde_json::Value;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::YamlLocation;
 
-use super::MAX_POINTS;
 use super::document::SweepAxisDocument;
 use super::document_tree::DocumentTree;
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
+use super::limits::MAX_POINTS;
 
 /// One combination of swept values: its `(label, value)` pairs and the resulting plan text.
-pub(super) struct SweepVariant {
-    pub(super) values: Vec<(String, String)>,
-    pub(super) text: String,
+pub(crate) struct SweepVariant {
+    pub(crate) values: Vec<(String, String)>,
+    pub(crate) text: String,
 }
 
 /// Returns all combinations of the axes' values, with the last axis varying fastest.
-pub(super) fn varied(
+pub(crate) fn varied(
     plan: &DocumentTree,
     axes: &[SweepAxisDocument],
 ) -> Result<Vec<SweepVariant>, PlanBuildError> {
@@ -138,7 +138,7 @@ fn check(plan: &DocumentTree, axis: &SweepAxisDocument) -> Result<(), LocatedPla
 }
 
 /// Splits `topologies.INDEX.impairments.PATH` into the index and the path within the file.
-pub(super) fn in_impairment_file(path: &str) -> Option<(&str, &str)> {
+pub(crate) fn in_impairment_file(path: &str) -> Option<(&str, &str)> {
     let (index, rest) = path.strip_prefix("topologies.")?.split_once('.')?;
     Some((index, rest.strip_prefix("impairments.")?))
 }

@@ -2,26 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
-
 use super::TestbedKind;
-use super::document::PlanDocument;
+use super::document::{PlanDocument, VirtualTimeDocument};
 use super::error::{LocatedPlanError, PlanErrorKind, out_of_range};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
-use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
+use longhaul_core::yaml::Located;
 use longhaul_shaping::BackendChoice;
 use longhaul_uml::GuestSettings;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct VirtualTimeDocument {
-    memory: Option<Located<u32>>,
-    syscall_cost: Option<Located<FromStrValue<Span>>>,
-    fsync_cost: Option<Located<FromStrValue<Span>>>,
-    #[serde(default)]
-    env: OrderedMap<Located<String>>,
-}
 
 #[derive(Debug, Clone, Default)]
 pub struct TestbedOptions {
@@ -39,7 +27,7 @@ pub struct KernelOptions {
 }
 
 impl TestbedOptions {
-    pub(super) fn new(
+    pub(crate) fn new(
         document: &PlanDocument,
         testbed: TestbedKind,
     ) -> Result<Self, LocatedPlanError> {

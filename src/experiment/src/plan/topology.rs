@@ -6,8 +6,8 @@ use longhaul_core::file_kind::FileKind;
 use longhaul_core::topology::{NameError, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_core::yaml::{self, FromStrValue, Located, YamlLocation};
+use longhaul_formats::ReadOptions;
 use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
-use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::is_impairment_file;
 use longhaul_network::intended::{self, IntendedNetwork, PathRule, TcpSettings};
@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 use super::document::TopologyDocument;
 use super::document_tree::DocumentTree;
 use super::error::{LocatedPlanError, PlanError, PlanErrorKind, out_of_range};
+use super::file_reader::PlanFileReader;
 
 /// A named set of nodes and the paths between them.
 #[derive(Debug, Clone)]
@@ -52,15 +53,12 @@ impl Topology {
 /// The abilities of an experiment kind's simulation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Simulator {
-    pub(super) has_rates: bool,
+    pub(crate) has_rates: bool,
 }
-
-/// A function that reads a file named in a plan.
-pub(super) type PlanFileReader<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, ReadError>;
 
 /// Builds the topology at index `number` in the plan. Fails on impairments that the simulator, if
 /// any, does not support.
-pub(super) fn topology(
+pub(crate) fn topology(
     document: &TopologyDocument,
     number: usize,
     simulator: Option<Simulator>,
@@ -162,7 +160,7 @@ impl TopologyDocument {
     }
 
     /// Returns the topology's name, or a default derived from its index.
-    pub(super) fn name(&self, number: usize) -> String {
+    pub(crate) fn name(&self, number: usize) -> String {
         self.name.as_ref().map_or_else(
             || format!("topology-{}", number + 1),
             |name| name.value.clone(),
@@ -170,7 +168,7 @@ impl TopologyDocument {
     }
 
     /// Returns the source location of the file name in this topology entry.
-    pub(super) fn spot(&self) -> Option<YamlLocation> {
+    pub(crate) fn spot(&self) -> Option<YamlLocation> {
         let files = [&self.matrix, &self.cities, &self.impairments];
         files.into_iter().flatten().next().map(|at| at.spot)
     }

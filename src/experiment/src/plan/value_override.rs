@@ -7,14 +7,11 @@ use serde_json::Value;
 
 use super::document::PlanValueOverrides;
 use super::document_tree::DocumentTree;
-use super::error::{PlanBuildError, PlanErrorKind};
-use super::error_collector::ErrorCollector;
-use super::kind_section::parse;
-use super::topology::PlanFileReader;
+use super::error::PlanErrorKind;
+use super::sweep;
 use super::value_conversion::plain_text;
-use super::{Plan, build, sweep};
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::yaml::{self, YamlLocation};
+use longhaul_core::yaml;
 
 /// Top-level fields that can be set even if the plan omits them.
 const OPTIONAL: [&str; 14] = [
@@ -51,7 +48,7 @@ impl PlanOverride {
     }
 
     /// Returns path and value as text that [`Self::from_words`] can parse.
-    pub(super) fn words(&self) -> (String, String) {
+    pub(crate) fn words(&self) -> (String, String) {
         let plain = plain_text(&self.value);
         let is_exact =
             yaml::parse::<Value>(plain.as_bytes()).is_ok_and(|value| value == self.value);
@@ -131,30 +128,9 @@ impl fmt::Display for PlanOverride {
     }
 }
 
-/// Builds and validates a plan with `settings` applied.
-pub(super) fn plan(
-    bytes: &[u8],
-    settings: &[PlanOverride],
-    base: PlanValueOverrides,
-    read: PlanFileReader,
-) -> Result<Plan, PlanBuildError> {
-    let tree: DocumentTree = parse(bytes)?;
-    let text = applied(&tree, settings).map_err(|problem| (YamlLocation::File, problem))?;
-    let plan = match as_overrides(settings, base) {
-        Some(overrides) => build::plan(bytes, overrides, read),
-        None => build::plan(text.as_bytes(), base, read),
-    };
-    let plan = plan.map_err(|error| locate(error, bytes, read, settings))?;
-    Ok(Plan {
-        text: String::from_utf8_lossy(bytes).into_owned(),
-        settings: settings.iter().map(PlanOverride::words).collect(),
-        ..plan
-    })
-}
-
 /// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting
 /// the plan's text. Rewriting could reformat numbers.
-fn as_overrides(
+pub(crate) fn as_overrides(
     settings: &[PlanOverride],
     mut overrides: PlanValueOverrides,
 ) -> Option<PlanValueOverrides> {
@@ -169,35 +145,8 @@ fn as_overrides(
     Some(overrides)
 }
 
-/// Attributes each error to the plan or to the settings. Errors that the original plan also has
-/// keep their source location.
-fn locate(
-    error: PlanBuildError,
-    bytes: &[u8],
-    read: PlanFileReader,
-    settings: &[PlanOverride],
-) -> PlanBuildError {
-    let mut base_errors = build::plan(bytes, PlanValueOverrides::default(), read)
-        .err()
-        .map(PlanBuildError::each)
-        .unwrap_or_default();
-    let mut found = ErrorCollector::default();
-    for error in error.each() {
-        if let Some(index) = base_errors.iter().position(|base| base.is_same(&error)) {
-            found.add(base_errors.swap_remove(index));
-        } else {
-            let values: Vec<_> = settings.iter().map(PlanOverride::words).collect();
-            found.at_point(YamlLocation::File, &values, error);
-        }
-    }
-    found
-        .finish()
-        .err()
-        .unwrap_or_else(|| (YamlLocation::File, PlanErrorKind::Incomplete).into())
-}
-
 /// Returns the plan's text with `settings` applied.
-pub(super) fn applied(
+pub(crate) fn applied(
     plan: &DocumentTree,
     settings: &[PlanOverride],
 ) -> Result<String, PlanErrorKind> {

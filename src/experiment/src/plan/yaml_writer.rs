@@ -8,7 +8,7 @@ use longhaul_core::yaml;
 /// Maximum length of a list or a map that stays on one line.
 const MAX_INLINE: usize = 90;
 
-pub(super) fn document(fields: &[(String, DocumentTree)]) -> String {
+pub(crate) fn document(fields: &[(String, DocumentTree)]) -> String {
     let mut text = String::new();
     write_fields(&mut text, fields, "");
     text

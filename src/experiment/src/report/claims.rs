@@ -7,7 +7,8 @@ use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 use super::claim_pictures;
 use super::page_blocks::{section as titled, table};
 use super::results::RunResults;
-use super::verdict::{JudgedClaim, Verdict, explain_assumptions};
+use super::verdict::judgement::Verdict;
+use super::verdict::{JudgedClaim, explain_assumptions};
 
 pub(super) fn section(results: &RunResults, judged: &[JudgedClaim]) -> Section {
     let has_ids = judged.iter().any(|claim| claim.id.is_some());

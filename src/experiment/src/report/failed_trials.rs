@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::page_blocks::{capital, counted, section, table};
+use super::page_blocks::{capital, section, table};
 use super::results::RunResults;
+use crate::failure_reason::{is_undecided, reason};
 use crate::lab::fault_tables::{FaultRow, OperationCounts, OperationOutcome, OperationRow};
 use crate::plan::TrialId;
+use crate::plural::counted;
 use crate::result_table::{ResultTable, TableRow};
 use crate::run::RunDirectory;
-use crate::search::{is_undecided, reason};
 use longhaul_core::sanitize::OneLine;
 use longhaul_report::page::{Block, Cell, CellStyle, Section, SectionFigure};
 use longhaul_report::plot::{BarKind, LaneBar, SwimlaneChart, lanes};

@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::omitted_data_marks::{IncompleteChartPoints, separate};
-use super::page_blocks::{
-    capital, counted, figure, heights, is_wide, mean_point, picture, share_axis,
-};
+use super::page_blocks::{capital, figure, heights, is_wide, mean_point, picture, share_axis};
 use super::results::{MissingValues, RunResults};
 use super::sweep_values::NumericSweepValues;
 use super::trial_counts::TrialCounts;
 use crate::plan::{AxisScaleDocument, CustomFigure, REQUEST, STRATEGY, TOPOLOGY};
+use crate::plural::counted;
 use crate::run::{MetricDescription, RunDescription};
 use crate::trial_outcome::limits;
 use longhaul_report::page::Block;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::results::RunResults;
-use crate::run::TrialRecord;
+use crate::kind_traits::TrialRecord;
 
 impl RunResults<'_> {
     /// Returns a note for each axis whose values all gave the same metrics in every trial.

@@ -2,8 +2,8 @@
 
 use super::results::{RunResults, split_key};
 use super::sweep_values::NumericSweepValues;
+use crate::kind_traits::TrialRecord;
 use crate::result_table::ResultTable;
-use crate::run::TrialRecord;
 
 const COLUMNS: [&str; 8] = [
     "point",

@@ -17,7 +17,6 @@ mod claim_pictures;
 mod claims;
 mod delay_heat_maps;
 mod failed_trials;
-mod figure_input;
 mod figures;
 mod idle_axes;
 mod metrics_csv;
@@ -41,19 +40,19 @@ mod value_format;
 mod verdict;
 
 pub use failed_trials::{failure_picture, history_picture};
-pub use figure_input::FigureInput;
 pub use page_blocks::{
     capital, extent, figure, heights, mean_point, picture, share_axis, table, tops, wide_axis,
 };
 pub use results::RunMetadata;
-pub use results::{RunResults, TrialTables};
+pub use results::RunResults;
 pub use single_trial_summary::trial_summary;
 pub use top_strategies::MAX_PICTURED;
 #[allow(deprecated)]
 pub use top_strategies::MOST_PICTURED;
 pub use trial_counts::TrialCounts;
 pub(crate) use verdict::explain_assumptions;
-pub use verdict::{JudgedClaim, JudgedPoint, Verdict, verdicts};
+pub use verdict::judgement::{JudgedPoint, Verdict};
+pub use verdict::{JudgedClaim, verdicts};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -64,12 +63,13 @@ use self::delay_heat_maps::TopologyDelays;
 use self::failed_trials::FailureSummary;
 use self::page_builder::PageInput;
 use super::metric_validity::Requirement;
-use super::plan::TrialId;
 use super::result_table::ResultTable;
 use super::run::{
-    DirectoryError, RunDescription, RunDirectory, TrialRecord, UnusableFolderReason,
-    missing_trials, with_other_program, write_atomic,
+    DirectoryError, RunDescription, RunDirectory, UnusableFolderReason, missing_trials,
+    with_other_program, write_atomic,
 };
+use crate::kind_traits::{TrialRecord, TrialTables};
+use crate::plan::TrialId;
 use longhaul_core::formats::{VERDICTS, WithFormat};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;

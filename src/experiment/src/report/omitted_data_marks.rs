@@ -1,7 +1,7 @@
 //! Keeps line charts from misleading: marks what a mean leaves out, and separates categories.
 
-use super::page_blocks::counted;
 use super::trial_counts::TrialCounts;
+use crate::plural::counted;
 use longhaul_report::plot::{Line, LinePoint};
 
 /// The points of a chart whose means leave out trials or are invalid.

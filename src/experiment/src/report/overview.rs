@@ -3,12 +3,14 @@
 
 use std::cmp::Ordering;
 
-use crate::run::{MetricDescription, PointDescription};
+use crate::kind_traits::PointDescription;
+use crate::plural::counted;
+use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable};
 use longhaul_report::plot::{Axis, BarChart, BarGroup, BoxPlot, BoxSeries};
 use longhaul_report::statistics::TrialValues;
 
-use super::page_blocks::{self, bar, capital, counted, is_wide, marks};
+use super::page_blocks::{self, bar, capital, is_wide, marks};
 use super::results::RunResults;
 use super::top_strategies::MAX_PICTURED;
 

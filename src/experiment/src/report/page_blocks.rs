@@ -126,11 +126,6 @@ pub(super) fn marks(bar: &Bar) -> Vec<f64> {
     bar.dots.iter().copied().chain(interval).collect()
 }
 
-/// Formats a count with its noun: `1 trial`, `2 trials`.
-pub(crate) fn counted(count: usize, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
-}
-
 /// Capitalizes the first letter.
 pub fn capital(text: &str) -> String {
     let mut chars = text.chars();

@@ -3,19 +3,20 @@
 use serde_json::Value;
 
 use super::caveats::{caveats, is_dilated, progress};
+use crate::kind_traits::{FigureInput, PointDescription, TrialTables};
 use crate::plan::{TestbedKind, plain_text};
-use crate::run::{self, MetricDescription, PointDescription};
+use crate::plural::counted;
+use crate::run::{self, MetricDescription};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, Page, PageTable, Section};
 
-use super::FigureInput;
 use super::claims;
 use super::delay_heat_maps::{self, TopologyDelays};
 use super::figures;
 use super::overview;
-use super::page_blocks::{counted, section, table};
-use super::results::{RunResults, TrialTables};
+use super::page_blocks::{section, table};
+use super::results::RunResults;
 use super::shared_links_section;
 use super::simulation_comparison;
 use super::sweep;

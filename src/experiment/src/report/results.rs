@@ -1,21 +1,20 @@
 //! A run's results by sweep point, strategy and metric.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::Value;
 
-use crate::plan::{CampaignMetadata, ExpectedResult, TestbedKind, TrialId};
-use crate::result_table::TableRow;
-use crate::run::{
-    MetricDescription, PointDescription, RunDescription, TcpRecord, TrialRecord, occurrences,
-};
-use crate::trial_outcome::{MetricDirection, ResultTable, limits};
+use crate::kind_traits::{IntervalSelector, PointDescription, TrialRecord, cells};
+use crate::lab::TcpRecord;
+use crate::plan::{ExpectedResult, TestbedKind, TrialId};
+use crate::plural::counted;
+use crate::run::{MetricDescription, RunDescription, occurrences};
+use crate::trial_outcome::{MetricDirection, limits};
+use crate::trials::CampaignMetadata;
 use longhaul_report::number;
 use longhaul_report::statistics::{IntervalMethod, TrialValues, interval_words};
 
 use super::bimodal_detection::modes;
-use super::page_blocks::counted;
 
 /// The results of a possibly unfinished run.
 #[derive(Debug, Clone)]
@@ -92,32 +91,6 @@ pub(super) fn split_key(key: &str) -> (&str, &str) {
     key.split_at(key.find(" of ").unwrap_or(key.len()))
 }
 
-/// Collects a metric's values by topology and repetition.
-pub(super) fn cells<'a>(
-    records: impl Iterator<Item = &'a TrialRecord>,
-    metric: &str,
-) -> TrialValues {
-    TrialValues::new(records.filter_map(|record| Some((record.place(), record.metric(metric)?))))
-}
-
-/// A trial of the plan as written, with its tables by name.
-#[derive(Debug, Clone)]
-pub struct TrialTables {
-    pub record: TrialRecord,
-    pub tables: BTreeMap<String, ResultTable>,
-}
-
-impl TrialTables {
-    /// Returns the rows of table `R`, or an empty list if it is missing or in another version's
-    /// format.
-    pub fn rows<R: TableRow>(&self) -> Vec<R> {
-        let table = self.tables.get(R::TABLE);
-        table
-            .and_then(|table| table.read().ok())
-            .unwrap_or_default()
-    }
-}
-
 /// A count of the trials that have no value for a metric for a known reason, such as saturation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MissingValues {
@@ -140,6 +113,12 @@ impl fmt::Display for MissingValues {
             "{} in {} of {} trials",
             self.label, self.count, self.total
         )
+    }
+}
+
+impl IntervalSelector for RunResults<'_> {
+    fn with_interval(&self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues {
+        self.with_method(cells, 0, strategy, metric)
     }
 }
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::page_blocks::{figure, picture, section as titled, table, tops};
-use super::results::TrialTables;
+use crate::kind_traits::{PointDescription, TrialTables};
 use crate::lab::{EventTimingRow, LinkTrafficRow};
-use crate::run::PointDescription;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, Section};
 use longhaul_report::plot::{Axis, Line, LinePoint, LinkDirection, LinkMap};

@@ -1,12 +1,13 @@
 //! Compares lab trials with their simulation: both means, their difference, and whether it is
 //! within the plan's bound.
 
+use crate::kind_traits::cells;
 use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, CellStyle, Section};
 use longhaul_report::statistics::MeanEstimate;
 
 use super::page_blocks::{section as titled, table};
-use super::results::{RunResults, cells};
+use super::results::RunResults;
 use super::trial_counts::TrialCounts;
 
 /// One metric of one strategy in the lab and in simulation.

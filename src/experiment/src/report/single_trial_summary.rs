@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::run::{RunDescription, TrialRecord};
+use crate::kind_traits::TrialRecord;
+use crate::run::RunDescription;
 use longhaul_core::sanitize::OneLine;
 
 /// Lists the metrics and caveats of each trial.

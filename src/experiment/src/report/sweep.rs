@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::kind_traits::PointDescription;
 use crate::plan::{CustomFigure, STRATEGY};
-use crate::run::{MetricDescription, PointDescription};
+use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, PageTable};
 use longhaul_report::plot::{Axis, GridCell, GridChart, LineChart};
 

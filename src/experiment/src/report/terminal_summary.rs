@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use crate::kind_traits::{PointDescription, TrialRecord};
 use crate::run::list_trials;
-use crate::run::{PointDescription, TrialRecord};
 use longhaul_core::sanitize::OneLine;
 
 use super::caveats::progress;

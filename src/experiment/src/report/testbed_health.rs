@@ -1,13 +1,12 @@
 //! The report section on how closely the testbed followed the plan as written: request lateness,
 //! machine load and dropped packets.
 
+use crate::kind_traits::{PointDescription, TrialTables};
 use crate::lab::{EventTimingRow, HealthQuantity, HealthRow};
-use crate::run::PointDescription;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
 use super::page_blocks::{section as titled, table};
-use super::results::TrialTables;
 
 /// How a quantity is aggregated over several trials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

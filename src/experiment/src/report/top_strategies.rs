@@ -2,10 +2,11 @@
 
 use std::cmp::Ordering;
 
+use crate::kind_traits::{TrialRecord, TrialTables};
 use crate::plan::TrialId;
-use crate::run::{MetricDescription, RunDescription, TrialRecord};
+use crate::run::{MetricDescription, RunDescription};
 
-use super::results::{RunMetadata, RunResults, TrialTables};
+use super::results::{RunMetadata, RunResults};
 
 /// Maximum number of strategies that remain distinguishable in a figure.
 pub const MAX_PICTURED: usize = 30;

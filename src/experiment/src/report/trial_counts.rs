@@ -8,8 +8,8 @@ use std::ops::Add;
 use serde::Serialize;
 
 use super::results::{RunResults, split_key};
+use crate::kind_traits::TrialRecord;
 use crate::metric_validity::{Flaw, Requirement};
-use crate::run::TrialRecord;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,7 +1,7 @@
 //! Formats the values of metrics.
 
 use super::bimodal_detection::DistributionMode;
-use super::page_blocks::counted;
+use crate::plural::counted;
 use crate::run::MetricDescription;
 use crate::trial_outcome::{MetricDirection, MetricUnit, limits};
 use longhaul_report::number;

@@ -4,6 +4,7 @@
 mod combine_sweep_points;
 mod compare;
 mod expectation_text;
+pub(super) mod judgement;
 
 use std::collections::BTreeSet;
 
@@ -17,26 +18,9 @@ use longhaul_report::statistics::{DistributionAssumption, IntervalMethod, MIN_TO
 use self::combine_sweep_points::{at_best_point, name_exceptions, over_points};
 use self::compare::compare;
 use self::expectation_text::{expected, values_in_words};
+use self::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
 use super::results::RunResults;
 use super::trial_counts::TrialCounts;
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Verdict {
-    /// The whole 95 % confidence interval is within the claimed bounds.
-    Held,
-    /// The whole confidence interval is on the better side of the claimed figure.
-    Exceeded,
-    /// The whole confidence interval is outside the claimed bounds.
-    NotHeld,
-    /// The claim held at one sweep point but not at another.
-    Depends,
-    /// The confidence interval straddles a bound, there is none, or trials gave no value.
-    #[default]
-    Unclear,
-    /// The plan marks the claim as not testable here.
-    NotTestable,
-}
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[non_exhaustive]
@@ -71,21 +55,6 @@ pub struct JudgedClaim {
     pub ours: Vec<String>,
 }
 
-/// The result of a claim at one sweep point.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[non_exhaustive]
-pub struct JudgedPoint {
-    /// The swept values, as text.
-    pub at: String,
-    pub verdict: Verdict,
-    /// The mean, difference or ratio that the claim is about.
-    pub value: Option<f64>,
-    /// The interval of the value. JSON has `null` for an infinite end.
-    pub interval: Option<(f64, f64)>,
-    /// True if the value itself contradicts the claim.
-    pub reversed: bool,
-}
-
 impl JudgedClaim {
     /// Returns the observed value with the assumptions and advice, for a table cell.
     pub(crate) fn evidence(&self) -> String {
@@ -112,75 +81,6 @@ pub(crate) fn explain_assumptions<'a>(
     all.into_iter()
         .map(|assumption| format!("“Assumes {}”: {}.", assumption.name(), assumption.meaning()))
         .collect()
-}
-
-/// A verdict on a claim and what it is based on.
-#[derive(Debug, Clone, Default, PartialEq)]
-struct VerdictWithEvidence {
-    verdict: Verdict,
-    seen: String,
-    /// `Some(true)` if the value is above its bounds, and `Some(false)` if it is below them.
-    is_above: Option<bool>,
-    assumes: BTreeSet<DistributionAssumption>,
-    trials: TrialCounts,
-    /// See [`JudgedPoint`].
-    value: Option<f64>,
-    interval: Option<(f64, f64)>,
-    is_reversed: bool,
-    points: Vec<JudgedPoint>,
-}
-
-impl VerdictWithEvidence {
-    fn new(verdict: Verdict, seen: impl Into<String>) -> Self {
-        let seen = seen.into();
-        Self {
-            verdict,
-            seen,
-            ..Self::default()
-        }
-    }
-
-    fn assuming(mut self, assumptions: impl IntoIterator<Item = DistributionAssumption>) -> Self {
-        self.assumes.extend(assumptions);
-        self
-    }
-
-    /// Records whether a value that refutes the claim lies above or below the claimed bounds.
-    fn with_side(self, value: f64, (_, high): (f64, f64)) -> Self {
-        Self {
-            is_above: (self.verdict == Verdict::NotHeld).then_some(value > high),
-            ..self
-        }
-    }
-}
-
-impl Verdict {
-    fn confirms(self) -> bool {
-        matches!(self, Self::Held | Self::Exceeded)
-    }
-
-    /// Returns the verdict as a short phrase.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Held => "held",
-            Self::Exceeded => "exceeded",
-            Self::NotHeld => "not held",
-            Self::Depends => "depends",
-            Self::Unclear => "unclear",
-            Self::NotTestable => "not testable here",
-        }
-    }
-
-    pub fn sign(self) -> &'static str {
-        match self {
-            Self::Held => "✓",
-            Self::Exceeded => "↑",
-            Self::NotHeld => "✗",
-            Self::Depends => "±",
-            Self::Unclear => "?",
-            Self::NotTestable => "–",
-        }
-    }
 }
 
 /// Judges all claims of a run's plan.

@@ -7,16 +7,17 @@ use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 use std::fmt::Write;
 
+use super::verdict::judgement::Verdict;
 use crate::campaign::{UndecidedClaims, next_repetitions};
-use crate::kind_traits::{KindReportSections, ReportParameters};
+use crate::kind_traits::{
+    FigureInput, KindReportSections, PointDescription, ReportParameters, StrategyDescription,
+    TopologyDescription, TrialRecord,
+};
 use crate::plan::{Claim, ExpectedResult, FavourableBoundSide, SweepPointSelection};
 use crate::report::run_comparison::{ChangeVerdict, RegressionTolerance, compare_results};
 use crate::report::verdict::judge;
-use crate::report::{FigureInput, RunMetadata, RunResults, Verdict};
-use crate::run::{
-    MetricDescription, PointDescription, RunDescription, StrategyDescription, TopologyDescription,
-    TrialRecord,
-};
+use crate::report::{RunMetadata, RunResults};
+use crate::run::{MetricDescription, RunDescription};
 use crate::trial_outcome::{MetricDirection, MetricUnit};
 use longhaul_core::random::{ChaCha8Rng, RandomStreams, unit_interval};
 use longhaul_report::page::Block;

@@ -5,9 +5,10 @@
 use std::fs;
 use std::path::Path;
 
-use super::directory::{FAILED, OUTLINE, RunDirectory, SIMULATED, TRIALS};
+use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::file_operations::{copy, file_error, remove, write_atomic};
+use super::layout::{FAILED, OUTLINE, SIMULATED, TRIALS};
 use super::plan_file_copies::LIST;
 use super::platform::{GuestKernel, VIRTUAL};
 use super::program_inputs::{INPUTS, InputDigests, RECORD};

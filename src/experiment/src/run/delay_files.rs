@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::description::{later_file, matrix_file};
-use crate::plan::Plan;
 use crate::result_table::{ResultTable, TableRow};
+use crate::trials::Plan;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_network::intended::IntendedNetwork;
 

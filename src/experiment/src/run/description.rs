@@ -1,11 +1,11 @@
 //! [`RunDescription`]: a resolved plan with everything that a report needs. Performs no I/O.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
-use crate::kind_traits::ReportParameters;
-use crate::plan::{Claim, CrossCheckBound, NodeDraws, Plan, SweepPoint, TestbedOptions, TrialId};
+use crate::kind_traits::{PointDescription, StrategyDescription, SweepPoint, TopologyDescription};
+use crate::plan::{Claim, CrossCheckBound, NodeDraws, TestbedOptions, TrialId};
 use crate::trial_outcome::{MetricDirection, MetricUnit};
+use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_network::intended::IntendedNetwork;
 
@@ -37,41 +37,6 @@ pub struct RunDescription {
     /// `None` if nodes are drawn as up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) draws: Option<NodeDraws>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct PointDescription {
-    pub varied: Vec<(String, String)>,
-    pub topologies: Vec<TopologyDescription>,
-    /// Delay matrices that the timeline applies during a trial. They are listed only for the plan
-    /// as written.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub later: Vec<TopologyDescription>,
-    pub strategies: Vec<StrategyDescription>,
-    /// Human-readable description of the scenario, as name-value pairs.
-    pub setting: Vec<(String, String)>,
-    pub facts: ReportParameters,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopologyDescription {
-    pub name: String,
-    pub nodes: usize,
-    /// Path of the topology's delay matrix in the run directory.
-    pub file: String,
-    /// Impairments other than delay, as text.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub beyond: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StrategyDescription {
-    pub name: String,
-    pub policy: String,
-    pub parameters: Map<String, Value>,
-    /// Command line of the external program, if the strategy uses one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -203,20 +168,6 @@ impl RunDescription {
 }
 
 impl PointDescription {
-    /// Returns the index of the strategy called `name`.
-    pub(crate) fn strategy(&self, name: &str) -> Option<usize> {
-        self.strategies
-            .iter()
-            .position(|strategy| strategy.name == name)
-    }
-
-    /// Returns the index of the topology called `name`.
-    pub(crate) fn topology(&self, name: &str) -> Option<usize> {
-        self.topologies
-            .iter()
-            .position(|topology| topology.name == name)
-    }
-
     /// Returns `true` if both sweep points run the same experiment, ignoring how their descriptions
     /// are worded.
     fn goes_on(&self, kept: &Self) -> bool {

@@ -18,110 +18,30 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::delay_files::{later, matrices};
 use super::description::RunDescription;
 use super::error::{DirectoryError, UnusableFolderReason};
-use super::file_operations::{file_error, read, read_json, remove, write_atomic};
-use super::plan_file_copies::{LIST, PlanFileCopies};
-use super::platform::{ExecutionPlatform, VIRTUAL};
-use super::program_failure::ProgramFailure;
-use super::program_inputs::{INPUTS, InputDigests, RECORD};
-use super::trial_record::{self, CLOCK, TrialRecord, program_hash, versions};
-use crate::plan::{CampaignMetadata, DrawDefault, Plan, PlanOverride, Trial, TrialId};
+use super::file_operations::{file_error, read, read_json, write_atomic};
+use super::layout::{CONVERSATION, FAILED, OUTLINE, SIMULATED, TRIALS};
+use super::trial_record::{self, CLOCK, program_hash, versions};
+use crate::kind_traits::{Trial, TrialRecord};
+use crate::plan::{DrawDefault, PlanOverride, TrialId};
+use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
+use crate::trials::CampaignMetadata;
 use longhaul_core::formats::{self, WithFormat};
-use longhaul_core::storage::{self, output_directory};
-
-/// Name of the file that stores the [`CampaignMetadata`].
-pub(super) const OUTLINE: &str = "campaign.json";
-
-pub(crate) const TRIALS: &str = "trials";
-
-/// Subfolder for the simulations that are run for comparison with a testbed's trials.
-pub(super) const SIMULATED: &str = "simulated";
-
-/// Subfolder for the logs of trials whose program failed.
-pub(super) const FAILED: &str = "failed";
-
-/// Marks a folder into which a plan is being written, and which may therefore be cleared.
-pub(crate) const STARTING: &str = ".longhaul-starting";
-
-/// Name of the file with the messages exchanged with a failed program.
-pub const CONVERSATION: &str = "conversation.txt";
 
 #[derive(Debug, Clone)]
 pub struct RunDirectory {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// The running longhaul version when writing, or the version that began the run when reading.
-    version: String,
+    pub(super) version: String,
     /// The plan's folder, which contains the strategies' external programs.
     plan_folder: PathBuf,
     outline: CampaignMetadata,
 }
 
 impl RunDirectory {
-    /// Creates a run directory for `plan` at `path`, or opens the existing one if `resume` is set.
-    /// When resuming, the plan may have more repetitions, sweep points and strategies than before,
-    /// and different claims and figures.
-    pub fn open(
-        path: &Path,
-        plan: &Plan,
-        description: &RunDescription,
-        resume: bool,
-    ) -> Result<Self, DirectoryError> {
-        Self::open_on(
-            &ExecutionPlatform::default(),
-            path,
-            plan,
-            description,
-            resume,
-        )
-    }
-
-    /// Like [`Self::open`], for trials that run on `platform`.
-    pub fn open_on(
-        platform: &ExecutionPlatform,
-        path: &Path,
-        plan: &Plan,
-        description: &RunDescription,
-        resume: bool,
-    ) -> Result<Self, DirectoryError> {
-        let mut directory = Self::at(path, &description.version, &plan.folder);
-        if directory.path.join("plan.json").exists() {
-            if !resume {
-                return Err(DirectoryError::Unasked(directory.path));
-            }
-            directory.resume(plan, description, platform)?;
-            directory.sweep();
-            return Ok(directory);
-        }
-        Self::create(path, || directory.begin(plan, description, platform))?;
-        Ok(directory)
-    }
-
-    /// Calls `write` to put a plan into an empty folder. It can be retried after an error or a
-    /// crash.
-    pub(super) fn create(
-        path: &Path,
-        write: impl FnOnce() -> Result<(), DirectoryError>,
-    ) -> Result<(), DirectoryError> {
-        let directory = Self::at(path, "", path);
-        let marker = path.join(STARTING);
-        if marker.exists() && !path.join("plan.json").exists() {
-            directory.clear();
-        }
-        if !output_directory::is_empty(path)
-            .unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound)
-        {
-            return Err(DirectoryError::Taken(directory.path));
-        }
-        fs::create_dir_all(path).map_err(file_error("create", path))?;
-        fs::write(&marker, "").map_err(file_error("write to", path))?;
-        write().inspect_err(|_| directory.clear())?;
-        remove(&marker)
-    }
-
     pub(super) fn at(path: &Path, version: &str, plan_folder: &Path) -> Self {
         Self {
             path: path.to_path_buf(),
@@ -131,73 +51,12 @@ impl RunDirectory {
         }
     }
 
-    /// Removes what `begin` wrote, so that the folder is empty again and the command
-    /// can be retried.
-    pub fn clear(&self) {
-        for folder in ["matrices", "impairments", INPUTS] {
-            let _ = fs::remove_dir_all(self.path.join(folder));
-        }
-        storage::sweep(&self.path);
-        for file in [
-            RECORD,
-            LIST,
-            OUTLINE,
-            VIRTUAL,
-            "plan.yaml",
-            "plan.json",
-            STARTING,
-        ] {
-            let _ = fs::remove_file(self.path.join(file));
-        }
-    }
-
-    /// Removes temporary files that were left behind when a process was killed while writing.
-    fn sweep(&self) {
-        storage::sweep(&self.path);
-        for folder in [
-            "matrices",
-            "impairments",
-            "figures",
-            TRIALS,
-            SIMULATED,
-            FAILED,
-        ] {
-            let folder = self.path.join(folder);
-            storage::sweep(&folder);
-            for trial in fs::read_dir(&folder).into_iter().flatten().flatten() {
-                storage::sweep(&trial.path());
-            }
-        }
-    }
-
-    /// Writes the run's plan and inputs. `plan.json` comes last, since it marks the folder as a
-    /// run.
-    pub(super) fn begin(
-        &mut self,
-        plan: &Plan,
-        description: &RunDescription,
-        platform: &ExecutionPlatform,
-    ) -> Result<(), DirectoryError> {
-        for (file, matrix) in matrices(plan).into_iter().chain(later(plan)) {
-            self.write(&file, &matrix)?;
-        }
-        if let Some(guest) = &platform.guest {
-            guest.write(&self.path)?;
-        }
-        InputDigests::begin(plan, platform, self)?;
-        PlanFileCopies::keep(plan, self)?;
-        let scripts = InputDigests::read(self)?.unwrap_or_default().files;
-        self.write_outline(CampaignMetadata::new(plan, &scripts))?;
-        self.write("plan.yaml", &plan.text)?;
-        self.write("plan.json", &description.to_json())
-    }
-
     /// Opens an existing run for reading.
     pub fn existing(path: &Path) -> Result<(Self, RunDescription), DirectoryError> {
         if !path.join("plan.json").exists() {
             return Err(DirectoryError::NoRun(path.to_path_buf()));
         }
-        if super::resume::is_interrupted(path) {
+        if super::layout::is_interrupted(path) {
             return Err(UnusableFolderReason::Interrupted.at(path));
         }
         let mut directory = Self::at(path, "", Path::new(""));

@@ -4,11 +4,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::directory::{RunDirectory, TRIALS};
+use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::file_operations::{copy_file, read_json, write_atomic};
-use super::trial_record::TrialRecord;
-use crate::plan::{Trial, TrialId};
+use super::layout::TRIALS;
+use crate::kind_traits::{Trial, TrialRecord};
+use crate::plan::TrialId;
 
 /// The file of a finished trial that has the reason of its last failure.
 const EARLIER_FAILURE: &str = "earlier-failure.txt";
@@ -18,7 +19,7 @@ const PROGRAM_HASH: &str = "program-hash.txt";
 
 impl RunDirectory {
     /// Records which version of an external program has failed.
-    pub(super) fn keep_failed_program(&self, trial: &Trial) -> Result<(), DirectoryError> {
+    pub(crate) fn keep_failed_program(&self, trial: &Trial) -> Result<(), DirectoryError> {
         let Some(hash) = self.program_hash(trial) else {
             return Ok(());
         };

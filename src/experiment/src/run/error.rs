@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::provenance::ProvenanceMismatch;
+use super::provenance_mismatch::ProvenanceMismatch;
 use longhaul_core::sanitize::{excerpt, shown_path};
 
 /// An error that prevents a run directory from being used.

@@ -1,17 +1,13 @@
 //! [`TrialNetworkSettings`]: the backend and the TCP settings with which a trial ran.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
-
-use super::directory::{RunDirectory, TRIALS};
+use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::file_operations::read_json;
-use super::tcp_record::{self, TcpRecord};
+use super::layout::TRIALS;
+use super::tcp_file;
+use crate::lab::{NodeBackends, TcpRecord};
 use crate::plan::TrialId;
 use longhaul_core::formats::WithFormat;
-use longhaul_shaping::Backend;
 
 const FILE: &str = "backend.json";
 const FORMAT: &str = "longhaul/backend/v1";
@@ -21,26 +17,6 @@ const FORMAT: &str = "longhaul/backend/v1";
 pub(crate) struct TrialNetworkSettings {
     pub(crate) backends: Option<NodeBackends>,
     pub(crate) tcp: Option<TcpRecord>,
-}
-
-/// The backend of each node at the start of a trial.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeBackends {
-    pub(crate) nodes: BTreeMap<String, Backend>,
-}
-
-impl fmt::Display for NodeBackends {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut names: BTreeSet<String> = self.nodes.values().map(Backend::to_string).collect();
-        if names.len() > 1 {
-            names = self
-                .nodes
-                .iter()
-                .map(|(node, backend)| format!("{backend} on {node}"))
-                .collect();
-        }
-        f.write_str(&Vec::from_iter(names).join(", "))
-    }
 }
 
 impl RunDirectory {
@@ -65,7 +41,7 @@ impl RunDirectory {
     pub(crate) fn network(&self, id: TrialId) -> Result<TrialNetworkSettings, DirectoryError> {
         let folder = self.path().join(TRIALS).join(id.to_string());
         let backends = folder.join(FILE);
-        let tcp = folder.join(tcp_record::FILE);
+        let tcp = folder.join(tcp_file::FILE);
         Ok(TrialNetworkSettings {
             backends: backends
                 .exists()

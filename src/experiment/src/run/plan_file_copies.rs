@@ -13,7 +13,8 @@ use super::error::DirectoryError;
 use super::file_operations::{copy_file, file_error, read_json, write_atomic, write_like};
 use super::program_files::needed;
 use super::program_inputs::{INPUTS, InputDigests};
-use crate::plan::{Plan, PlanOverride};
+use crate::plan::PlanOverride;
+use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_formats::read_bytes;
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::DirectoryError;
 use super::file_operations::{file_error, read_json, write_atomic};
-use crate::plan::Plan;
+use crate::trials::Plan;
 use longhaul_core::formats::WithFormat;
 use longhaul_core::host_info;
 use longhaul_testbed::lab::program::digests;

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
-use super::STARTING;
+use super::layout::STARTING;
 use longhaul_core::sanitize::shown_path;
 
 /// Maximum folder depth searched for a script's modules.

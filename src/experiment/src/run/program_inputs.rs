@@ -14,9 +14,8 @@ use super::error::DirectoryError;
 use super::file_operations::{copy_file, file_error, read_json, write_atomic};
 use super::platform::ExecutionPlatform;
 use super::program_files::is_program;
-use super::provenance::Provenance;
 use crate::kind_traits::CommandDependencies;
-use crate::plan::Plan;
+use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_testbed::lab::program;
 
@@ -157,22 +156,6 @@ impl InputDigests {
         run: &Path,
     ) -> Result<(), DirectoryError> {
         copy_all(files(from, all)?, from, run)
-    }
-
-    /// Adds a program that a trial of `run` has found on a node, unless it has changed.
-    pub fn add_program(
-        &mut self,
-        run: &Path,
-        name: String,
-        tool: Executable,
-    ) -> Result<(), DirectoryError> {
-        let mut found = Self::default();
-        found.programs.insert(name.clone(), tool.clone());
-        Provenance::from_machine(self, None)
-            .join(Provenance::from_machine(&found, None))
-            .map_err(|difference| difference.in_run(run))?;
-        self.programs.entry(name).or_insert(tool);
-        Ok(())
     }
 
     /// Reads a run's inputs, or returns `None` if its plan has no programs.

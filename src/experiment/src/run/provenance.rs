@@ -4,7 +4,6 @@
 //! of the run, so it also exists for runs of earlier versions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -16,56 +15,23 @@ use super::plan_file_copies::PlanFileCopies;
 use super::platform::GuestKernel;
 use super::program_files::modules;
 use super::program_inputs::InputDigests;
-use super::tcp_record::TcpRecord;
+use super::provenance_mismatch::{ProvenanceFactor, ProvenanceMismatch, ProvenanceScope};
 use super::trial_record::program_hash;
-use crate::plan::{Plan, TestbedKind, TrialId};
+use crate::lab::TcpRecord;
+use crate::plan::{TestbedKind, TrialId};
+use crate::trials::Plan;
 use longhaul_core::random::fnv1a;
-use longhaul_core::sanitize::{OneLine, excerpt};
+use longhaul_testbed::lab::program::Executable;
 use longhaul_uml::GuestSettings;
 
 /// The known value of each factor. A factor that no trial has depended on yet is absent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Provenance(BTreeMap<ProvenanceFactor, String>);
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum ProvenanceFactor {
-    Kernel,
-    KernelOption(&'static str),
-    Variable(String),
-    /// A file that a command of the plan names, or that a policy may import.
-    File(String),
-    /// An installed program.
-    Program(String),
-    /// The external program of a strategy.
-    Policy {
-        strategy: String,
-        command: Vec<String>,
-    },
-    Backend(ProvenanceScope),
-    Tcp(ProvenanceScope),
-}
-
-/// Trials whose networks must have the same value of a factor.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum ProvenanceScope {
-    /// All labs for which the plan requests this setting.
-    Requested(Option<String>),
-    /// One topology at the sweep point with this digest.
-    Topology(String, usize),
-}
-
 /// The scopes of one trial.
 pub(crate) struct TrialScopes {
     backend: ProvenanceScope,
     tcp: ProvenanceScope,
-}
-
-/// A factor with two values.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProvenanceMismatch {
-    factor: ProvenanceFactor,
-    recorded: String,
-    other: String,
 }
 
 impl Provenance {
@@ -271,13 +237,6 @@ impl TrialScopes {
     }
 }
 
-impl ProvenanceScope {
-    fn requested(settings: &[(String, String)], name: &str) -> Self {
-        let found = settings.iter().find(|(other, _)| other == name);
-        Self::Requested(found.map(|(_, value)| value.clone()))
-    }
-}
-
 impl ProvenanceMismatch {
     /// Returns the error for trials that cannot be added to `run` because of this difference.
     pub(crate) fn in_run(self: Box<Self>, run: &Path) -> DirectoryError {
@@ -297,31 +256,20 @@ impl ProvenanceMismatch {
     }
 }
 
-/// Describes the recorded side, as in `another --memory (512, not 256)`.
-impl fmt::Display for ProvenanceMismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.factor {
-            ProvenanceFactor::Kernel => return f.write_str("a different kernel"),
-            ProvenanceFactor::File(name) | ProvenanceFactor::Program(name) => {
-                return write!(f, "a different version of `{}`", excerpt(name));
-            }
-            ProvenanceFactor::Policy { strategy, .. } => {
-                return write!(
-                    f,
-                    "a different version of the program of {}",
-                    OneLine(strategy)
-                );
-            }
-            ProvenanceFactor::KernelOption(option) => write!(f, "a different {option}")?,
-            ProvenanceFactor::Variable(name) => write!(f, "a different --env {}", excerpt(name))?,
-            ProvenanceFactor::Backend(_) => f.write_str("a different backend")?,
-            ProvenanceFactor::Tcp(_) => f.write_str("different TCP settings")?,
-        }
-        write!(
-            f,
-            " ({}, not {})",
-            OneLine(&self.recorded),
-            OneLine(&self.other)
-        )
+impl InputDigests {
+    /// Adds a program that a trial of `run` has found on a node, unless it has changed.
+    pub fn add_program(
+        &mut self,
+        run: &Path,
+        name: String,
+        tool: Executable,
+    ) -> Result<(), DirectoryError> {
+        let mut found = Self::default();
+        found.programs.insert(name.clone(), tool.clone());
+        Provenance::from_machine(self, None)
+            .join(Provenance::from_machine(&found, None))
+            .map_err(|difference| difference.in_run(run))?;
+        self.programs.entry(name).or_insert(tool);
+        Ok(())
     }
 }

@@ -10,26 +10,15 @@ use std::path::Path;
 
 use super::delay_files::matrices;
 use super::description::{RunDescription, matrix_file};
-use super::directory::{FAILED, RunDirectory};
+use super::directory::RunDirectory;
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::{file_error, remove};
+use super::layout::{FAILED, MOVING, PREPARING, REPLACING};
 use super::plan_file_copies::PlanFileCopies;
 use super::platform::{ExecutionPlatform, VIRTUAL};
 use super::program_inputs::{InputDigests, RECORD};
 use super::provenance::Provenance;
-use crate::plan::{CampaignMetadata, Plan};
-
-/// Name of the staging folder while the new plan's files are written. The run is still untouched in
-/// this phase.
-const PREPARING: &str = ".extension-preparing";
-/// Name of the staging folder while trials are moved into it under their new IDs.
-const MOVING: &str = ".extension-moving";
-/// Name of the staging folder while its entries replace those of the run.
-const REPLACING: &str = ".extension-replacing";
-
-pub(super) fn is_interrupted(run: &Path) -> bool {
-    run.join(MOVING).exists() || run.join(REPLACING).exists()
-}
+use crate::trials::{CampaignMetadata, Plan};
 
 impl RunDirectory {
     pub(super) fn resume(

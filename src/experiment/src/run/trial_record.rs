@@ -4,62 +4,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
-
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::read_json;
-use crate::plan::{CampaignMetadata, TrialId};
+use crate::kind_traits::TrialRecord;
+use crate::trials::CampaignMetadata;
 use longhaul_core::random::fnv1a;
 
 /// Name of the file of wall-clock metrics.
 pub(super) const CLOCK: &str = "clock.json";
-
-/// Content of `trial.json`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct TrialRecord {
-    pub id: String,
-    /// The longhaul version that ran the trial. It is omitted if it equals the version in
-    /// `plan.json`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Index of the sweep point.
-    pub point: usize,
-    pub topology: usize,
-    pub repetition: u32,
-    pub strategy: usize,
-    /// Metric values. An undefined one, such as a percentile of no values, is `None`.
-    pub metrics: BTreeMap<String, Option<f64>>,
-    pub caveats: Vec<String>,
-    pub tables: Vec<String>,
-    /// Hash of the files that make up the strategy's external program.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<String>,
-    /// The digest of the trial's inputs. Earlier versions wrote none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub digest: Option<String>,
-}
-
-impl TrialRecord {
-    /// Returns a metric's value, if it has one.
-    pub fn metric(&self, name: &str) -> Option<f64> {
-        *self.metrics.get(name)?
-    }
-
-    pub(crate) fn trial_id(&self) -> TrialId {
-        TrialId {
-            point: self.point,
-            topology: self.topology,
-            repetition: self.repetition,
-            strategy: self.strategy,
-        }
-    }
-
-    /// Returns the topology and repetition, by which trials of different strategies are paired.
-    pub fn place(&self) -> (usize, u32) {
-        (self.topology, self.repetition)
-    }
-}
 
 /// Reads a trial's record, including its wall-clock metrics. Fails if its input digest does not
 /// match `outline`.

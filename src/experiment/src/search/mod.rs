@@ -3,7 +3,6 @@
 //! Each attempt is a run of its own below `shrunk/` of the search's run directory. Only the
 //! smallest one that fails is kept, as `shrunk/TRIAL`.
 
-mod reason;
 mod shrink;
 
 use std::fs;
@@ -14,18 +13,20 @@ use std::thread;
 use anyhow::{Context, anyhow};
 use tempfile::TempDir;
 
-pub use self::reason::{UNDECIDED, is_undecided, reason};
 use self::shrink::{FailureOracle, FaultList, shrink};
 use crate::campaign::RerunComparison;
+use crate::execute::virtual_time::{RecordingMode, VirtualTimeExecutor};
+use crate::execute::{self, FailedTrial};
+use crate::failure_reason::reason;
 use crate::lab::InterruptedError;
 use crate::lab::fault_tables::{DRAWN, SampledFaults};
-use crate::lab::virtual_time::{RecordingMode, VirtualTimeExecutor};
-use crate::plan::{FixedFault, Plan, TrialId};
+use crate::plan::{FixedFault, TrialId};
 use crate::report;
 use crate::run::{
-    self, ExecutionPlatform, FailedTrial, GuestKernel, InputDigests, PlanFileCopies,
-    RunDescription, RunDirectory, read_json, remove,
+    ExecutionPlatform, GuestKernel, InputDigests, PlanFileCopies, RunDescription, RunDirectory,
+    read_json, remove,
 };
+use crate::trials::Plan;
 use longhaul_report::plot::PageFormat;
 use longhaul_uml::UmlMachine;
 
@@ -181,7 +182,7 @@ impl FailureInvestigation<'_> {
             executor.recording = RecordingMode::Failed;
         }
         let trials: Vec<_> = plan.trials().filter(|trial| trial.id == id).collect();
-        let ended = run::run(&trials, &directory, &executor, 1, self.stop, &|_, _| ())?;
+        let ended = execute::run(&trials, &directory, &executor, 1, self.stop, &|_, _| ())?;
         if ended.run == 0 && ended.failed.is_empty() {
             return Err(InterruptedError.into());
         }

@@ -13,11 +13,10 @@ use super::simulate::{simulate, simulate_program};
 use super::{BalancingScenario, TimelineEvent};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, PolicyDescriptor, ReportParameters, Scenario, SimulationResult, TrialClock,
-    TrialError,
+    ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial,
+    TrialClock, TrialError,
 };
-use longhaul_experiment::lab::RealProcessScenario;
-use longhaul_experiment::plan::{PlanBuildError, ScenarioInput, Trial};
+use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
 use longhaul_matrix::DelayMatrix;

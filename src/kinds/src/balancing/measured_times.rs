@@ -12,10 +12,10 @@ use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote};
 use longhaul_core::units::Span;
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::{
-    ReportParameters, Scenario, SimulationResult, TrialClock, TrialError,
+    RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial, TrialClock,
+    TrialError,
 };
-use longhaul_experiment::lab::RealProcessScenario;
-use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput, Trial};
+use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
 use longhaul_matrix::DelayMatrix;

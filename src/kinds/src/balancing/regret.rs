@@ -5,7 +5,7 @@
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::workload::ServiceTime;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::balance::oracle::{self, Best, Demand, PerSecond};
@@ -116,7 +116,7 @@ fn kept(demands: &[Demand], best: &Best) -> f64 {
 mod tests {
     use super::super::tests::{change, plan, plan_on};
     use super::*;
-    use longhaul_experiment::plan::Plan;
+    use longhaul_experiment::trials::Plan;
 
     const MEAN_MS: f64 = 5.0;
 

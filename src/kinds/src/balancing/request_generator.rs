@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 use super::measured_times::MeasuredTimes;
 use super::{BalancingScenario, RequestSource, TracedRequest};

@@ -9,8 +9,7 @@ mod requests;
 use crate::trial_backend::TrialBackend;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::kind_traits::SimulationResult;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::{SimulationResult, Trial};
 use longhaul_external::{PolicyConnection, ReplyError};
 use longhaul_policies::balance::{
     Balancer, Completion, InstanceId, Outcome as Ending, Policy, Setting, build,

@@ -10,7 +10,7 @@ use super::table_rows::{ClientRow, InstanceRow};
 use super::{BalancingScenario, InstancePlacement, simulate};
 use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::SimulationResult;
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trials::Plan;
 
 /// Returns a plan with two nodes 10 ms apart. `balancing` and `rest` are YAML fragments for the
 /// `balancing:` section and the top level.

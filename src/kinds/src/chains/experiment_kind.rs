@@ -10,12 +10,13 @@ use super::metrics::{FAILURE_METRICS, validity};
 use super::{ChainsScenario, METRICS, figures, simulate};
 use crate::shared_plan_fields::profile_in_words;
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, KindReportSections, PolicyDescriptor, ReportParameters, Scenario,
-    SimulationResult, TrialClock, TrialError,
+    ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
+    Trial, TrialClock, TrialError,
 };
 use longhaul_experiment::metric_validity::MetricValidity;
-use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput, Strategy, Trial};
-use longhaul_experiment::report::FigureInput;
+use longhaul_experiment::plan::{
+    PlanBuildError, PlanErrorKind, PolicyDescriptor, ScenarioInput, Strategy,
+};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
 use longhaul_policies::chains::{self, Place, Solver, integer_program};

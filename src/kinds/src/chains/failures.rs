@@ -9,8 +9,9 @@ use super::plan_schema::FailureDocument;
 use crate::shared_plan_fields::unknown;
 use longhaul_core::units::Moment;
 use longhaul_core::yaml::YamlLocation;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
-use longhaul_experiment::plan::{LocatedPlanError, NodeDraw, ScenarioInput, Trial, out_of_range};
+use longhaul_experiment::plan::{LocatedPlanError, NodeDraw, ScenarioInput, out_of_range};
 use longhaul_policies::chains::{Chooser, Draw, Seen};
 use longhaul_sim::unit_interval;
 

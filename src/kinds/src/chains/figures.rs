@@ -1,7 +1,8 @@
 //! The figure for chains: the distribution of end-to-end latency.
 
 use super::ChainsReportParameters;
-use longhaul_experiment::report::{FigureInput, TrialTables, figure, picture};
+use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
+use longhaul_experiment::report::{figure, picture};
 use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, LineChart, LinePoint, ThresholdLine};

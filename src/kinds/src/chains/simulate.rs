@@ -19,8 +19,7 @@ use super::replica_host::{HostEvent as AtHost, ReplicaHost};
 use super::scheduler_inputs::{
     ExpectedArrivals, LoadEstimates, ReplicaCosts, choice_time, decision_time, emission,
 };
-use longhaul_experiment::kind_traits::{SimulationResult, TrialClock};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock};
 
 /// A simulation event. Requests are identified by their slot (index) in the request table.
 #[derive(Debug, Clone, Copy)]

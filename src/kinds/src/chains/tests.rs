@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 
 fn load(strategy: &str, chains: &str) -> Result<Plan, PlanError> {
     let text = format!(

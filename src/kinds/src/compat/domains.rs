@@ -7,10 +7,12 @@ use longhaul_core::units::{Moment, Span};
 use longhaul_network::compat::{ToEngine, forward, mirror, released};
 
 use crate::domains::{self as engine, ApplicationSource, TimelineEvent};
-use longhaul_experiment::kind_traits::{ReportParameters, Scenario, SimulationResult, TrialClock};
-use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::kind_traits::{
+    RealProcessScenario, ReportParameters, Scenario, SimulationResult, SweepPoint, Trial,
+    TrialClock,
+};
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::plan::{PlanErrorKind, SweepPoint, Trial};
+use longhaul_experiment::plan::PlanErrorKind;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 

@@ -7,8 +7,9 @@ use longhaul_experiment::compat::kind::{Given, Shown, change_in_engine, figures}
 use longhaul_experiment::compat::plan::ScenarioConversion;
 use longhaul_experiment::compat::run::TrialRecord;
 use longhaul_experiment::forward_unchanged;
-use longhaul_experiment::kind_traits::{self as engine, ExperimentKind, PerRequestMetrics};
+use longhaul_experiment::kind_traits::{self as engine, ExperimentKind};
 use longhaul_experiment::result_table::ResultTable;
+use longhaul_experiment::trial_outcome::PerRequestMetrics;
 use longhaul_network::compat::forward;
 use longhaul_report::page::Block;
 

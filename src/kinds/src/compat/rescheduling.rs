@@ -16,11 +16,11 @@ use crate::rescheduling::{
     TriggerSettings,
 };
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, ReportParameters, Scenario, SimulationResult, TrialClock, TrialError,
+    ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, SweepPoint,
+    Trial, TrialClock, TrialError,
 };
-use longhaul_experiment::lab::RealProcessScenario;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::plan::{PlanErrorKind, SweepPoint, Trial};
+use longhaul_experiment::plan::PlanErrorKind;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 

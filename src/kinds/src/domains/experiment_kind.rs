@@ -10,10 +10,10 @@ use super::metrics::METRICS;
 use super::{DomainsScenario, NAME, POLICIES, decision_order, simulate};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, PolicyDescriptor, ReportParameters, Scenario, SimulationResult, TrialClock,
+    ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial,
+    TrialClock,
 };
-use longhaul_experiment::lab::RealProcessScenario;
-use longhaul_experiment::plan::{PlanBuildError, ScenarioInput, Trial};
+use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput};
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 
 /// The experiment kind in which domain managers agree on migrations.

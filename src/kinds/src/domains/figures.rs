@@ -5,9 +5,9 @@ use super::experiment_kind::DomainsReportParameters;
 use super::metrics::{CrossDomainAffinityRow, LogRow, validity};
 use super::scenario_description::RESTARTS;
 use crate::strategy_curves::StrategyCurves;
-use longhaul_experiment::kind_traits::KindReportSections;
+use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
-use longhaul_experiment::report::{FigureInput, TrialTables, figure, picture, table, tops};
+use longhaul_experiment::report::{figure, picture, table, tops};
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::Axis;
 

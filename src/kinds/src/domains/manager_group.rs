@@ -11,7 +11,7 @@ use longhaul_matrix::DelayMatrix;
 use super::policy::PolicySettings;
 use super::{ApplicationSource, DomainsScenario, ManagerSelector, TimelineEvent};
 use crate::trial_backend::TrialBackend;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 pub(super) const PORT: u16 = 7_400;
 

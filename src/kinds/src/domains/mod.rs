@@ -27,8 +27,8 @@ use serde::Deserialize;
 use longhaul_consensus::{DomainLimits, DomainModel};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
-use longhaul_experiment::plan::Trial;
 
 /// Name of this kind's section in a plan.
 const NAME: &str = "domains";

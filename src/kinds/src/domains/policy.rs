@@ -4,7 +4,7 @@ use super::NAME;
 use longhaul_consensus::simulated_voting::LeaderRotation;
 use longhaul_consensus::voting_rules::{VoterSet, VotingRules};
 use longhaul_core::units::{Rtt, Span};
-use longhaul_experiment::kind_traits::PolicyDescriptor;
+use longhaul_experiment::plan::PolicyDescriptor;
 use longhaul_policies::parameters::{Definition, Kind, Parameters, Value};
 
 const FIRST: Definition = Definition {

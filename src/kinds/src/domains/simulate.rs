@@ -14,9 +14,8 @@ use super::manager_group::{LogEntry, LogEvent, ManagerGroup, leader, play, seed,
 use super::metrics::{central, outcome};
 use super::policy::SAGA;
 use crate::trial_backend::TrialBackend;
-use longhaul_experiment::kind_traits::SimulationResult;
+use longhaul_experiment::kind_traits::{SimulationResult, Trial};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-use longhaul_experiment::plan::Trial;
 
 #[derive(Debug)]
 enum SimulationEvent {

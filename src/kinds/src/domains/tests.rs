@@ -5,8 +5,9 @@ use std::path::Path;
 
 use super::metrics::{CrossDomainAffinityRow, LogRow};
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::ReadError;
 
 const TEN: &str = include_str!("../../../../graphs/dreams-10.yaml");

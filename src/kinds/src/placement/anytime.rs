@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::cost_history::CostRow;
-use longhaul_experiment::report::{FigureInput, TrialTables, extent, figure, heights, picture};
+use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
+use longhaul_experiment::report::{extent, figure, heights, picture};
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, LinePoint};
 use longhaul_report::statistics::TrialValues;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_experiment::run::TrialRecord;
+use longhaul_experiment::kind_traits::TrialRecord;
 
 /// Adds the metrics `ratio` and `missed` to all trials with a feasible placement.
 pub fn compare(records: &mut [TrialRecord]) {

@@ -13,13 +13,11 @@ use super::solve::solve_with;
 use super::{ALIKE_METRICS, METRICS, PlacementScenario, ServiceSource, compare, figures, solve};
 use longhaul_core::yaml::Located;
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, KindReportSections, PolicyDescriptor, ReportParameters, Scenario,
-    SimulationResult, TrialClock, TrialError,
+    ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
+    Trial, TrialClock, TrialError, TrialRecord,
 };
 use longhaul_experiment::metric_validity::MetricValidity;
-use longhaul_experiment::plan::{PlanBuildError, ScenarioInput, Strategy, Trial};
-use longhaul_experiment::report::FigureInput;
-use longhaul_experiment::run::TrialRecord;
+use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
 use longhaul_external::common_messages::parameters;

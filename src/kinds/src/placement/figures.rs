@@ -5,9 +5,8 @@ use super::PlacementReportParameters;
 use super::anytime::anytime;
 use super::metrics::{PairLatencyRow, TIME, UsedNodeRow};
 use super::region_figures::regions;
-use longhaul_experiment::report::{
-    FigureInput, TrialTables, capital, figure, heights, mean_point, picture, tops, wide_axis,
-};
+use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
+use longhaul_experiment::report::{capital, figure, heights, mean_point, picture, tops, wide_axis};
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, BoxPlot, BoxSeries, LineChart, LinePoint};
 

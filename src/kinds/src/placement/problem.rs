@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use crate::node_capacities::{self, NodeCapacities, resources};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_policies::placement::problem::{Draft, Edge, Host, Service};
 use longhaul_policies::placement::{Cost, Objective, Overload, Problem, ProblemError};
 use longhaul_sim::RandomStreams;

@@ -2,7 +2,8 @@
 //! many.
 
 use super::metrics::UsedRegionRow;
-use longhaul_experiment::report::{FigureInput, TrialTables, extent, figure, picture, tops};
+use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
+use longhaul_experiment::report::{extent, figure, picture, tops};
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, LinePoint};
 use longhaul_report::statistics::TrialValues;

@@ -2,8 +2,7 @@
 
 use std::sync::Mutex;
 
-use longhaul_experiment::kind_traits::{TrialClock, TrialClockReading};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::{Trial, TrialClock, TrialClockReading};
 use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_policies::placement::{Evaluator, Placer, Policy, ProblemError, Rank, Setting, build};
 

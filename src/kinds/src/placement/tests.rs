@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::metrics::{PairLatencyRow, UsedNodeRow};
 use longhaul_core::units::Span;
-use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{Plan, PlanError, Trial};
+use longhaul_experiment::kind_traits::{Trial, TrialClockReading};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::result_table::TableRow;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::ReadError;
 
 const SOCIAL: &str = include_str!("../../../../graphs/social-network.yaml");

@@ -11,14 +11,12 @@ use super::figures::ProgramsReportParameters;
 use super::referenced_files::mentioned;
 use super::{ProgramsScenario, figures};
 use longhaul_experiment::kind_traits::{
-    CommandDependencies, ExperimentKind, KindReportSections, PolicyDescriptor, ReportParameters,
-    Scenario, SimulationResult, TrialClock,
+    CommandDependencies, ExperimentKind, FigureInput, KindReportSections, RealProcessScenario,
+    ReportParameters, Scenario, SimulationResult, Trial, TrialClock,
 };
-use longhaul_experiment::lab::RealProcessScenario;
 use longhaul_experiment::plan::{
-    PlanBuildError, ScenarioInput, Strategy, TestbedKind, TestbedLabels, Trial,
+    PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy, TestbedKind, TestbedLabels,
 };
-use longhaul_experiment::report::FigureInput;
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_report::page::Block;
 use longhaul_testbed::lab::program::ResourceLimits;

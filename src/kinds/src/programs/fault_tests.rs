@@ -12,7 +12,8 @@ use super::events::{ExpectedProgramState, TimelineEvent};
 use super::fault::{FaultEffect, FaultTarget};
 use super::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::plan::{FixedFault, Plan, PlanError};
+use longhaul_experiment::plan::{FixedFault, PlanError};
+use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = "\
 apiVersion: longhaul/v1

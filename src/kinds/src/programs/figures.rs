@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::lab::{CourseRow, UnexpectedExitRow};
 use crate::strategy_curves::StrategyCurves;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::report::{FigureInput, capital, figure, picture, table, tops};
+use longhaul_experiment::kind_traits::FigureInput;
+use longhaul_experiment::report::{capital, figure, picture, table, tops};
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::Axis;
 

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use longhaul_experiment::plan::{Plan, PlanOverride};
+use longhaul_experiment::plan::PlanOverride;
 use longhaul_experiment::trial_outcome::{MetricDirection, MetricUnit};
+use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = r#"apiVersion: longhaul/v1
 name: sites

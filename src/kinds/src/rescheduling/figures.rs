@@ -4,10 +4,11 @@ use super::experiment_kind::ReschedulingReportParameters;
 use super::metrics::{HistoryRow, PerSecondRow, RequestKindRow, validity};
 use super::service_times::ServiceTimeRow;
 use crate::strategy_curves::{StrategyCurves, seconds};
-use longhaul_experiment::kind_traits::{KindReportSections, PerRequestMetrics};
+use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
-use longhaul_experiment::report::{self, FigureInput, TrialTables, figure, table, tops};
+use longhaul_experiment::report::{self, figure, table, tops};
 use longhaul_experiment::result_table::{ResultTable, TableRow};
+use longhaul_experiment::trial_outcome::PerRequestMetrics;
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::{
     Axis, Bar, BarChart, BarGroup, Line, LineChart, LinePoint, ThresholdLine,

@@ -8,7 +8,7 @@ use longhaul_policies::placement::{Placement, Problem, ProblemError, start};
 use super::rescheduler::{ServicesAndNodes, empty};
 use super::service_layout::Replica;
 use super::{InitialPlacement, ReschedulingScenario};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 /// Builds the problem of placing all replicas. Those that the plan gives an initial node are
 /// already on it.

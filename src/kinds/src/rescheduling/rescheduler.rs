@@ -16,7 +16,7 @@ use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem
 use super::service_layout::Replica;
 use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
 use crate::node_capacities::resources;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 /// Traffic between services, by caller and service.
 pub(super) type ServiceTrafficMap = BTreeMap<(ServiceIndex, ServiceIndex), ServiceTraffic>;

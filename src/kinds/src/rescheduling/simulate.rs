@@ -25,9 +25,8 @@ use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
-use longhaul_experiment::kind_traits::{SimulationResult, TrialClock, TrialError};
+use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-use longhaul_experiment::plan::Trial;
 
 /// A simulation event. Calls are identified by their slot (index) in the call table.
 #[derive(Debug, Clone, Copy)]

@@ -8,8 +8,9 @@ use super::ReschedulingScenario;
 use super::metrics::{HistoryRow, RequestKindRow};
 use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::ReadError;
 
 const SOCIAL: &str = include_str!("../../../../graphs/social-network.yaml");

@@ -4,8 +4,9 @@
 use std::path::Path;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 
 /// Loads a plan in which a service on n1 sends 100 kB to one on n2, which is 5 ms away.
 fn load(topology: &str, rest: &str) -> Result<Plan, PlanError> {

@@ -16,9 +16,8 @@ use super::migration::{
 use super::rescheduler::{LoadCounters, Rescheduler, ServiceMove, ServicesAndNodes};
 use super::{ReschedulingScenario, TimelineEvent};
 use crate::placement::program_seed;
-use longhaul_experiment::kind_traits::TrialClock;
+use longhaul_experiment::kind_traits::{Trial, TrialClock};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-use longhaul_experiment::plan::Trial;
 
 /// A running application, simulated or on a testbed.
 pub(super) trait RunningApplication {

@@ -8,13 +8,13 @@ use std::sync::atomic::AtomicBool;
 use roxmltree::{Document, ParsingOptions};
 use serde_json::Value;
 
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::execute::{SimulationExecutor, run};
+use longhaul_experiment::kind_traits::{Trial, TrialRecord};
 use longhaul_experiment::report::{
     JudgedClaim, RunMetadata, RunResults, Verdict, make, terminal_summary, verdicts,
 };
-use longhaul_experiment::run::{
-    RunDescription, RunDirectory, SimulationExecutor, TrialRecord, run,
-};
+use longhaul_experiment::run::{RunDescription, RunDirectory};
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::ReadError;
 use longhaul_report::page::html;
 use longhaul_report::plot::PageFormat;

@@ -5,8 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::run::*;
+use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = "apiVersion: longhaul/v1\nname: it\nquestion: what\ntestbed: simulation\nrepetitions: 2\n\
                     topologies: [{random: {nodes: 3, base: 5ms, addition: 20ms}, seed: 1}]\n\

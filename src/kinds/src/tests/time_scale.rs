@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use longhaul_core::units::Span;
-use longhaul_experiment::lab::{about, estimate};
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::execute::{about, estimate};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trials::Plan;
 use longhaul_policies::parameters::{Given, Parameters, Value};
 
 use crate::policies;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::job::{EngineError, JobRequest, MAX_RETRIES};
 use super::pod_shard_runner::{self, PLAN_VOLUME, WORK_VOLUME};
-use super::{EngineError, JobRequest, MAX_RETRIES};
 
 /// Name of the container that runs the shard.
 pub(super) const CONTAINER: &str = "shard";

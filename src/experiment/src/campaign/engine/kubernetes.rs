@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::folder_archive;
+use super::job::{
+    EngineError, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, PLAN, SHARDS, SubmittedJob,
+};
 use super::job_manifest::{self, CONTAINER, PodOptions};
 use super::pod_shard_runner::{self, END, PLAN_KEY, PROGRESS, RESULTS, WAITING};
-use super::{
-    EngineError, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, PLAN, SHARDS, SubmittedJob,
-    folder_archive,
-};
 use crate::run::{file_error, remove, write_atomic};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
 use longhaul_rescheduler::api::ApiError;

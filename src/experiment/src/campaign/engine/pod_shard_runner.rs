@@ -13,7 +13,8 @@ use std::{env, fs, thread};
 
 use anyhow::{Context, bail};
 
-use super::{DONE, count_trials, folder_archive};
+use super::folder_archive;
+use super::job::{DONE, count_trials};
 
 /// The hidden subcommand that runs [`main`].
 pub const COMMAND: &str = "pod-shard";

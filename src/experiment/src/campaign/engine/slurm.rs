@@ -13,11 +13,11 @@ use std::{env, io};
 
 use nix::unistd::getuid;
 
-use super::slurm_output::{self, ArrayTask, TASK_FORMAT, setting};
-use super::{
+use super::job::{
     DONE, EngineError, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, MAX_RETRIES, PLAN,
     SHARDS, SubmittedJob,
 };
+use super::slurm_output::{self, ArrayTask, TASK_FORMAT, setting};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_testbed::bounded_command::{self, StdinSource};
 

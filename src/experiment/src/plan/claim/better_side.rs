@@ -1,20 +1,10 @@
 //! Finds the side of a claim's bounds on which a result is better than claimed.
 
-use serde::{Deserialize, Serialize};
-
-use super::{Claim, ExpectedResult};
+use super::ExpectedResult;
+use super::definition::{Claim, FavourableBoundSide};
 use crate::plan::document::ClaimDocument;
 use crate::plan::error::{LocatedPlanError, PlanErrorKind};
 use crate::trial_outcome::{MetricDirection, MetricSpec};
-
-/// The side of its bounds on which a claim is exceeded instead of refuted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum FavourableBoundSide {
-    Above,
-    Below,
-    Never,
-}
 
 impl Claim {
     /// Returns the bounds of the mean, ratio or difference.

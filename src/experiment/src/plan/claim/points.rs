@@ -1,8 +1,9 @@
 //! Resolves the sweep points that a claim refers to.
 
-use super::{ReferenceableNames, SweepPointSelection, known};
+use super::definition::SweepPointSelection;
 use crate::plan::document::{ClaimDocument, PointSelectionDocument};
 use crate::plan::error::{LocatedPlanError, PlanErrorKind};
+use crate::plan::known_names::{ReferenceableNames, known};
 use crate::plan::value_conversion::plain_text;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::{Located, OrderedMap, YamlLocation};

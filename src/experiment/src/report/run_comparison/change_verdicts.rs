@@ -3,7 +3,9 @@
 //! "Better" and "same" need the same evidence as a claim. A change for the worse is also reported
 //! by Student's interval, since a short run must be able to raise an alarm.
 
-use super::{ChangeVerdict, ComparisonError, ComparisonKey, MetricComparison, RegressionTolerance};
+use super::outcome::{
+    ChangeVerdict, ComparisonError, ComparisonKey, MetricComparison, RegressionTolerance,
+};
 use crate::report::TrialCounts;
 use crate::run::MetricDescription;
 use crate::trial_outcome::{MetricDirection, limits};
@@ -114,7 +116,7 @@ fn judge(
     }
 }
 
-impl super::RunComparison {
+impl super::outcome::RunComparison {
     /// Counts the rows that more repetitions could decide.
     #[doc(hidden)]
     pub fn undecided(&self) -> usize {

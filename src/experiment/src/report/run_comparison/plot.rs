@@ -1,6 +1,6 @@
 //! Draws a comparison, with one panel for each metric.
 
-use super::{ChangeVerdict, MetricComparison, RunComparison};
+use super::outcome::{ChangeVerdict, MetricComparison, RunComparison};
 use crate::report::figures::padded;
 use crate::trial_outcome::MetricUnit;
 use longhaul_report::plot::{Axis, ForestPanel, ForestRow, forest};

@@ -1,6 +1,6 @@
 //! Combines the findings at the points of a sweep.
 
-use super::{JudgedPoint, Verdict, VerdictWithEvidence};
+use super::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
 
 /// Maximum number of further points that the text of a verdict names.
 const MAX_NAMED: usize = 24;

@@ -1,9 +1,11 @@
 //! Compares a claim with the trials at one sweep point, using the whole 95 % confidence interval.
 
 mod curve_crossing;
+mod operand;
 
+use self::operand::ComparisonOperand;
 use super::expectation_text::values_in_words;
-use super::{Verdict, VerdictWithEvidence};
+use super::judgement::{Verdict, VerdictWithEvidence};
 use crate::plan::{Claim, ExpectedResult, FavourableBoundSide};
 use crate::report::results::{MissingValues, RunResults};
 use crate::report::trial_counts::TrialCounts;
@@ -125,40 +127,6 @@ fn counted<'a>(
 enum ClaimedOrder {
     Above,
     Below,
-}
-
-/// One side of a comparison: a metric's values for a strategy at a sweep point, on one topology or
-/// on all.
-#[derive(Default)]
-struct ComparisonOperand {
-    name: String,
-    counts: TrialCounts,
-    cells: TrialValues,
-    /// Trials whose value is absent for a reason such as saturation.
-    absent: Option<MissingValues>,
-}
-
-impl ComparisonOperand {
-    fn new(
-        results: &RunResults,
-        number: usize,
-        metric: &str,
-        strategy: &str,
-        topology: Option<&str>,
-    ) -> Self {
-        let point = &results.description.points[number];
-        let Some(strategy) = point.strategy(strategy) else {
-            return Self::default();
-        };
-        let topology = topology.and_then(|name| point.topology(name));
-        let cells = results.cells(number, strategy, metric);
-        Self {
-            name: point.strategies[strategy].name.clone(),
-            counts: results.counts(number, strategy, metric, topology),
-            cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
-            absent: results.absent(number, strategy, metric, topology),
-        }
-    }
 }
 
 /// Returns an unclear finding if either mean would omit trials that have no value.

@@ -10,8 +10,8 @@ use crate::balancing::regret::with_regret;
 use crate::balancing::table_rows::RequestRow;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::lab::trial_programs::RequestRecord;
-use longhaul_experiment::plan::Trial;
 use longhaul_experiment::result_table::ResultTable;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 

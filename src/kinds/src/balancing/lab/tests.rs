@@ -17,7 +17,7 @@ use crate::balancing::steps::StepAction;
 use crate::balancing::table_rows::{ClientRow, InstanceRow, PerSecondRow};
 use longhaul_experiment::lab::desired_network::DesiredNetwork;
 use longhaul_experiment::lab::trial_programs::{RequestRecord, parse_records};
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trials::Plan;
 
 const POLICIES: [&str; 6] = [
     "round-robin",

@@ -10,7 +10,7 @@ use crate::balancing::{BalancingScenario, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::load::{RequestTrace, ScheduledRequest};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::time_scale::TimeScale;
 
 /// How long an instance is started before the balancers learn of it, so that it is listening by

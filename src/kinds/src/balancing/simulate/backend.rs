@@ -18,8 +18,8 @@ use crate::balancing::request_generator::{ClientId, RequestGenerator};
 use crate::balancing::steps::BalancingBackend;
 use crate::balancing::{BalancingScenario, TimelineEvent};
 use crate::trial_backend::TrialBackend;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-use longhaul_experiment::plan::Trial;
 
 impl SimulationState<'_> {
     fn notify_removed(&mut self, now: Moment, instance: usize) {

@@ -17,7 +17,7 @@ use longhaul_sim::EventQueue;
 
 use super::{SimulationEvent, SimulationState, index};
 use crate::balancing::BalancingScenario;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 /// A request that is waiting for its balancer to pick an instance.
 #[derive(Debug, Clone, Copy)]

@@ -18,7 +18,7 @@ use super::super::ChainsScenario;
 use super::super::failures::PartStates;
 use super::{ChainSimulation, HostSelector, SimulationEvent};
 use crate::placement::program_seed;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 /// The external program and the names used in its messages.
 pub(super) struct ExternalScheduler<'a> {

@@ -6,7 +6,7 @@ use longhaul_sim::{JitterAndLoss, SendOutcome, SimulatedNetwork};
 
 use super::super::ChainsScenario;
 use super::{ChainSimulation, HostSelector, SimulationEvent, transfers};
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 
 /// Builds the network of a trial, whose nodes are regions.
 pub(super) fn network(plan: &ChainsScenario, trial: &Trial) -> SimulatedNetwork {

@@ -7,7 +7,7 @@ use longhaul_external::{PolicyConnection, ReplyError};
 use serde_json::{Value, json};
 
 use longhaul_experiment::kind_traits::{SimulationResult, TrialClockReading, TrialError};
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trials::Plan;
 
 /// A program that picks the least loaded instance, or the first of them on a tie.
 struct First {

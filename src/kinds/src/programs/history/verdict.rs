@@ -7,8 +7,8 @@ use super::{
     ClientOperation, ConsistencyCheck, ConsistencyViolation, HistoryError, MAX_OPERATIONS,
     OperationAction, Outcome, order, parse,
 };
+use longhaul_experiment::failure_reason::UNDECIDED;
 use longhaul_experiment::lab::fault_tables::{OperationCounts, OperationOutcome, OperationRow};
-use longhaul_experiment::search::UNDECIDED;
 
 /// Maximum distance of an operation from the start of the load, in seconds.
 const MAX_DISTANCE_S: f64 = 1e7;

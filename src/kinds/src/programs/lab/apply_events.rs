@@ -9,7 +9,7 @@ use super::running_program::RunningProgram;
 use crate::programs::events::{ActionKind, ProgramEvent, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::run::ProgramFailure;
+use longhaul_experiment::program_failure::ProgramFailure;
 
 impl<'a> TrialProcesses<'a> {
     pub(super) fn apply(&mut self, lab: &LabTrial, change: &TimelineEvent) -> anyhow::Result<()> {

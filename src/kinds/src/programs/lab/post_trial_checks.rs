@@ -12,7 +12,7 @@ use super::running_program::{RunningProgram, TICK};
 use crate::programs::history::{History, MAX_BYTES};
 use crate::programs::metric_definition::LOAD_GRACE;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::run::ProgramFailure;
+use longhaul_experiment::program_failure::ProgramFailure;
 
 impl TrialProcesses<'_> {
     /// Runs the commands of `check` in order, by default on the first node.

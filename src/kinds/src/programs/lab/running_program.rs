@@ -14,7 +14,7 @@ use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::{
     EVENT_TICK, EVENT_TIMEOUT, MAX_QUOTED_CHARS, TrialProcess,
 };
-use longhaul_experiment::run::ProgramFailure;
+use longhaul_experiment::program_failure::ProgramFailure;
 use longhaul_testbed::hosts::RemoteProgramConnections;
 use longhaul_testbed::lab::program::{
     HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, SHUT_DOWN, StateReport,

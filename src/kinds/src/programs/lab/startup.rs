@@ -10,7 +10,7 @@ use super::running_program::{RunningProgram, TICK};
 use crate::programs::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::run::ProgramFailure;
+use longhaul_experiment::program_failure::ProgramFailure;
 
 /// Longest interval between runs of a readiness command.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);

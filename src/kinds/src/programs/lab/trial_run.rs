@@ -12,12 +12,13 @@ use crate::programs::fault::Fault;
 use crate::programs::history::{FaultPeriod, History, HistoryVerdict};
 use crate::programs::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::lab::fault_tables::{CLOCK_STARTS, OperationRow, SampledFaults};
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::plan::{FixedFault, Trial};
+use longhaul_experiment::plan::FixedFault;
+use longhaul_experiment::program_failure::ProgramFailure;
 use longhaul_experiment::result_table::ResultTable;
-use longhaul_experiment::run::ProgramFailure;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 
 /// Caveat of a trial in which a program exited that may do so.

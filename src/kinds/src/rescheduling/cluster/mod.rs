@@ -32,13 +32,13 @@ use super::{InitialPlacement, NodeCapacities, ReschedulingScenario, TimelineEven
 use crate::shared_plan_fields::{delays_only, event_matrix};
 use crate::timeline::timeline;
 use longhaul_experiment::kind_traits::{
-    ReportParameters, Scenario, ScenarioDescription, SimulationResult, TrialClock,
+    RealProcessScenario, ReportParameters, Scenario, ScenarioDescription, SimulationResult, Trial,
+    TrialClock,
 };
-use longhaul_experiment::lab::RealProcessScenario;
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
     LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Strategy, TestbedKind,
-    TestbedLabels, TimelineEntryDocument, Trial,
+    TestbedLabels, TimelineEntryDocument,
 };
 use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit};
 

@@ -24,10 +24,11 @@ use crate::rescheduling::lab::trial_outcome::{ended, outcome_of_requests};
 use crate::rescheduling::request_generator::RequestGenerator;
 use crate::rescheduling::rescheduler::ServiceMove;
 use crate::rescheduling::trial_driver::{HistoryEntry, HistoryEvent};
+use longhaul_experiment::kind_traits::{RealProcessScenario, Trial};
+use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_programs::{TrialPrograms, load_args_to};
-use longhaul_experiment::lab::{InterruptedError, RealProcessScenario};
-use longhaul_experiment::plan::{PlanErrorKind, Trial};
+use longhaul_experiment::plan::PlanErrorKind;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 

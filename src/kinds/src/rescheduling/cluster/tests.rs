@@ -10,9 +10,9 @@ use longhaul_formats::read_bytes;
 
 use super::{ClusterScenario, load_test};
 use crate::rescheduling::metrics::FinishedRequest;
-use longhaul_experiment::lab::RealProcessScenario;
-use longhaul_experiment::plan::Plan;
+use longhaul_experiment::kind_traits::RealProcessScenario;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = "
 apiVersion: longhaul/v1

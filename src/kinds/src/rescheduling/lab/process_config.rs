@@ -13,8 +13,8 @@ use crate::rescheduling::request_generator::RequestGenerator;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::ServiceTime;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::lab::trial_programs::{PROXY, address, proxy_config, service_args};
-use longhaul_experiment::plan::Trial;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_policies::placement::ProblemError;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Probability;
-use longhaul_experiment::plan::Trial;
+use longhaul_experiment::kind_traits::Trial;
 use longhaul_shaping::{Impairment, LossModel};
 use longhaul_sim::{JitterAndLoss, PathRates, SimulatedNetwork};
 

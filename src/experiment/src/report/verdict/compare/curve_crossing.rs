@@ -5,10 +5,10 @@
 
 use std::cmp::Ordering;
 
-use super::ComparisonOperand;
+use super::operand::ComparisonOperand;
 use crate::plan::number_and_unit;
 use crate::report::results::RunResults;
-use crate::report::verdict::{Verdict, VerdictWithEvidence};
+use crate::report::verdict::judgement::{Verdict, VerdictWithEvidence};
 use longhaul_report::number;
 use longhaul_report::statistics::{ConfidenceInterval, DistributionAssumption, IntervalMethod};
 

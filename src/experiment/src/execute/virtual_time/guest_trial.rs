@@ -9,12 +9,13 @@ use std::time::Instant;
 
 use anyhow::Context;
 
-use super::RUN;
-use super::guest_messages::{ANSWER, GuestRequest, GuestResponse};
+use super::guest_messages::{ANSWER, GuestRequest, GuestResponse, RUN};
+use crate::execute::lab_executor::{self, LabExecutor};
+use crate::execute::runner::{ExecuteError, TrialExecutor};
+use crate::lab::KEPT;
 use crate::lab::trial_process::{EVENT_TICK, VERSION_TIMEOUT, version_in};
-use crate::lab::{self, KEPT, LabExecutor};
 use crate::plan::TrialId;
-use crate::run::{ExecuteError, InputDigests, PlanFileCopies, RunDirectory, TrialExecutor};
+use crate::run::{InputDigests, PlanFileCopies, RunDirectory};
 use longhaul_uml::{OUT, WORK, copy_tree};
 
 /// The hidden subcommand that runs [`main`].
@@ -59,7 +60,7 @@ pub fn main(request: &str) -> anyhow::Result<()> {
         },
         Err(error) => {
             // Logs that stay in the working folder would be lost with the guest.
-            let logs = folder.join(lab::WORK).join(KEPT);
+            let logs = folder.join(lab_executor::WORK).join(KEPT);
             directory.adopt_failed(trial.id, &logs)?;
             GuestResponse::Failed(error.to_string().replace(
                 &*logs.to_string_lossy(),

@@ -11,9 +11,9 @@ use nix::time::{ClockId, clock_gettime};
 
 use super::policy_program::with_program;
 use super::runner::{ExecuteError, TrialExecutor, failed};
-use crate::kind_traits::{SimulationResult, TrialClock, TrialClockReading, TrialError};
-use crate::plan::{Plan, Trial};
+use crate::kind_traits::{SimulationResult, Trial, TrialClock, TrialClockReading, TrialError};
 use crate::trial_outcome::TrialOutcome;
+use crate::trials::Plan;
 use longhaul_core::units::Span;
 
 /// Runs trials of every kind in virtual time, and counts their events.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::program_failure::ProgramFailure;
+use crate::program_failure::ProgramFailure;
 use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
 use longhaul_external::{PolicyConnection, ProgramError, ReplyError};
 

@@ -3,10 +3,10 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use super::directory::RunDirectory;
-use super::error::DirectoryError;
-use super::program_failure::ProgramFailure;
-use crate::plan::{Trial, TrialId};
+use crate::kind_traits::Trial;
+use crate::plan::TrialId;
+use crate::program_failure::ProgramFailure;
+use crate::run::{DirectoryError, RunDirectory};
 use crate::trial_outcome::TrialOutcome;
 
 /// Runs one trial on a testbed.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
-use super::trial_files::TrialFiles;
+use crate::lab::trial_files::TrialFiles;
 use crate::run::program_files::needed;
 use longhaul_core::topology::NodeIndex;
 

@@ -14,22 +14,21 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail};
 
-use self::guest_messages::{ANSWER, GuestRequest, GuestResponse};
+use self::guest_messages::{ANSWER, GuestRequest, GuestResponse, RUN};
 pub use self::guest_trial::{COMMAND, main};
-use super::{RealProcessScenario, packet_and_log_recorder};
-use crate::plan::{Plan, Trial, TrialId};
-use crate::run::{
-    ExecuteError, InputDigests, ProgramFailure, RunDirectory, TrialExecutor, failed, write_atomic,
-};
+use super::runner::{ExecuteError, TrialExecutor, failed};
+use crate::kind_traits::{RealProcessScenario, Trial};
+use crate::lab::packet_and_log_recorder;
+use crate::plan::TrialId;
+use crate::program_failure::ProgramFailure;
+use crate::run::{InputDigests, RunDirectory, write_atomic};
 use crate::time_scale::TimeScale;
 use crate::trial_outcome::TrialOutcome;
+use crate::trials::Plan;
 use longhaul_core::random::fnv1a;
 use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
 use longhaul_uml::{FinishedJob, GuestJob, UmlError, UmlMachine, WORK, copy_tree};
-
-/// Name of the run directory inside the guest.
-const RUN: &str = "run";
 
 /// The parts of a run directory that a trial reads.
 const READ: [&str; 5] = [
@@ -235,7 +234,7 @@ impl TrialExecutor for VirtualTimeExecutor<'_> {
             if matches!(error.downcast_ref(), Some(UmlError::Interrupted)) {
                 return ExecuteError::Interrupted;
             }
-            if self.stops_at_failure && !crate::search::is_undecided(&error.to_string()) {
+            if self.stops_at_failure && !crate::failure_reason::is_undecided(&error.to_string()) {
                 self.stop.store(true, Ordering::Relaxed);
             }
             failed(error)

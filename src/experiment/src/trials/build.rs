@@ -8,7 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::kind_traits::{ExperimentKind, Scenario};
+use crate::kind_registry::kind_names;
+use crate::kind_traits::{ExperimentKind, Scenario, SweepPoint};
+use crate::plan::document::{FAULTS, PlanDocument, PlanValueOverrides};
+use crate::plan::error_collector::ErrorCollector;
+use crate::plan::file_reader::PlanFileReader;
+use crate::plan::kind_section::{TopLevelFields, mistakes, parse};
+use crate::plan::topology::{Simulator, topology};
+use crate::plan::{
+    DocumentTree, LocatedPlanError, NodeDraw, NodeDraws, PlanBuildError, PlanErrorKind,
+    ScenarioInput, Strategy, TestbedKind, TestbedOptions, Topology, claim, custom_figure,
+    folder_name, out_of_range, simulation_cross_check, sweep,
+};
 use crate::time_scale::TimeScale;
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::units::Delay;
@@ -16,20 +27,10 @@ use longhaul_core::yaml::{self, Located, MAX_ERRORS, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
 
-use super::document::{FAULTS, PlanDocument, PlanValueOverrides};
-use super::document_tree::DocumentTree;
-use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, out_of_range};
-use super::error_collector::ErrorCollector;
-use super::kind_section::{ScenarioInput, TopLevelFields, listed, mistakes, parse};
-use super::name_validation::folder_name;
-use super::node_draws::{NodeDraw, NodeDraws};
+use super::kind_lookup::listed;
+use super::resolved_plan::Plan;
 use super::strategy::strategy;
-use super::testbed_options::TestbedOptions;
-use super::topology::{PlanFileReader, Simulator, topology};
-use super::{
-    Plan, Strategy, SweepPoint, TestbedKind, Topology, claim, custom_figure,
-    simulation_cross_check, sweep, testbed_checks,
-};
+use super::testbed_checks;
 
 /// The supported version of the plan format.
 const VERSION: &str = "longhaul/v1";
@@ -61,7 +62,8 @@ pub(super) fn plan(
         errors.take(testbed_checks::check_clock(document, testbed, scale));
     }
     let written = text.point(read, &mut errors);
-    let names = text.names(&written);
+    let facts = written.scenario.as_deref().map(Scenario::facts);
+    let names = text.names(&written, facts.as_ref());
     let claims = document
         .claims
         .iter()
@@ -115,7 +117,7 @@ pub(super) fn plan(
         .map(|point| (point.topologies.len() * point.strategies.len()) as u64)
         .sum();
     let trials = trials * u64::from(plan.repetitions);
-    if trials > super::MAX_TRIALS {
+    if trials > crate::plan::MAX_TRIALS {
         return Err((YamlLocation::File, PlanErrorKind::TooMany(trials)).into());
     }
     testbed_checks::check(document, &plan)?;
@@ -151,7 +153,7 @@ impl<'a> ParsedPlan<'a> {
         FileKind::Plan
             .check(bytes)
             .map_err(|error| (error.spot, PlanErrorKind::Form(error.words)))?;
-        let (fields, field_errors) = TopLevelFields::parse(bytes)?;
+        let (fields, field_errors) = TopLevelFields::parse(bytes, &kind_names())?;
         let checked = yaml::check::<PlanDocument>(bytes);
         let syntax_errors = mistakes(checked.complaints);
         let Some(document) = checked.value else {
@@ -345,7 +347,7 @@ impl<'a> ParsedPlan<'a> {
             .map_or(&[][..], |all| &all.value);
         let recorded = errors.take_near(
             YamlLocation::File,
-            super::recorded_topology::changes(documents, read),
+            crate::plan::recorded_topology::changes(documents, read),
         )?;
         let scenario = kind.scenario(&ScenarioInput {
             recorded: &recorded,
@@ -377,7 +379,7 @@ impl<'a> ParsedPlan<'a> {
 
 /// Builds a sweep point from `bytes`, a copy of the plan in which the swept values are filled in.
 /// Adds what it draws to `drawn`.
-pub(super) fn point(
+pub(crate) fn point(
     bytes: &[u8],
     overrides: PlanValueOverrides,
     read: PlanFileReader,
@@ -454,7 +456,7 @@ impl PlanDocument {
 
 fn repetitions(document: &PlanDocument) -> Result<u32, LocatedPlanError> {
     match &document.repetitions {
-        Some(Located { value, spot }) if !(1..=super::MAX_REPETITIONS).contains(value) => {
+        Some(Located { value, spot }) if !(1..=crate::plan::MAX_REPETITIONS).contains(value) => {
             Err(out_of_range(*spot, "repetitions", value, "from 1 to 10000"))
         }
         at => Ok(at.as_ref().map_or(1, |at| at.value)),

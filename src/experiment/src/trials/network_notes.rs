@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Plan, Topology};
+use super::resolved_plan::Plan;
+use crate::plan::Topology;
 
 impl Plan {
     /// Returns the distinct notes on the topologies and timeline matrices of all sweep points.

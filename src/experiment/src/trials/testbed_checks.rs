@@ -3,11 +3,12 @@
 
 use std::fmt::Display;
 
+use crate::kind_traits::SweepPoint;
+use crate::plan::document::PlanDocument;
+use crate::plan::{LocatedPlanError, PlanBuildError, PlanErrorKind, TestbedKind, both};
 use crate::time_scale::TimeScale;
 
-use super::document::PlanDocument;
-use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, both};
-use super::{Plan, SweepPoint, TestbedKind};
+use super::resolved_plan::Plan;
 use longhaul_core::yaml::YamlLocation;
 
 /// Rejects `timeScale` and `crossCheck` in a simulation.

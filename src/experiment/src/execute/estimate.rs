@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::RealProcessScenario;
-use super::testbed_setup::{PROBE_INTERVAL, PROBES};
-use crate::plan::{Plan, Trial};
+use crate::kind_traits::{RealProcessScenario, Trial};
+use crate::lab::testbed_setup::{PROBE_INTERVAL, PROBES};
+use crate::trials::Plan;
 use longhaul_core::units::Span;
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::verification::BASE_PROBES;

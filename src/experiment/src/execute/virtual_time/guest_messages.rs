@@ -94,3 +94,6 @@ impl From<TransferredOutcome> for TrialOutcome {
         }
     }
 }
+
+/// Name of the run directory inside the guest.
+pub(super) const RUN: &str = "run";

@@ -1,20 +1,26 @@
 //! Collects the names that claims and figures may refer to.
 
 use super::{ParsedPlan, SweepPointParts, check_unique};
-use crate::kind_traits::Scenario;
+use crate::kind_traits::{ReportParameters, Scenario};
+use crate::plan::Strategy;
 use crate::plan::claim_bounds::SweepAxis;
-use crate::plan::{Strategy, claim};
+use crate::plan::known_names::ReferenceableNames;
 
 impl ParsedPlan<'_> {
     /// Returns the names that claims may refer to, taken from the valid parts of the plan.
-    pub(super) fn names<'b>(&'b self, parts: &'b SweepPointParts) -> claim::ReferenceableNames<'b> {
+    pub(super) fn names<'b>(
+        &'b self,
+        parts: &'b SweepPointParts,
+        facts: Option<&'b ReportParameters>,
+    ) -> ReferenceableNames<'b> {
         let scenario = parts.scenario.as_deref();
         let metrics = scenario.map(Scenario::metrics);
-        claim::ReferenceableNames {
+        ReferenceableNames {
             metrics: metrics.or_else(|| parts.kind?.metrics()),
             strategies: self.strategy_names(&parts.strategies),
             topologies: self.topology_names(),
-            facts: scenario.map(Scenario::facts),
+            has_scenario: facts.is_some(),
+            by_request: facts.and_then(|facts| facts.report().by_request()),
             varied: self.document.sweep.iter().map(SweepAxis::new).collect(),
         }
     }

@@ -1,9 +1,8 @@
 //! Builds a plan's strategies: a policy with parameters, or an external program.
 
-use super::Strategy;
-use super::document::StrategyDocument;
-use super::error::{LocatedPlanError, PlanErrorKind};
-use crate::kind_traits::{ExperimentKind, PolicyDescriptor};
+use crate::kind_traits::ExperimentKind;
+use crate::plan::document::StrategyDocument;
+use crate::plan::{LocatedPlanError, PlanErrorKind, PolicyDescriptor, Strategy};
 use longhaul_core::units::Probability;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_policies::parameters::{self, Given, Parameters};

@@ -7,13 +7,14 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::custom_figure::CustomFigure;
-use super::document::{PlanDocument, SweepAxisDocument};
-use super::document_tree::DocumentTree;
-use super::kind_section::parse;
-use super::value_conversion::plain_text;
-use super::value_override::applied;
-use super::{Claim, NodeDraws, Plan, PlanOverride, TrialId, infinite_bounds, sweep};
+use super::resolved_plan::Plan;
+use crate::plan::document::{PlanDocument, SweepAxisDocument};
+use crate::plan::kind_section::parse;
+use crate::plan::value_override::applied;
+use crate::plan::{
+    Claim, CustomFigure, DocumentTree, NodeDraws, PlanOverride, TrialId, infinite_bounds,
+    plain_text, sweep,
+};
 use longhaul_core::random::fnv1a;
 
 /// The fields of a plan that do not change what a trial does.

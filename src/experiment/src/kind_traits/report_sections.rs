@@ -1,0 +1,247 @@
+//! The part that a kind of experiment has in a report: [`KindReportSections`], and the
+//! [`FigureInput`] from which it draws its figures.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::{Map, Value};
+
+use super::trial_results::{TrialRecord, TrialTables, cells};
+use crate::metric_validity::MetricValidity;
+use crate::plural::counted;
+use crate::result_table::ResultTable;
+use crate::trial_outcome::PerRequestMetrics;
+use longhaul_matrix::DelayMatrix;
+use longhaul_report::page::Block;
+use longhaul_report::plot::{Line, LinePoint};
+use longhaul_report::statistics::TrialValues;
+
+#[derive(Debug, Clone, Copy)]
+pub struct FigureInput<'a> {
+    /// The plan as written.
+    pub point: &'a PointDescription,
+    pub trials: &'a [TrialTables],
+    /// The delay matrix of the plan's first topology.
+    pub matrix: &'a DelayMatrix,
+    /// The sample behind the confidence intervals, as in `3 topologies × 5 repetitions`.
+    pub over: &'a str,
+    /// The run, whose claims select the intervals of means.
+    pub(crate) results: Option<&'a dyn IntervalSelector>,
+}
+
+/// Selects the confidence intervals of figures, so that they agree with the verdicts.
+pub(crate) trait IntervalSelector: Debug + Sync {
+    /// Gives a strategy's values in the plan as written the interval that verdicts use.
+    fn with_interval(&self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues;
+}
+
+impl<'a> FigureInput<'a> {
+    pub fn trials_for(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
+        self.trials
+            .iter()
+            .filter(move |trial| trial.record.strategy == strategy)
+    }
+
+    /// Returns a strategy's trials on one topology.
+    pub fn on(self, topology: usize, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
+        self.trials_for(strategy)
+            .filter(move |trial| trial.record.topology == topology)
+    }
+
+    pub fn on_first(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
+        self.on(0, strategy)
+    }
+
+    /// Returns the index and name of each strategy.
+    pub fn strategies(self) -> impl Iterator<Item = (usize, &'a str)> {
+        self.point
+            .strategies
+            .iter()
+            .enumerate()
+            .map(|(number, strategy)| (number, strategy.name.as_str()))
+    }
+
+    /// Returns one line per strategy.
+    pub fn lines(self, points: impl Fn(usize) -> Vec<LinePoint>) -> Vec<Line> {
+        self.strategies()
+            .map(|(category, name)| Line {
+                name: name.to_owned(),
+                category,
+                points: points(category),
+            })
+            .collect()
+    }
+
+    /// Returns a metric's values in all trials of a strategy.
+    pub fn cells(self, strategy: usize, metric: &str) -> TrialValues {
+        let cells = cells(self.trials_for(strategy).map(|trial| &trial.record), metric);
+        self.with_method(cells, strategy, metric)
+    }
+
+    /// Gives the values of a metric the interval that verdicts use.
+    pub fn with_method(self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues {
+        match self.results {
+            Some(results) => results.with_interval(cells, strategy, metric),
+            None => cells,
+        }
+    }
+
+    pub fn subtitle(self) -> Vec<String> {
+        self.subtitle_for(0)
+    }
+
+    /// Returns subtitle lines for a topology, such as "scenario-1" and "5 repetitions".
+    pub fn subtitle_for(self, topology: usize) -> Vec<String> {
+        let name = self.point.topologies.get(topology);
+        // If only some strategies were run, the first strategy may have no trials.
+        let counts =
+            (0..self.point.strategies.len()).map(|strategy| self.on(topology, strategy).count());
+        vec![
+            name.map_or_else(String::new, |topology| topology.name.clone()),
+            counted(counts.max().unwrap_or(0), "repetition"),
+        ]
+    }
+}
+
+/// The kind-specific parts of a report.
+pub trait KindReportSections: Debug + Send + Sync {
+    /// Returns the headline metrics, which get their own figures and sweep plots.
+    fn headlines(&self) -> Vec<&str>;
+
+    /// Returns this kind's figures for the plan as written, ignoring any sweep.
+    fn figures(&self, given: &FigureInput) -> Vec<Block>;
+
+    /// Returns a phrase for what the strategies of one topology and repetition have in common, such
+    /// as "solve the same problem".
+    fn shared(&self) -> &'static str;
+
+    /// Returns a caveat about simulations of this kind that replaces the default one.
+    fn caveat(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the conditions under which a metric's value means something.
+    fn validity(&self, _metric: &str) -> MetricValidity {
+        MetricValidity::ALWAYS
+    }
+
+    /// Returns the metrics per request kind, if trials have them.
+    fn by_request(&self) -> Option<PerRequestMetrics<'_>> {
+        None
+    }
+
+    /// Reads a metric of one request kind from the table that [`PerRequestMetrics`] names.
+    fn of_request(&self, _table: &ResultTable, _metric: &str, _request: &str) -> Option<f64> {
+        None
+    }
+
+    /// Adds the metrics that are computed across all trials.
+    fn compare(&self, _records: &mut [TrialRecord]) {}
+}
+
+/// Scenario parameters for the report, serialized as an object with one field named after the kind.
+#[derive(Debug, Clone)]
+pub struct ReportParameters {
+    kind: &'static str,
+    written: Value,
+    shown: Arc<dyn KindReportSections>,
+}
+
+impl ReportParameters {
+    /// Wraps the report parameters of a scenario of the given kind.
+    pub fn from_report(
+        kind: &'static str,
+        facts: impl KindReportSections + Serialize + 'static,
+    ) -> Self {
+        // Facts hold only numbers, strings and lists, so this cannot fail.
+        let written = serde_json::to_value(&facts).unwrap_or_default();
+        Self {
+            kind,
+            written,
+            shown: Arc::new(facts),
+        }
+    }
+
+    /// Deserializes the stored report parameters of a scenario of the given kind.
+    pub fn read<T: KindReportSections + Serialize + DeserializeOwned + 'static>(
+        kind: &'static str,
+        written: Value,
+    ) -> serde_json::Result<Self> {
+        Ok(Self::from_report(
+            kind,
+            longhaul_core::json::from_value::<T>(written)?,
+        ))
+    }
+
+    pub fn report(&self) -> &dyn KindReportSections {
+        &*self.shown
+    }
+}
+
+impl PartialEq for ReportParameters {
+    fn eq(&self, other: &Self) -> bool {
+        (self.kind, &self.written) == (other.kind, &other.written)
+    }
+}
+
+impl Serialize for ReportParameters {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(1))?;
+        map.serialize_entry(self.kind, &self.written)?;
+        map.end()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PointDescription {
+    pub varied: Vec<(String, String)>,
+    pub topologies: Vec<TopologyDescription>,
+    /// Delay matrices that the timeline applies during a trial. They are listed only for the plan
+    /// as written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<TopologyDescription>,
+    pub strategies: Vec<StrategyDescription>,
+    /// Human-readable description of the scenario, as name-value pairs.
+    pub setting: Vec<(String, String)>,
+    pub facts: ReportParameters,
+}
+
+impl PointDescription {
+    /// Returns the index of the strategy called `name`.
+    pub(crate) fn strategy(&self, name: &str) -> Option<usize> {
+        self.strategies
+            .iter()
+            .position(|strategy| strategy.name == name)
+    }
+
+    /// Returns the index of the topology called `name`.
+    pub(crate) fn topology(&self, name: &str) -> Option<usize> {
+        self.topologies
+            .iter()
+            .position(|topology| topology.name == name)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopologyDescription {
+    pub name: String,
+    pub nodes: usize,
+    /// Path of the topology's delay matrix in the run directory.
+    pub file: String,
+    /// Impairments other than delay, as text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beyond: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StrategyDescription {
+    pub name: String,
+    pub policy: String,
+    pub parameters: Map<String, Value>,
+    /// Command line of the external program, if the strategy uses one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<Vec<String>>,
+}

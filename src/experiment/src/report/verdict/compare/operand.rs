@@ -1,0 +1,39 @@
+//! [`ComparisonOperand`]: one side of a comparison.
+
+use crate::report::results::{MissingValues, RunResults};
+use crate::report::trial_counts::TrialCounts;
+use longhaul_report::statistics::TrialValues;
+
+/// One side of a comparison: a metric's values for a strategy at a sweep point, on one topology or
+/// on all.
+#[derive(Default)]
+pub(super) struct ComparisonOperand {
+    pub(super) name: String,
+    pub(super) counts: TrialCounts,
+    pub(super) cells: TrialValues,
+    /// Trials whose value is absent for a reason such as saturation.
+    pub(super) absent: Option<MissingValues>,
+}
+
+impl ComparisonOperand {
+    pub(super) fn new(
+        results: &RunResults,
+        number: usize,
+        metric: &str,
+        strategy: &str,
+        topology: Option<&str>,
+    ) -> Self {
+        let point = &results.description.points[number];
+        let Some(strategy) = point.strategy(strategy) else {
+            return Self::default();
+        };
+        let topology = topology.and_then(|name| point.topology(name));
+        let cells = results.cells(number, strategy, metric);
+        Self {
+            name: point.strategies[strategy].name.clone(),
+            counts: results.counts(number, strategy, metric, topology),
+            cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
+            absent: results.absent(number, strategy, metric, topology),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Loads a [`Plan`] from its text and its overrides.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::build;
+use super::resolved_plan::Plan;
+use crate::folder_listing;
+use crate::plan::document::{self, PlanValueOverrides};
+use crate::plan::error_collector::ErrorCollector;
+use crate::plan::file_reader::PlanFileReader;
+use crate::plan::kind_section::parse;
+use crate::plan::value_override::{applied, as_overrides};
+use crate::plan::{
+    DocumentTree, DrawDefault, PlanBuildError, PlanError, PlanErrorKind, PlanOverride,
+};
+use longhaul_core::yaml::YamlLocation;
+use longhaul_formats::ReadError;
+
+impl Plan {
+    /// Reads and validates a plan. `read` returns a file's bytes; paths in the plan are relative to
+    /// its folder.
+    pub fn load(
+        path: &Path,
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, PlanError> {
+        Self::load_with(path, &[], read)
+    }
+
+    /// Reads and validates a plan with `settings` applied.
+    pub fn load_with(
+        path: &Path,
+        settings: &[PlanOverride],
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, PlanError> {
+        Self::load_drawing(DrawDefault::default(), path, settings, read)
+    }
+
+    /// Like [`Self::load_with`], with the draws of a run that is resumed or repeated.
+    pub fn load_drawing(
+        default: DrawDefault,
+        path: &Path,
+        settings: &[PlanOverride],
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, PlanError> {
+        let bytes = read(path)?;
+        let folder = path.parent().unwrap_or(Path::new(""));
+        let files = RefCell::new(BTreeMap::new());
+        let read = |file: &Path| {
+            let path = folder.join(file);
+            let bytes = read(&path).or_else(|error| folder_listing::read(&path).ok_or(error))?;
+            let mut files = files.borrow_mut();
+            files
+                .entry(file.to_path_buf())
+                .or_insert_with(|| bytes.clone());
+            Ok(bytes)
+        };
+        let base = document::PlanValueOverrides {
+            draws: default,
+            ..Default::default()
+        };
+        let plan = if settings.is_empty() {
+            build::plan(&bytes, base, &read)
+        } else {
+            build_with(&bytes, settings, base, &read)
+        };
+        let plan = plan.map_err(|error| error.in_file(path))?;
+        Ok(Self {
+            folder: folder.to_path_buf(),
+            files: files.into_inner(),
+            ..plan
+        })
+    }
+}
+
+/// Builds and validates a plan with `settings` applied.
+fn build_with(
+    bytes: &[u8],
+    settings: &[PlanOverride],
+    base: PlanValueOverrides,
+    read: PlanFileReader,
+) -> Result<Plan, PlanBuildError> {
+    let tree: DocumentTree = parse(bytes)?;
+    let text = applied(&tree, settings).map_err(|problem| (YamlLocation::File, problem))?;
+    let plan = match as_overrides(settings, base) {
+        Some(overrides) => build::plan(bytes, overrides, read),
+        None => build::plan(text.as_bytes(), base, read),
+    };
+    let plan = plan.map_err(|error| locate(error, bytes, read, settings))?;
+    Ok(Plan {
+        text: String::from_utf8_lossy(bytes).into_owned(),
+        settings: settings.iter().map(PlanOverride::words).collect(),
+        ..plan
+    })
+}
+
+/// Attributes each error to the plan or to the settings. Errors that the original plan also has
+/// keep their source location.
+fn locate(
+    error: PlanBuildError,
+    bytes: &[u8],
+    read: PlanFileReader,
+    settings: &[PlanOverride],
+) -> PlanBuildError {
+    let mut base_errors = build::plan(bytes, PlanValueOverrides::default(), read)
+        .err()
+        .map(PlanBuildError::each)
+        .unwrap_or_default();
+    let mut found = ErrorCollector::default();
+    for error in error.each() {
+        if let Some(index) = base_errors.iter().position(|base| base.is_same(&error)) {
+            found.add(base_errors.swap_remove(index));
+        } else {
+            let values: Vec<_> = settings.iter().map(PlanOverride::words).collect();
+            found.at_point(YamlLocation::File, &values, error);
+        }
+    }
+    found
+        .finish()
+        .err()
+        .unwrap_or_else(|| (YamlLocation::File, PlanErrorKind::Incomplete).into())
+}

@@ -1,0 +1,55 @@
+//! [`Plan`]: a validated plan with the scenario of each sweep point.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use crate::kind_traits::SweepPoint;
+use crate::plan::{Claim, CrossCheckBound, CustomFigure, NodeDraws, TestbedKind, TestbedOptions};
+use crate::time_scale::TimeScale;
+
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Plan {
+    pub name: String,
+    pub question: String,
+    pub testbed: TestbedKind,
+    pub seed: u64,
+    /// Number of repetitions of each strategy on each topology, each with different random numbers.
+    pub repetitions: u32,
+    /// The only trial that runs, unless the command line selects others.
+    pub trial: Option<String>,
+    /// True if each repetition draws its own nodes for `between: random`.
+    pub(crate) redraws: bool,
+    /// `None` with [`DrawDefault::Once`].
+    pub(crate) draws: Option<NodeDraws>,
+    /// The text of each sweep point, if trials draw their own nodes for `between: random`.
+    pub(crate) point_texts: Vec<Vec<u8>>,
+    /// True if trials draw faults.
+    pub has_faults: bool,
+    /// Plan seconds per testbed second, for testbeds that have their own clock.
+    pub time_scale: TimeScale,
+    /// Points of the sweep; the first is the plan as written.
+    pub points: Vec<SweepPoint>,
+    /// The testbed's options at each point.
+    pub options: Vec<TestbedOptions>,
+    pub claims: Vec<Claim>,
+    pub(crate) figures: Vec<CustomFigure>,
+    /// Maximum deviations of lab results from simulation. If there are any, trials are also
+    /// simulated.
+    pub cross_check: Vec<CrossCheckBound>,
+    /// The folder that contains the plan.
+    pub folder: PathBuf,
+    /// The contents of the files that the plan refers to, keyed by path.
+    pub files: BTreeMap<PathBuf, Vec<u8>>,
+    /// The plan's original text, which is stored in the run directory.
+    pub text: String,
+    /// Plan values that this run overrides, as `(path, value)` pairs.
+    pub settings: Vec<(String, String)>,
+}
+
+impl Plan {
+    /// Returns `true` if each repetition has its own [layout](Trial::layout).
+    pub(crate) fn redraws_layout(&self) -> bool {
+        self.draws.as_ref().is_some_and(|draws| draws.redraw)
+    }
+}
