@@ -1,5 +1,6 @@
 //! Checks the sources against the project's coding rules, and tests each rule on sample sources.
 
+mod layers;
 mod released;
 mod rules;
 mod source;
@@ -22,7 +23,8 @@ const RULES: [Rule; 4] = [
     rules::skips,
     rules::unfinished,
 ];
-const PRODUCT_RULES: [Rule; 4] = [
+const PRODUCT_RULES: [Rule; 5] = [
+    layers::experiment_layers,
     released::compat_imports,
     released::named_exports,
     rules::file_length,
@@ -204,4 +206,23 @@ fn facade_exports_items_by_name() {
         "pub use longhaul_shaping::{Key, diff};",
         &[],
     );
+}
+
+#[test]
+fn experiment_imports_only_earlier_layers() {
+    let rule = layers::experiment_layers;
+    let path = "src/experiment/src/run/a.rs";
+    assert_findings(rule, path, "use crate::plan::A; use super::b::B;", &[]);
+    let expected = format!("{path}:1: `report` is not a layer before `run`; move the item");
+    for text in [
+        "use crate::{plan::A, report::B};",
+        "pub use super::super::report::B;",
+        "fn f() { crate::report::make(); }",
+    ] {
+        assert_findings(rule, path, text, &[&expected]);
+        assert_findings(rule, "src/kinds/src/run/a.rs", text, &[]);
+    }
+    let path = "src/experiment/src/tea.rs";
+    let expected = format!("{path}:1: add `tea` to the list in tests/tidy/layers.rs");
+    assert_findings(rule, path, "", &[&expected]);
 }

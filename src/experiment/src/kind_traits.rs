@@ -21,9 +21,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::plan::{PlanBuildError, ScenarioInput};
-use super::trial_outcome::MetricSpec;
-use crate::plan::PolicyDescriptor;
+use crate::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput};
+use crate::trial_outcome::MetricSpec;
 
 /// A kind of experiment.
 pub trait ExperimentKind: Sync {

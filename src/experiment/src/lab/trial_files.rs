@@ -47,7 +47,7 @@ pub struct FileServerConnection {
 
 impl TrialFiles {
     /// Uses the local `folder`, or starts one file server per node if `servers` is given.
-    pub(super) fn new(
+    pub(crate) fn new(
         folder: PathBuf,
         servers: Option<Vec<(Command, Option<&'static str>)>>,
     ) -> anyhow::Result<Self> {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::limits::{MAX_POINTS, MAX_TRIALS};
 use longhaul_application::GraphError;
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::topology::NodeName;
@@ -306,9 +307,9 @@ pub enum PlanErrorKind {
     },
     #[error("{0}")]
     PointFile(String),
-    #[error("the plan asks for {0} trials; at most {most} can be run", most = super::limits::MAX_TRIALS)]
+    #[error("the plan asks for {0} trials; at most {most} can be run", most = MAX_TRIALS)]
     TooMany(u64),
-    #[error("the sweep has {0} points; at most {most} can be run", most = super::limits::MAX_POINTS)]
+    #[error("the sweep has {0} points; at most {most} can be run", most = MAX_POINTS)]
     TooManyPoints(u64),
     #[error("`{}` cannot be used as a label in a figure; use at most 100 characters and no control characters", excerpt(.0))]
     Label(String),

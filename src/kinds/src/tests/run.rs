@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use longhaul_experiment::execute::{RunSummary, SimulationExecutor, run};
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::run::*;
 use longhaul_experiment::trials::Plan;
