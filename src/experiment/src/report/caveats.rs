@@ -78,9 +78,15 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
             "{done} of {planned} trials have passed, and {failed} have not; all numbers are based on those that passed"
         ));
     }
-    // The plan of a shrunk trial selects only that one.
-    let is_single_failure =
-        done == 1 && results.final_failures().iter().any(|id| id.repetition > 0);
+    // The plan of a shrunk failure selects only that trial. If the command line has asked for
+    // others too, more than the failed one are left.
+    let selected = results.conditions.selected_trial.as_ref();
+    let is_single_failure = done == 1
+        && results.conditions.left.is_none_or(|left| left <= 1)
+        && results
+            .final_failures()
+            .iter()
+            .any(|id| Some(&id.to_string()) == selected);
     (done < planned && !is_whole_part && !is_single_failure).then(|| {
         format!("{done} of {planned} trials have finished; all numbers are based on those")
     })

@@ -167,6 +167,9 @@ fn results<'a>(
     conditions
         .failed
         .retain(|id| directory.has_failed(directory.outline().original(*id)));
+    if conditions.failed.len() == 1 {
+        conditions.selected_trial = directory.selected_trial(description);
+    }
     Ok(RunResults {
         description,
         records,

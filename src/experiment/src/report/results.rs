@@ -17,6 +17,9 @@ use longhaul_report::statistics::{IntervalMethod, TrialValues, interval_words};
 use super::bimodal_detection::modes;
 
 /// The results of a possibly unfinished run.
+///
+/// The description must have at least one point, and `records` must stay sorted, because the trials
+/// of a point are found by binary search.
 #[derive(Debug, Clone)]
 pub struct RunResults<'a> {
     pub description: &'a RunDescription,
@@ -33,6 +36,8 @@ pub struct RunResults<'a> {
 pub struct RunMetadata {
     /// Number of requested trials that are missing.
     pub(super) left: Option<u64>,
+    /// The only trial that the plan asks for. It is read only if exactly one trial has failed.
+    pub(super) selected_trial: Option<String>,
     /// A caveat if computing times were measured on a busy machine.
     pub(super) busy: Option<String>,
     pub(super) outline: CampaignMetadata,
@@ -55,6 +60,7 @@ impl RunMetadata {
     ) -> Self {
         Self {
             left: record.and_then(|record| record["left"].as_u64()),
+            selected_trial: None,
             busy: record.filter(|_| is_timed).and_then(busy),
             outline,
             failed: Vec::new(),

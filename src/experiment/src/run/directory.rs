@@ -24,13 +24,23 @@ use super::file_operations::{file_error, read, read_json, write_atomic};
 use super::layout::{CONVERSATION, FAILED, OUTLINE, SIMULATED, TRIALS};
 use super::trial_record::{self, CLOCK, program_hash, versions};
 use crate::kind_traits::{Trial, TrialRecord};
+use crate::plan::document::PlanDocument;
 use crate::plan::{DrawDefault, PlanOverride, TrialId};
 use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
 use crate::trials::CampaignMetadata;
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::yaml;
 
+/// A handle to the files of a run.
+///
+/// The files are the state, so that a run survives the end of its process at any moment. Results
+/// are written atomically, and the file that marks them as complete comes last: `plan.json` for the
+/// run, and `trial.json` for a trial. Threads may store different trials at the same time.
+///
+/// The handle caches `campaign.json`, and a clone does not see later changes to it. It takes no
+/// lock; a command that adds trials holds a `RunLock`.
 #[derive(Debug, Clone)]
 pub struct RunDirectory {
     pub(super) path: PathBuf,
@@ -90,6 +100,19 @@ impl RunDirectory {
             .iter()
             .map(PlanOverride::from_words)
             .collect())
+    }
+
+    /// Returns the field `trial` of the stored plan, or the value that has overridden it.
+    pub(crate) fn selected_trial(&self, description: &RunDescription) -> Option<String> {
+        if let Some((_, id)) = description
+            .settings
+            .iter()
+            .rfind(|(path, _)| path == "trial")
+        {
+            return Some(id.clone());
+        }
+        let document: PlanDocument = yaml::parse(self.text("plan.yaml").ok()?.as_bytes()).ok()?;
+        Some(document.trial?.value)
     }
 
     /// Returns the [`DrawDefault`] of the run in `path`, or the default if `path` has no run.

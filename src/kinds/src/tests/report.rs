@@ -357,6 +357,39 @@ fn unfinished_run_reports_progress() {
     }
 }
 
+/// With several workers, a later repetition can fail before the first one has finished.
+#[test]
+fn single_failure_finishes_a_run_only_if_the_plan_selects_it() {
+    const PLAN: &str = "\
+apiVersion: longhaul/v1
+name: store
+question: Does it survive?
+testbed: virtual
+repetitions: 3
+topologies: [{uniform: {nodes: 2, delay: 1ms}}]
+strategies: [{name: default}]
+programs: {duration: 1s, load: [{on: n1, run: sleep 1}]}
+";
+    for (selection, repetition, is_finished) in [
+        ("", 1, false),
+        ("trial: p0-t0-r1-s0", 1, true),
+        ("trial: p0-t0-r0-s0", 0, true),
+        ("trial: p0-t0-r2-s0", 1, false),
+    ] {
+        let folder = tempfile::tempdir().expect("a folder");
+        run_plan(&format!("{PLAN}{selection}\n"), 0, folder.path());
+        let failed = folder.path().join(format!("failed/p0-t0-r{repetition}-s0"));
+        fs::create_dir_all(&failed).expect("created");
+        fs::write(failed.join("failure.txt"), "the load failed\n").expect("written");
+        let page = compose(folder.path()).2;
+        assert_eq!(
+            page.contains("Unfinished: 1 of 3"),
+            !is_finished,
+            "`{selection}`"
+        );
+    }
+}
+
 #[test]
 fn report_notes_run_shorter_than_window() {
     let folder = tempfile::tempdir().expect("a folder");
