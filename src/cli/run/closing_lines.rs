@@ -1,7 +1,6 @@
 //! Prints how a run has ended.
 
 use std::io::Write;
-use std::path::Path;
 use std::process::ExitCode;
 
 use super::RunArgs;
@@ -11,16 +10,18 @@ use longhaul_experiment::execute::{FailedTrial, RunSummary};
 use longhaul_experiment::failure_reason::is_undecided;
 use longhaul_experiment::plan::TestbedKind;
 use longhaul_experiment::run::RunDirectory;
-use longhaul_experiment::trials::Plan;
+use longhaul_experiment::session::RunSession;
 
 /// Prints the number of trials and what to do next, and returns the exit code.
 pub(super) fn finish(
     ended: &RunSummary,
-    folder: &Path,
     args: &RunArgs,
-    plan: &Plan,
+    session: &RunSession,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
+    let plan = session.plan();
+    let folder = session.folder();
+    let options = session.options();
     let is_virtual = plan.testbed == TestbedKind::Virtual;
     // In virtual time a failure is a result, which another attempt would only repeat.
     let failures = if is_virtual { ended.failed.len() } else { 0 };
@@ -48,7 +49,7 @@ pub(super) fn finish(
             "failure"
         };
         let copy = quoted(&folder.join("plan.yaml").to_string_lossy());
-        let record = if args.recording() == RecordingMode::None {
+        let record = if options.recording() == RecordingMode::None {
             ""
         } else {
             " --record"
@@ -77,7 +78,13 @@ pub(super) fn finish(
                 .map(|name| format!(" --only {}", quoted(name))),
         )
         .chain(args.workers.map(|count| format!(" --workers {count}")))
-        .chain(args.trial.iter().map(|id| format!(" --trial {id}")))
+        .chain(
+            options
+                .selection
+                .trial
+                .iter()
+                .map(|id| format!(" --trial {id}")),
+        )
         .chain(args.shard.map(|shard| format!(" --shard {shard}")))
         .chain(
             args.until_decided
@@ -127,5 +134,18 @@ pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
             first.why,
             folder.display()
         );
+    }
+}
+
+/// Prints whether the run matches its original, if it is a repeat.
+pub(super) fn print_match(session: &RunSession, out: &mut dyn Write) -> std::io::Result<()> {
+    match session.compare_with_original() {
+        Ok(None) => Ok(()),
+        Ok(Some(repeat)) => write!(out, "{repeat}"),
+        // A damaged original does not invalidate the repeat.
+        Err(error) => writeln!(
+            out,
+            "cannot compare this run with the original run: {error}"
+        ),
     }
 }

@@ -1,94 +1,53 @@
-//! Replays and shrinks the failures that a search has found, and prints the results.
+//! Prints the results of replaying and shrinking the failures that a search has found.
 
 use std::io::Write;
-use std::sync::atomic::AtomicBool;
 
-use super::environment::RunEnvironment;
-use super::{RunArgs, local_trials};
 use crate::cli::progress::Progress;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::FailedTrial;
-use longhaul_experiment::failure_reason::{is_undecided, reason};
-use longhaul_experiment::lab::InterruptedError;
+use longhaul_experiment::failure_reason::reason;
 use longhaul_experiment::run::RunDirectory;
-use longhaul_experiment::search::{
-    FailureInvestigation, ReplayOutcome, ShrinkOutcome, ShrunkTrial,
-};
-use longhaul_experiment::trials::Plan;
-
-/// Maximum number of failures that one search examines.
-const MAX_EXAMINED: usize = 3;
+use longhaul_experiment::search::{ReplayOutcome, ShrinkOutcome, ShrunkTrial};
+use longhaul_experiment::session::{FailureFindings, RunSession};
 
 /// Examines the first failure of each strategy and reason.
 pub(super) fn examine(
-    args: &RunArgs,
-    (plan, setup, directory): (&Plan, &RunEnvironment, &RunDirectory),
+    session: &RunSession,
+    directory: &RunDirectory,
     failed: &[FailedTrial],
-    stop: &AtomicBool,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let (Some(guest), Some(machine)) = (&setup.platform.guest, &setup.machine) else {
-        return Ok(());
-    };
-    let limit = if args.until_failure { 1 } else { MAX_EXAMINED };
-    for trial in distinct(failed).into_iter().take(limit) {
+    for trial in session.begin_examination(failed) {
         out.flush()?;
         let progress = Progress::new();
-        let search = FailureInvestigation {
-            plan,
-            directory,
-            guest,
-            machine,
-            version: env!("LONGHAUL_VERSION"),
-            workers: local_trials::workers(args, false),
-            stop,
-            steps: &|step| progress.set_step(step),
-        };
-        let found = findings(&search, trial, !args.no_shrink);
+        let found = session.examine(directory, trial, &|step| progress.set_step(step));
         progress.finish();
-        let lines = match found {
-            Err(error) if error.is::<InterruptedError>() => return Ok(()),
-            found => found?,
+        let Some(found) = found? else {
+            return Ok(());
         };
         let reason = reason(&trial.why);
         let strategy = OneLine(&trial.strategy);
         writeln!(out, "\n{} ({strategy}): {}", trial.id, OneLine(reason))?;
-        for line in lines {
+        for line in finding_lines(&found) {
             writeln!(out, "  {line}")?;
         }
     }
     Ok(())
 }
 
-fn distinct(failed: &[FailedTrial]) -> Vec<&FailedTrial> {
-    let mut seen = std::collections::BTreeSet::new();
-    failed
-        .iter()
-        .filter(|trial| !is_undecided(&trial.why))
-        .filter(|trial| seen.insert((&trial.strategy, reason(&trial.why))))
-        .collect()
-}
-
-fn findings(
-    search: &FailureInvestigation,
-    trial: &FailedTrial,
-    shrinks: bool,
-) -> anyhow::Result<Vec<String>> {
-    let replay = search.replay(trial)?;
-    let mut lines = vec![replay_line(replay).to_owned()];
-    if shrinks && replay != ReplayOutcome::Different {
-        match search.shrink(trial)? {
-            ShrinkOutcome::NoFaults => {}
-            ShrinkOutcome::Lost => {
-                let line = "cannot shrink the faults: the trial no longer fails when its \
-                            random faults are replayed as fixed events";
-                lines.push(line.to_owned());
-            }
-            ShrinkOutcome::Shrunk(shrunk) => lines.extend(shrunk_lines(&shrunk)),
+fn finding_lines(found: &FailureFindings) -> Vec<String> {
+    let mut lines = vec![replay_line(found.replay).to_owned()];
+    match &found.shrink {
+        None | Some(ShrinkOutcome::NoFaults) => {}
+        Some(ShrinkOutcome::Lost) => {
+            let line = "cannot shrink the faults: the trial no longer fails when its random \
+                        faults are replayed as fixed events";
+            lines.push(line.to_owned());
         }
+        Some(ShrinkOutcome::Shrunk(shrunk)) => lines.extend(shrunk_lines(shrunk)),
     }
-    Ok(lines)
+    lines
 }
 
 fn replay_line(replay: ReplayOutcome) -> &'static str {

@@ -2,39 +2,36 @@
 
 mod closing_lines;
 mod cluster_job;
-mod environment;
 mod failure_search;
-mod load_plan;
-mod local_trials;
-mod trial_selection;
+mod progress_lines;
+mod resources;
 
-use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::SystemTime;
+use std::sync::atomic::Ordering;
 
-use anyhow::ensure;
+use anyhow::anyhow;
 use clap::Args;
 use nix::sys::signal::Signal;
 
-use self::closing_lines::{finish, print_failures};
-use self::cluster_job::JobArgs;
-use self::environment::RunEnvironment;
+use self::closing_lines::{finish, print_failures, print_match};
+use self::cluster_job::{JobArgs, attach_command};
+use self::progress_lines::ProgressPrinter;
 use super::plan::PlanOverrideArgs;
 use super::shell_completion;
 use super::signal_queue::SignalQueue;
 use super::testbed_selection::RemoteTestbedArgs;
 use super::virtual_time::VirtualTimeArgs;
 use longhaul_core::shell_quoting::quoted;
-use longhaul_core::storage::output_directory;
-use longhaul_experiment::campaign::{self, Shard};
-use longhaul_experiment::execute::virtual_time::RecordingMode;
-use longhaul_experiment::execute::{self, RunSummary};
+use longhaul_experiment::campaign::Shard;
+use longhaul_experiment::execute;
 use longhaul_experiment::report;
-use longhaul_experiment::run::{RunDescription, RunDirectory, RunLock};
+use longhaul_experiment::run::RunDirectory;
+use longhaul_experiment::session::{
+    PreparedRun, RunOptions, RunPassOutcome, RunSession, SessionError, TrialSelection,
+};
 use longhaul_experiment::trials::Plan;
 use longhaul_report::plot::PageFormat;
 
@@ -122,16 +119,27 @@ pub(super) struct RunArgs {
 }
 
 impl RunArgs {
-    /// Returns `true` if the run looks for failures.
-    fn is_search(&self) -> bool {
-        self.until_failure || self.seeds.is_some() && self.trial.is_empty() && self.shard.is_none()
-    }
-
-    fn recording(&self) -> RecordingMode {
-        match (self.record, self.until_failure) {
-            (true, _) => RecordingMode::All,
-            (false, true) => RecordingMode::Failed,
-            (false, false) => RecordingMode::None,
+    fn options(&self) -> RunOptions {
+        RunOptions {
+            version: env!("LONGHAUL_VERSION"),
+            revision: option_env!("LONGHAUL_REVISION"),
+            output: self.output.clone(),
+            resume: self.resume,
+            dry_run: self.dry_run,
+            workers: self.workers,
+            sets_repetitions: self.settings.sets_repetitions(),
+            selection: TrialSelection {
+                only: self.only.clone(),
+                trial: self.trial.clone(),
+                shard: self.shard,
+                skip: self.skip.clone(),
+            },
+            until_decided: self.until_decided,
+            seeds: self.seeds,
+            until_failure: self.until_failure,
+            no_shrink: self.no_shrink,
+            record: self.record,
+            job: self.job.options(self.kernel.arguments()),
         }
     }
 
@@ -148,249 +156,115 @@ impl RunArgs {
 
 /// Runs `longhaul run`.
 pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let (args, mut plan) = args.load()?;
-    let args = &args;
-    ensure!(
-        !args.no_shrink || args.until_failure || args.seeds.is_some(),
-        "--no-shrink applies only to a search for failures; add --seeds or --until-failure"
-    );
-    let is_real_time = plan.testbed.is_real_time();
-    let skipped = args.skipped()?;
-    let trials = args.trials(&plan, &skipped)?;
-    ensure!(
-        !is_real_time || args.workers.is_none() || args.job.engine().is_some(),
-        "--workers only applies to simulation and virtual time; lab trials run one at a time, so \
-         that they do not disturb each other"
-    );
-    ensure!(
-        args.until_decided.is_none()
-            || plan
-                .claims
-                .iter()
-                .any(|claim| claim.expectation.metric().is_some()),
-        "--until-decided needs a claim (an expected result) in the plan; add one under `claims:`"
-    );
-    cluster_job::check(args, &plan)?;
-    let setup = RunEnvironment::new(args, &plan)?;
+    let prepared = PreparedRun::new(args.options(), args).map_err(command_error)?;
+    let plan = prepared.plan();
     if args.dry_run {
-        out.write_all(super::plan::overview(&plan, &trials).as_bytes())?;
-        if is_real_time {
+        let trials = prepared.trials()?;
+        out.write_all(super::plan::overview(plan, &trials).as_bytes())?;
+        if plan.testbed.is_real_time() {
             writeln!(
                 out,
                 "  {}, the trials take {}",
                 plan.testbed.labels().there,
-                execute::about(execute::estimate(&plan, &trials))
+                execute::about(execute::estimate(plan, &trials))
             )?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     // The summary has the notes too, but it comes late for real programs, and a shard has none.
     if !plan.testbed.is_simulated() || args.shard.is_some() {
-        write!(super::terminal::errors(), "{}", super::plan::notes(&plan))?;
+        write!(super::terminal::errors(), "{}", super::plan::notes(plan))?;
     }
-    let folder =
-        output_directory::given_or_new(args.output.as_deref(), &plan.name, SystemTime::now())?;
-    let _lock = RunLock::acquire(&folder)?;
+    let mut session = RunSession::new(prepared)?;
     // Block signals before any thread starts, so that none of them receives one.
-    let stop = stop_on_signal(args)?;
-    let mut round = RunPass {
-        args,
-        folder: &folder,
-        setup,
-        skipped,
-        stop,
-        resume: args.resume,
-        run: 0,
-        known_failures: 0,
+    stop_on_signal(&session)?;
+    let outcome = session
+        .run(&mut ProgressPrinter { out })
+        .map_err(command_error)?;
+    let code = conclude(args, &session, outcome.last_pass, out)?;
+    let Some(undecided) = outcome.undecided else {
+        return Ok(code);
     };
-    let Some(limit) = args.until_decided else {
-        let outcome = round.run(&plan, out)?;
-        return round.conclude(&plan, outcome, out);
-    };
-    if let Ok((_, kept)) = RunDirectory::existing(&folder)
-        && kept.repetitions > plan.repetitions
-    {
-        plan = super::plan::load(
-            &args.plan,
-            &args.settings.with_repetitions(Some(kept.repetitions)),
-        )?;
-    }
-    loop {
-        let outcome = round.run(&plan, out)?;
-        if !outcome.is_complete() {
-            return round.conclude(&plan, outcome, out);
+    writeln!(
+        out,
+        "{undecided} claims are unclear after {} repetitions",
+        session.plan().repetitions
+    )?;
+    Ok(ExitCode::from(u8::from(undecided > 0)))
+}
+
+/// Converts a session's error to the one that the command reports.
+fn command_error(error: SessionError) -> anyhow::Error {
+    match error {
+        // A closed pipe is recognised by the type of its error, which the variant would hide.
+        SessionError::Caller(error) => error,
+        SessionError::UnmergedJob { ref run, engine } => {
+            anyhow!("{error}; attach to it with {}", attach_command(engine, run))
         }
-        let (directory, description) = RunDirectory::existing(&folder)?;
-        let campaign::UndecidedClaims {
-            count: undecided,
-            needs_trials,
-        } = campaign::undecided(&directory, &description)?;
-        let Some(next) =
-            campaign::next_repetitions(plan.repetitions, limit).filter(|_| needs_trials)
-        else {
-            round.conclude(&plan, outcome, out)?;
-            writeln!(
-                out,
-                "{undecided} claims are unclear after {} repetitions",
-                plan.repetitions
-            )?;
-            return Ok(ExitCode::from(u8::from(undecided > 0)));
-        };
-        writeln!(
+        error => error.into(),
+    }
+}
+
+/// Writes the report, prints how the run has ended, and returns the exit code.
+fn conclude(
+    args: &RunArgs,
+    session: &RunSession,
+    outcome: RunPassOutcome,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let folder = session.folder();
+    let selected = &session.options().selection.trial;
+    let ended = match outcome {
+        RunPassOutcome::Job(outcome) => {
+            let code = cluster_job::conclude(&outcome, args, folder, out)?;
+            if outcome.is_complete() {
+                print_match(session, out)?;
+            }
+            return Ok(code);
+        }
+        RunPassOutcome::Local(ended) => ended,
+    };
+    // Use the description stored when the run began, so that `longhaul report` gives the same
+    // result.
+    let (directory, description) = RunDirectory::existing(folder)?;
+    match args.shard {
+        Some(shard) => writeln!(
             out,
-            "{undecided} claims are unclear after {} repetitions; continuing to {next} repetitions",
-            plan.repetitions
-        )?;
-        plan = super::plan::load(&args.plan, &args.settings.with_repetitions(Some(next)))?;
-    }
-}
-
-/// One pass over the trials that are missing from a run directory. `--until-decided` makes several
-/// passes.
-struct RunPass<'a> {
-    args: &'a RunArgs,
-    folder: &'a Path,
-    setup: RunEnvironment,
-    skipped: BTreeSet<String>,
-    stop: Arc<AtomicBool>,
-    resume: bool,
-    /// The number of trials that this process has run, over all rounds.
-    run: usize,
-    /// The number of trials that a resumed search leaves out, as they have failed before.
-    known_failures: usize,
-}
-
-enum RunPassOutcome {
-    Local(RunSummary),
-    Job(cluster_job::JobOutcome),
-}
-
-impl RunPassOutcome {
-    fn is_complete(&self) -> bool {
-        match self {
-            Self::Local(ended) => ended.left == 0,
-            Self::Job(outcome) => outcome.is_complete(),
+            "shard {shard}; use `longhaul merge` to combine the shards and write the report"
+        )?,
+        None if !selected.is_empty() && !args.resume => {
+            let mut records = directory.records()?;
+            records.retain(|record| selected.contains(&record.id));
+            write!(out, "{}", report::trial_summary(&description, &records))?;
+            report::make(&directory, &description)?.write(folder, PageFormat::default())?;
+        }
+        None => {
+            super::report::conclude(&directory, &description, folder, PageFormat::default(), out)?;
         }
     }
+    print_failures(&ended.failed, &directory);
+    print_match(session, out)?;
+    if session.options().is_search() {
+        for line in report::injected(&directory, &description)? {
+            writeln!(out, "{line}")?;
+        }
+        failure_search::examine(session, &directory, &ended.failed, out)?;
+    }
+    if session.known_failures() > 0 && ended.left == 0 {
+        writeln!(out, "{} trials run, with no new failures", ended.run)?;
+        return Ok(ExitCode::from(1));
+    }
+    finish(&ended, args, session, out)
 }
 
-impl RunPass<'_> {
-    fn run(&mut self, plan: &Plan, out: &mut dyn Write) -> anyhow::Result<RunPassOutcome> {
-        let description = RunDescription::new(plan, env!("LONGHAUL_VERSION"));
-        let mut directory = RunDirectory::open_on(
-            &self.setup.platform,
-            self.folder,
-            plan,
-            &description,
-            self.resume,
-        )?;
-        if !self.resume {
-            environment::print_copies(plan, out)?;
-        }
-        if let Some(original) = self.setup.original.as_ref().filter(|_| !self.resume) {
-            campaign::inherit_looks(&mut directory, original)?;
-        }
-        self.resume = true;
-        if self.args.until_decided.is_some() {
-            campaign::start_looking(&mut directory)?;
-        }
-        cluster_job::recover(self.args, &directory)?;
-        let mut pending = campaign::pending(&directory, &self.args.trials(plan, &self.skipped)?)?;
-        if self.args.until_failure && self.args.trial.is_empty() {
-            // A resumed search would stop at the same seed again.
-            let count = pending.len();
-            pending.retain(|trial| !directory.has_failed(trial.id));
-            self.known_failures = count - pending.len();
-        }
-        if let Some(outcome) =
-            cluster_job::run(self.args, plan, &directory, &pending, &self.stop, out)?
-        {
-            return Ok(RunPassOutcome::Job(outcome));
-        }
-        let ended = local_trials::run_all(
-            self.args,
-            plan,
-            &self.setup,
-            &directory,
-            &pending,
-            &self.stop,
-        )?;
-        self.run += ended.run;
-        Ok(RunPassOutcome::Local(RunSummary {
-            run: self.run,
-            ..ended
-        }))
-    }
-
-    fn conclude(
-        &self,
-        plan: &Plan,
-        outcome: RunPassOutcome,
-        out: &mut dyn Write,
-    ) -> anyhow::Result<ExitCode> {
-        let ended = match outcome {
-            RunPassOutcome::Job(outcome) => {
-                let code = outcome.conclude(self.args, self.folder, out)?;
-                if outcome.is_complete() {
-                    self.setup.print_match(self.folder, out)?;
-                }
-                return Ok(code);
-            }
-            RunPassOutcome::Local(ended) => ended,
-        };
-        // Use the description stored when the run began, so that `longhaul report` gives the same
-        // result.
-        let (directory, description) = RunDirectory::existing(self.folder)?;
-        match self.args.shard {
-            Some(shard) => writeln!(
-                out,
-                "shard {shard}; use `longhaul merge` to combine the shards and write the report"
-            )?,
-            None if !self.args.trial.is_empty() && !self.args.resume => {
-                let mut records = directory.records()?;
-                records.retain(|record| self.args.trial.contains(&record.id));
-                write!(out, "{}", report::trial_summary(&description, &records))?;
-                report::make(&directory, &description)?
-                    .write(self.folder, PageFormat::default())?;
-            }
-            None => super::report::conclude(
-                &directory,
-                &description,
-                self.folder,
-                PageFormat::default(),
-                out,
-            )?,
-        }
-        print_failures(&ended.failed, &directory);
-        self.setup.print_match(self.folder, out)?;
-        if self.args.is_search() {
-            for line in report::injected(&directory, &description)? {
-                writeln!(out, "{line}")?;
-            }
-            // The first failure has stopped the other trials through this flag.
-            if self.args.until_failure {
-                self.stop.store(false, Ordering::Relaxed);
-            }
-            let run = (plan, &self.setup, &directory);
-            failure_search::examine(self.args, run, &ended.failed, &self.stop, out)?;
-        }
-        if self.known_failures > 0 && ended.left == 0 {
-            writeln!(out, "{} trials run, with no new failures", ended.run)?;
-            return Ok(ExitCode::from(1));
-        }
-        finish(&ended, self.folder, self.args, plan, out)
-    }
-}
-
-/// Returns a flag that the first Ctrl-C or `SIGTERM` sets. A second signal exits at once.
-fn stop_on_signal(args: &RunArgs) -> anyhow::Result<Arc<AtomicBool>> {
-    let what = if args.job.engine().is_some() {
+/// Stops the session at the first Ctrl-C or `SIGTERM`. A second signal exits at once.
+fn stop_on_signal(session: &RunSession) -> anyhow::Result<()> {
+    let what = if session.options().job.is_some() {
         "cancelling the job"
     } else {
         "waiting for running simulations to finish"
     };
-    let stop = Arc::new(AtomicBool::new(false));
-    let set = Arc::clone(&stop);
+    let set = Arc::clone(session.stop_flag());
     SignalQueue::take_only(&[Signal::SIGINT, Signal::SIGTERM])?.end_early(move || {
         set.store(true, Ordering::Relaxed);
         // Print on a separate line, below the progress bar.
@@ -399,5 +273,5 @@ fn stop_on_signal(args: &RunArgs) -> anyhow::Result<Arc<AtomicBool>> {
             "\nstopping: {what}; press Ctrl-C again to exit at once"
         );
     })?;
-    Ok(stop)
+    Ok(())
 }

@@ -6,29 +6,31 @@ use std::time::{Instant, SystemTime};
 
 use serde_json::json;
 
-use super::RunArgs;
-use super::environment::RunEnvironment;
-use crate::cli::progress::TrialProgress;
+use super::error::SessionError;
+use super::observer::SessionObserver;
+use super::prepared_run::PreparedRun;
+use crate::campaign::{self, run_history};
+use crate::execute::virtual_time::VirtualTimeExecutor;
+use crate::execute::{self, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor};
+use crate::kind_traits::Trial;
+use crate::run::{InputDigests, RunDirectory};
 use longhaul_core::formats;
 use longhaul_core::host_info;
-use longhaul_experiment::campaign::{self, run_history};
-use longhaul_experiment::execute::virtual_time::VirtualTimeExecutor;
-use longhaul_experiment::execute::{
-    self, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor,
-};
-use longhaul_experiment::kind_traits::Trial;
-use longhaul_experiment::lab::RemoteConnector;
-use longhaul_experiment::run::{InputDigests, RunDirectory};
-use longhaul_experiment::trials::Plan;
 
 pub(super) fn run_all(
-    args: &RunArgs,
-    plan: &Plan,
-    setup: &RunEnvironment,
+    prepared: &PreparedRun,
     directory: &RunDirectory,
     trials: &[Trial],
     stop: &Arc<AtomicBool>,
-) -> anyhow::Result<RunSummary> {
+    observer: &mut dyn SessionObserver,
+) -> Result<RunSummary, SessionError> {
+    let PreparedRun {
+        options,
+        resources,
+        setup,
+        ..
+    } = prepared;
+    let plan = prepared.plan();
     let started = SystemTime::now();
     let noise = host_info::NoiseMeter::start();
     let start = Instant::now();
@@ -37,18 +39,14 @@ pub(super) fn run_all(
     let in_kernels = machine.map(|machine| {
         let mut executor = VirtualTimeExecutor::new(machine, plan, directory, stop);
         executor.recording = setup.recording;
-        executor.stops_at_failure = args.until_failure;
+        executor.stops_at_failure = options.until_failure;
         executor
     });
     let is_live = !plan.testbed.is_simulated() && machine.is_none();
-    let progress = Arc::new(if is_live {
-        TrialProgress::timed(trials.len(), execute::estimate(plan, trials))
-    } else {
-        TrialProgress::new(trials.len())
-    });
+    let duration = is_live.then(|| execute::estimate(plan, trials));
+    let progress = observer.begin_trials(trials.len(), duration);
     let shown = Arc::clone(&progress);
-    let hosts = args.hosts.clone();
-    let bring_up: RemoteConnector = Box::new(move |matrix| hosts.remote_nodes(matrix));
+    let bring_up = resources.remote_connector();
     let lab = LabExecutor::new(
         plan,
         directory,
@@ -56,7 +54,7 @@ pub(super) fn run_all(
         Box::new(move |step| shown.step(step)),
     )
     .on_hosts(plan.testbed.is_remote().then_some(bring_up))
-    .with_kubectl(args.hosts.kubectl_for(plan.testbed)?);
+    .with_kubectl(resources.trial_kubectl(plan.testbed)?);
     let executor: &dyn TrialExecutor = match &in_kernels {
         Some(executor) => executor,
         None if is_live => &lab,
@@ -66,7 +64,7 @@ pub(super) fn run_all(
     let is_timed = trials
         .iter()
         .any(|trial| trial.point.scenario.is_timed(trial.strategy));
-    let workers = workers(args, is_live || is_timed && machine.is_none());
+    let workers = options.workers(is_live || is_timed && machine.is_none());
     let ended = execute::run(
         trials,
         directory,
@@ -81,8 +79,8 @@ pub(super) fn run_all(
     let mut record = json!({
         "format": formats::EXPERIMENT_RUN,
         "versions": directory.versions()?,
-        "version": env!("LONGHAUL_VERSION"),
-        "revision": option_env!("LONGHAUL_REVISION"),
+        "version": options.version,
+        "revision": options.revision,
         "command": std::env::args().collect::<Vec<_>>(),
         "started": humantime::format_rfc3339_seconds(started).to_string(),
         "seconds": seconds,
@@ -109,16 +107,4 @@ pub(super) fn run_all(
     }
     run_history::add(directory, vec![record], ended.left)?;
     Ok(ended)
-}
-
-/// Returns the number of trials to run in parallel. This is 1 if `exclusive` is set, because such
-/// trials would disturb each other.
-pub(super) fn workers(args: &RunArgs, exclusive: bool) -> usize {
-    if exclusive {
-        return 1;
-    }
-    args.workers.map_or_else(
-        || std::thread::available_parallelism().map_or(1, usize::from),
-        usize::from,
-    )
 }

@@ -1,0 +1,117 @@
+//! Chooses the failures of a search that are examined, and replays and shrinks them.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use super::error::SessionError;
+use super::passes::RunSession;
+use crate::execute::FailedTrial;
+use crate::failure_reason::{is_undecided, reason};
+use crate::lab::InterruptedError;
+use crate::run::RunDirectory;
+use crate::search::{FailureInvestigation, ReplayOutcome, ShrinkOutcome};
+
+/// Maximum number of failures that one search examines.
+const MAX_EXAMINED: usize = 3;
+
+/// The result of examining a failed trial.
+#[derive(Debug)]
+pub struct FailureFindings {
+    pub replay: ReplayOutcome,
+    /// `None` if shrinking is turned off, or if the replay has not reproduced the failure.
+    pub shrink: Option<ShrinkOutcome>,
+}
+
+impl RunSession<'_> {
+    /// Prepares for [`Self::examine`], and returns the failures to examine: the first of each
+    /// strategy and reason.
+    pub fn begin_examination<'f>(&self, failed: &'f [FailedTrial]) -> Vec<&'f FailedTrial> {
+        if !self.options().until_failure {
+            return distinct(failed, MAX_EXAMINED);
+        }
+        // The first failure has stopped the other trials through this flag.
+        self.stop_flag().store(false, Ordering::Relaxed);
+        distinct(failed, 1)
+    }
+
+    /// Replays and shrinks a failure. `steps` receives a description of each step. Returns `None`
+    /// if the user interrupts it, or if this process runs no trials in virtual time.
+    pub fn examine(
+        &self,
+        directory: &RunDirectory,
+        trial: &FailedTrial,
+        steps: &(dyn Fn(&str) + Sync),
+    ) -> Result<Option<FailureFindings>, SessionError> {
+        let setup = &self.prepared.setup;
+        let (Some(guest), Some(machine)) = (&setup.platform.guest, &setup.machine) else {
+            return Ok(None);
+        };
+        let options = self.options();
+        let search = FailureInvestigation {
+            plan: self.plan(),
+            directory,
+            guest,
+            machine,
+            version: options.version,
+            workers: options.workers(false),
+            stop: self.stop_flag(),
+            steps,
+        };
+        match findings(&search, trial, !options.no_shrink) {
+            Ok(found) => Ok(Some(found)),
+            Err(error) if error.is::<InterruptedError>() => Ok(None),
+            Err(error) => Err(SessionError::Investigation(error)),
+        }
+    }
+}
+
+fn distinct(failed: &[FailedTrial], limit: usize) -> Vec<&FailedTrial> {
+    let mut seen = BTreeSet::new();
+    failed
+        .iter()
+        .filter(|trial| !is_undecided(&trial.why))
+        .filter(|trial| seen.insert((&trial.strategy, reason(&trial.why))))
+        .take(limit)
+        .collect()
+}
+
+fn findings(
+    search: &FailureInvestigation,
+    trial: &FailedTrial,
+    shrinks: bool,
+) -> anyhow::Result<FailureFindings> {
+    let replay = search.replay(trial)?;
+    let shrink = (shrinks && replay != ReplayOutcome::Different)
+        .then(|| search.shrink(trial))
+        .transpose()?;
+    Ok(FailureFindings { replay, shrink })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::TrialId;
+
+    #[test]
+    fn first_failure_of_each_strategy_and_reason_is_examined() {
+        let failed = [
+            (0, "a", "check order is undecided: too few operations"),
+            (1, "a", "load on n1 failed"),
+            (2, "a", "load on n2 failed"),
+            (3, "b", "load on n1 failed"),
+            (4, "a", "check order failed"),
+        ]
+        .map(|(repetition, strategy, why)| FailedTrial {
+            id: TrialId {
+                point: 0,
+                topology: 0,
+                repetition,
+                strategy: 0,
+            },
+            strategy: strategy.to_owned(),
+            why: why.to_owned(),
+        });
+        assert_eq!(distinct(&failed, 5), [&failed[1], &failed[3], &failed[4]]);
+        assert_eq!(distinct(&failed, 1), [&failed[1]]);
+    }
+}
