@@ -34,6 +34,10 @@ pub type ProgressCallback = Box<dyn Fn(&str) + Send + Sync>;
 /// Runs trials in labs, one at a time. Trials of one topology share a lab.
 ///
 /// Use it from a single thread: programs die with the thread that started them.
+///
+/// At most one lab exists at a time. The next trial reuses it only if it has the same sweep point
+/// and topology, and only after the network has been restored, so that no trial sees the events of
+/// an earlier one.
 pub struct LabExecutor {
     /// The plan, if its trials draw their own links.
     redrawing: Option<Plan>,

@@ -17,6 +17,8 @@ use crate::trials::Plan;
 use longhaul_core::units::Span;
 
 /// Runs trials of every kind in virtual time, and counts their events.
+///
+/// Trials share no simulation state, so they may run in any order and on several threads.
 #[derive(Debug, Default)]
 pub struct SimulationExecutor {
     /// Working directory of external programs: the plan's folder.

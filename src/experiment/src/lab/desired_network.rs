@@ -15,6 +15,10 @@ use longhaul_shaping::{
 };
 
 /// The desired state of the network.
+///
+/// `matrix` is in testbed time, whereas impairments and links stay in plan time until they are
+/// read. Cuts and partitions are stored apart from the impairments, so ending one restores its
+/// paths.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DesiredNetwork {
     pub matrix: DelayMatrix,

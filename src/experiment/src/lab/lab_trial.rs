@@ -33,6 +33,13 @@ use longhaul_testbed::lab::SharedLinks;
 use longhaul_testbed::lab::program::LOGS;
 
 /// A trial that runs in a local lab or on the nodes of a cluster.
+///
+/// The trial has exclusive use of the testbed. Each change of the network first updates the desired
+/// state and then applies all of it, so that the effects of events add up. Moments and delays in
+/// its methods are in plan time.
+///
+/// Call [`Self::reset_counters`] before the load starts, because [`Self::conduct`] reports the
+/// emulation's counters relative to that call.
 pub struct LabTrial<'a> {
     setup: &'a mut PreparedTestbed,
     /// Folder for the programs' standard error.

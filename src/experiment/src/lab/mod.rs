@@ -1,5 +1,5 @@
-//! Shared code for trials with real processes, in a local lab or on cluster nodes. Kind-specific
-//! code is in each kind's `lab` module.
+//! The nodes, programs and files that a trial with real processes uses, in a local lab or on remote
+//! nodes. Kind-specific code is in each kind's `lab` module.
 
 pub mod balancer_query_counts;
 pub mod desired_network;

@@ -55,6 +55,11 @@ const DIFFERS: &str = "A node's network differed from the plan during the trial,
 pub(super) type LabKey = (usize, usize);
 
 /// A testbed with the delays of a topology.
+///
+/// `changed` is set before the network is modified, and whenever a node reports a change by another
+/// program. Only a successful [`Self::restore`] clears it, so a trial that fails halfway cannot
+/// leave its network to the next one. `caveat` holds for the life of the testbed, and
+/// `trial_caveats` until the next restore.
 pub(crate) struct PreparedTestbed {
     pub(crate) key: LabKey,
     pub(super) target: ConnectedTestbed,

@@ -39,6 +39,8 @@ pub const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_VERSION_CHARS: usize = 100;
 
 /// A child process of a trial.
+///
+/// Dropping it kills and reaps the process, also if the trial ends with an error.
 pub struct TrialProcess {
     name: String,
     child: Child,

@@ -25,6 +25,9 @@ const RECENT_LISTS: usize = 8;
 
 /// Tracks the paths of all topologies through a plan's events, in plan time. Later events override
 /// earlier ones.
+///
+/// Events must be passed in the order in which they take effect, because each is computed from the
+/// state that the previous one has left.
 pub struct PathTracker<'a> {
     part: &'a ScenarioInput<'a>,
     states: Vec<TopologyPathState>,

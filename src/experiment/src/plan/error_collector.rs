@@ -6,6 +6,9 @@ use super::error::{PlanBuildError, PlanError, PlanErrorKind};
 use longhaul_core::yaml::{MAX_ERRORS, YamlLocation};
 
 /// The errors found so far, with their source locations.
+///
+/// Each message is kept once. [`Self::finish`] sorts the errors by location and empties the
+/// collector, so checks need not follow the order of the file.
 #[derive(Debug, Default)]
 pub(crate) struct ErrorCollector {
     found: Vec<(YamlLocation, PlanError)>,

@@ -11,6 +11,10 @@ use super::provenance::{Provenance, TrialScopes};
 use crate::plan::TrialId;
 use longhaul_shaping::BackendChoice;
 
+/// Keeps comparable trials of a run on the same backend and TCP settings.
+///
+/// `recorded` covers the stored trials and all that have been admitted since. The original run only
+/// guides the choice of backend, and never causes a trial to be refused.
 pub(crate) struct NetworkConsistencyCheck {
     run: RunDirectory,
     description: RunDescription,

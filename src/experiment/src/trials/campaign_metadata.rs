@@ -28,6 +28,11 @@ const IRRELEVANT: [&str; 7] = [
     "figures",
 ];
 
+/// The identity of a run's inputs, and the state of its sequential test.
+///
+/// `digests` has one entry per sweep point, or none for a run without `campaign.json`. Digests
+/// ignore the fields that do not affect a trial, such as repetitions and claims, so results stay
+/// valid when the plan grows.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CampaignMetadata {

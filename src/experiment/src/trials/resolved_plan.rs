@@ -7,6 +7,11 @@ use crate::kind_traits::SweepPoint;
 use crate::plan::{Claim, CrossCheckBound, CustomFigure, NodeDraws, TestbedKind, TestbedOptions};
 use crate::time_scale::TimeScale;
 
+/// A validated plan, from which all trials follow.
+///
+/// A loaded plan has at least one sweep point, and `options` has one entry for each. `text`,
+/// `settings` and `files` hold the inputs from which it was built, so that a run can store them.
+/// The default value has no points and no trials.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Plan {
@@ -20,7 +25,7 @@ pub struct Plan {
     pub trial: Option<String>,
     /// True if each repetition draws its own nodes for `between: random`.
     pub(crate) redraws: bool,
-    /// `None` with [`DrawDefault::Once`].
+    /// `None` with [`crate::plan::DrawDefault::Once`].
     pub(crate) draws: Option<NodeDraws>,
     /// The text of each sweep point, if trials draw their own nodes for `between: random`.
     pub(crate) point_texts: Vec<Vec<u8>>,
@@ -48,7 +53,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns `true` if each repetition has its own [layout](Trial::layout).
+    /// Returns `true` if each repetition has its own [layout](crate::kind_traits::Trial::layout).
     pub(crate) fn redraws_layout(&self) -> bool {
         self.draws.as_ref().is_some_and(|draws| draws.redraw)
     }

@@ -156,6 +156,10 @@ pub(super) struct JobRecord {
 }
 
 /// A job that was submitted, and whose results are not merged yet.
+///
+/// Its record is in the run directory from submission until collection, so another process can
+/// attach to it. A job whose record cannot be written is cancelled. Dropping this value leaves the
+/// job running.
 pub struct SubmittedJob {
     pub engine: &'static dyn JobEngine,
     pub handle: JobHandle,
