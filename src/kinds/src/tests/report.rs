@@ -8,13 +8,13 @@ use std::sync::atomic::AtomicBool;
 use roxmltree::{Document, ParsingOptions};
 use serde_json::Value;
 
-use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::execute::{SimulationExecutor, run};
+use longhaul_experiment::kind_traits::{Trial, TrialRecord};
 use longhaul_experiment::report::{
     JudgedClaim, RunMetadata, RunResults, Verdict, make, terminal_summary, verdicts,
 };
-use longhaul_experiment::run::{
-    RunDescription, RunDirectory, SimulationExecutor, TrialRecord, run,
-};
+use longhaul_experiment::run::{RunDescription, RunDirectory};
+use longhaul_experiment::trials::Plan;
 use longhaul_formats::ReadError;
 use longhaul_report::page::html;
 use longhaul_report::plot::PageFormat;
@@ -353,6 +353,39 @@ fn unfinished_run_reports_progress() {
         assert!(
             trials > 1 || verdict == Verdict::Unclear,
             "one value is no interval"
+        );
+    }
+}
+
+/// With several workers, a later repetition can fail before the first one has finished.
+#[test]
+fn single_failure_finishes_a_run_only_if_the_plan_selects_it() {
+    const PLAN: &str = "\
+apiVersion: longhaul/v1
+name: store
+question: Does it survive?
+testbed: virtual
+repetitions: 3
+topologies: [{uniform: {nodes: 2, delay: 1ms}}]
+strategies: [{name: default}]
+programs: {duration: 1s, load: [{on: n1, run: sleep 1}]}
+";
+    for (selection, repetition, is_finished) in [
+        ("", 1, false),
+        ("trial: p0-t0-r1-s0", 1, true),
+        ("trial: p0-t0-r0-s0", 0, true),
+        ("trial: p0-t0-r2-s0", 1, false),
+    ] {
+        let folder = tempfile::tempdir().expect("a folder");
+        run_plan(&format!("{PLAN}{selection}\n"), 0, folder.path());
+        let failed = folder.path().join(format!("failed/p0-t0-r{repetition}-s0"));
+        fs::create_dir_all(&failed).expect("created");
+        fs::write(failed.join("failure.txt"), "the load failed\n").expect("written");
+        let page = compose(folder.path()).2;
+        assert_eq!(
+            page.contains("Unfinished: 1 of 3"),
+            !is_finished,
+            "`{selection}`"
         );
     }
 }

@@ -1,0 +1,110 @@
+//! Runs trials from this machine, and records where and when they ran.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Instant, SystemTime};
+
+use serde_json::json;
+
+use super::error::SessionError;
+use super::observer::SessionObserver;
+use super::prepared_run::PreparedRun;
+use crate::campaign::{self, run_history};
+use crate::execute::virtual_time::VirtualTimeExecutor;
+use crate::execute::{self, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor};
+use crate::kind_traits::Trial;
+use crate::run::{InputDigests, RunDirectory};
+use longhaul_core::formats;
+use longhaul_core::host_info;
+
+pub(super) fn run_all(
+    prepared: &PreparedRun,
+    directory: &RunDirectory,
+    trials: &[Trial],
+    stop: &Arc<AtomicBool>,
+    observer: &mut dyn SessionObserver,
+) -> Result<RunSummary, SessionError> {
+    let PreparedRun {
+        options,
+        resources,
+        setup,
+        ..
+    } = prepared;
+    let plan = prepared.plan();
+    let started = SystemTime::now();
+    let noise = host_info::NoiseMeter::start();
+    let start = Instant::now();
+    let simulation = SimulationExecutor::from_plan(plan);
+    let machine = setup.machine.as_ref();
+    let in_kernels = machine.map(|machine| {
+        let mut executor = VirtualTimeExecutor::new(machine, plan, directory, stop);
+        executor.recording = setup.recording;
+        executor.stops_at_failure = options.until_failure;
+        executor
+    });
+    let is_live = !plan.testbed.is_simulated() && machine.is_none();
+    let duration = is_live.then(|| execute::estimate(plan, trials));
+    let progress = observer.begin_trials(trials.len(), duration);
+    let shown = Arc::clone(&progress);
+    let bring_up = resources.remote_connector();
+    let lab = LabExecutor::new(
+        plan,
+        directory,
+        stop,
+        Box::new(move |step| shown.step(step)),
+    )
+    .on_hosts(plan.testbed.is_remote().then_some(bring_up))
+    .with_kubectl(resources.trial_kubectl(plan.testbed)?);
+    let executor: &dyn TrialExecutor = match &in_kernels {
+        Some(executor) => executor,
+        None if is_live => &lab,
+        None => &simulation,
+    };
+    // Placement trials measure their own run time, which other workers would distort.
+    let is_timed = trials
+        .iter()
+        .any(|trial| trial.point.scenario.is_timed(trial.strategy));
+    let workers = options.workers(is_live || is_timed && machine.is_none());
+    let ended = execute::run(
+        trials,
+        directory,
+        executor,
+        workers,
+        stop,
+        &|trial: &Trial, _: &_| progress.ended(&trial.strategy.name),
+    )?;
+    progress.finish();
+    drop(lab);
+    let seconds = start.elapsed().as_secs_f64();
+    let mut record = json!({
+        "format": formats::EXPERIMENT_RUN,
+        "versions": directory.versions()?,
+        "version": options.version,
+        "revision": options.revision,
+        "command": std::env::args().collect::<Vec<_>>(),
+        "started": humantime::format_rfc3339_seconds(started).to_string(),
+        "seconds": seconds,
+        "trials": ended.run,
+        "left": ended.left,
+        "workers": workers,
+        "events": simulation.events(),
+        "eventsPerSecond": simulation.events() as f64 / seconds,
+        "kernel": host_info::kernel(),
+        "machine": host_info::machine(),
+        "hostNoise": noise.stop(),
+    });
+    if let Some(guest) = &setup.platform.guest {
+        record["virtual"] = json!(guest);
+    }
+    if let Some(inputs) = InputDigests::read(directory)? {
+        record["programs"] = json!(inputs.programs);
+        record["files"] = json!(inputs.files);
+    }
+    campaign::complete(directory)?;
+    if !plan.testbed.is_simulated() {
+        let states = directory.tcp_states(&directory.records()?)?;
+        record["tcp"] = states.iter().map(|(state, _)| json!(state)).collect();
+    }
+    run_history::add(directory, vec![record], ended.left)?;
+    Ok(ended)
+}
