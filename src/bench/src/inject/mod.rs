@@ -1,5 +1,22 @@
 //! `longhaul bench inject`: setup time and overhead of delays to many destinations, compared with
 //! tc and tcconfig.
+//!
+//! Each figure is the median of the repetitions. A comparison pairs each repetition with the other
+//! tool's adjacent one, in the same lab, and favours that tool.
+//!
+//! The time of longhaul runs from the request to the agent's response, and includes creating the
+//! device and reading everything back. The time of `tc -batch` excludes entering the node and
+//! creating the device, and `tc` neither reads the previous state nor checks the result.
+//!
+//! The usual layout (HTB on the root, with a class, netem and u32 rule per destination) gets
+//! longhaul's queue limits and class rates, and a single rule list. The measured destination is in
+//! the middle of that list.
+//!
+//! tcconfig runs `tcset --add` per destination, after one call that warms the disk cache. If calls
+//! are fast enough, `--import-setting` is tried too, and the faster method counts. Calls beyond a
+//! time limit are extrapolated from the mean, which is too low, as each reads all existing rules.
+//!
+//! Without netem, `tc` creates the same rules but no delays, and `tcset` only prints its commands.
 
 mod apply_time;
 mod delay_accuracy;

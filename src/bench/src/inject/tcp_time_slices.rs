@@ -4,6 +4,10 @@
 //! Machine noise affects both alike and the stream never restarts, so the two slices of a pair
 //! differ only in the number of destinations. The order within pairs alternates, which also cancels
 //! drift.
+//!
+//! The figure is the median of the pairs' ratios, with a 95 % interval from the sign test. CPU time
+//! is that of sender, receiver and agents per kilobyte received, including the kernel's work for
+//! their packets. Other programs slow a stream down, but barely change that cost.
 
 use std::time::{Duration, Instant};
 

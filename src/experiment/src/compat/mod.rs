@@ -1,5 +1,8 @@
 //! Items of this crate as earlier releases had them. Each converts to the engine's item of the
 //! same name, which has the documentation. They are here because they name types without a path.
+//!
+//! A new field of the engine's type needs only a default here, because a released plan regains it
+//! from its text, and a released description from its run.
 
 // Released signatures cannot change.
 #![allow(clippy::needless_pass_by_value)]

@@ -1,5 +1,8 @@
 //! The content of `campaign.json`: the digests, figures and notes that a run derives from its plan,
 //! and the state of `--until-decided`.
+//!
+//! A digest covers the plan's values, the seed and the files that the plan names. It catches trials
+//! that were mixed up by mistake, and is no protection against forgery.
 
 use std::collections::BTreeMap;
 use std::path::Path;
