@@ -158,7 +158,7 @@ pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
 fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
     let file = args.lab.as_ref().or(args.matrix.as_ref());
     let file = file.context("no delay matrix was given; use --matrix or --lab")?;
-    ensure!(file.exists(), "{}: no such file", file.display());
+    ensure!(file.exists(), "{}: there is no such file", file.display());
     if let Some(warning) = lost_environment() {
         writeln!(terminal::errors(), "warning: {warning}")?;
         results.warnings.push(warning);

@@ -197,7 +197,9 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         (true, _) => lab::living(),
         (false, Some(name)) => vec![name.to_owned()],
         (false, None) if lab::living().is_empty() => {
-            anyhow::bail!("no lab is running, so there is nothing to stop; a lab that was started with sudo needs sudo here too")
+            anyhow::bail!(
+                "no lab is running, so there is nothing to stop; a lab that was started with sudo needs sudo here too"
+            )
         }
         (false, None) => vec![lab::find_running(None)?.info().name.clone()],
     };

@@ -191,5 +191,8 @@ fn unreachable_testbeds() {
 #[test]
 fn matrix_check_validates_the_programs_of_a_lab() {
     let yaml = format!("{HEAD}programs:\n  start: [{{name: web, on: rome, run: nginx}}]\n");
-    assert_remedies(|line| error(line, &yaml), &[("matrix check x.yaml", "`rome` … paris")]);
+    assert_remedies(
+        |line| error(line, &yaml),
+        &[("matrix check x.yaml", "`rome` … paris")],
+    );
 }

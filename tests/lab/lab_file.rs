@@ -89,7 +89,10 @@ fn failing_program_aborts_lab_up() {
             "  start: [{name: web, on: a, run: 'sh -c \"echo no luck; exit 3\"', ready: {port: 80}}]\n",
             "web on a has ended with exit code 3",
         ),
-        ("  start: [{name: web, on: a, run: no-such-server}]\n", "`no-such-server` cannot be started"),
+        (
+            "  start: [{name: web, on: a, run: no-such-server}]\n",
+            "`no-such-server` cannot be started",
+        ),
         (
             "  start: [{name: web, on: c, run: 'true'}]\n",
             "lab.yaml:4:27: there is no node `c` in the lab; known names: a, b",

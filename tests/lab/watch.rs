@@ -201,7 +201,16 @@ print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
     for user in User::all() {
         user.write("net.csv", MATRIX);
         let program = user.command(&[]).get_program().to_str().unwrap().to_owned();
-        let code = user.succeed(&["lab", "run", "net.csv", "--", "/usr/bin/python3", "-c", SCRIPT, &program]);
+        let code = user.succeed(&[
+            "lab",
+            "run",
+            "net.csv",
+            "--",
+            "/usr/bin/python3",
+            "-c",
+            SCRIPT,
+            &program,
+        ]);
         // The signal of the hangup races with the next attempt to draw.
         assert!(matches!(code.lines().last(), Some("129" | "2")), "{code}");
     }

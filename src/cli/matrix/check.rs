@@ -10,9 +10,9 @@ use super::{MatrixSource, print_note};
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::output_formatting::json_instead;
 use crate::cli::shared_args::read_text;
-use longhaul_kinds::programs::LabPrograms;
 use longhaul_core::formats;
 use longhaul_formats::DelayUnit;
+use longhaul_kinds::programs::LabPrograms;
 use longhaul_matrix::statistics::asymmetry;
 use longhaul_network::intended::ImpairmentTableFiles;
 

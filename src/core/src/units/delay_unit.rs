@@ -26,7 +26,9 @@ pub struct UnknownUnit(pub String);
 
 fn unit_remedy(unit: &str) -> &'static str {
     match unit.to_lowercase().trim_start_matches(['k', 'm', 'g', 'i']) {
-        "b" | "bytes" | "bit" | "bit/s" | "bps" | "%" => "this is no table of delays, so check the order of the files",
+        "b" | "bytes" | "bit" | "bit/s" | "bps" | "%" => {
+            "this is no table of delays, so check the order of the files"
+        }
         _ => "write ms, us, s or ns",
     }
 }

@@ -168,6 +168,11 @@ impl TopLevelFields {
                         excerpt(&name.value),
                         known.join(", ")
                     );
+                    let message =
+                        match longhaul_core::yaml::unknown_field_remedy(&name.value, &known) {
+                            Some(remedy) => format!("{message}; {remedy}"),
+                            None => message,
+                        };
                     (name.spot, PlanErrorKind::Form(message))
                 })
             })
@@ -180,7 +185,8 @@ impl TopLevelFields {
             .iter()
             .filter(|field| self.value(field).is_none())
             .map(move |field| {
-                let message = format!("missing field `{field}`");
+                let remedy = longhaul_core::yaml::missing_field_remedy(field);
+                let message = format!("missing field `{field}`; {remedy}");
                 (last.unwrap_or_default(), PlanErrorKind::Form(message))
             })
     }

@@ -203,7 +203,8 @@ mod tests {
             ),
             ("seed=[", "`[`: unclosed bracket '['"),
         ] {
-            assert_eq!(set(&[text]), Err(message.to_owned()), "{text}");
+            let error = set(&[text]).unwrap_err();
+            assert!(error.starts_with(message), "{text}: {error}");
         }
         let twice = set(&["seed=1", "seed=2"]);
         assert_eq!(twice, Err("`seed` is set twice; keep one value".to_owned()));

@@ -9,13 +9,15 @@ use crate::TestbedError;
 use crate::port::DelayGap;
 use longhaul_core::storage::WriteError;
 
+use longhaul_core::remedy;
+
 #[derive(Debug, thiserror::Error)]
 pub enum CiError {
     #[error(transparent)]
     Testbed(#[from] TestbedError),
     #[error("cannot run `{command}`: {cause}")]
     Run { command: String, cause: io::Error },
-    #[error("cannot run {}: no such program", .0.display())]
+    #[error("cannot run {}: no such program{}", .0.display(), remedy::for_program(.0.as_ref(), &io::ErrorKind::NotFound.into()))]
     NoSuchProgram(PathBuf),
     #[error("cannot start the project: `{command}` failed with {status}")]
     Start { command: String, status: ExitStatus },
