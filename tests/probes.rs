@@ -245,9 +245,9 @@ fn delay_includes_wait_in_queue_after_redirect() {
         lab.nodes[0].run("ip link set lh0 up");
         lab.nodes[0].run(&format!("tc qdisc add dev lh0 root {SLOW_QUEUE}"));
         lab.nodes[0].run("tc qdisc add dev eth0 clsact");
-        let (to, detour) = (v4(1), "action mirred egress redirect dev lh0");
+        let (to, redirect) = (v4(1), "action mirred egress redirect dev lh0");
         lab.nodes[0].run(&format!(
-            "tc filter add dev eth0 egress protocol ip u32 match ip dst {to}/32 {detour}"
+            "tc filter add dev eth0 egress protocol ip u32 match ip dst {to}/32 {redirect}"
         ));
         assert_queued(&lab, "lh0");
     });

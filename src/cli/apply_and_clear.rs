@@ -127,33 +127,33 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
             return Ok(yes_or_no(hold::print(&report, out)?));
         }
     }
-    let mut target = args
+    let mut testbed = args
         .target
         .connect_for(&*selection, ConnectPurpose::Apply)?;
-    let intended = target.fit(delays.table.clone(), &delays.place)?;
-    let choices = delays.backends.choices(&target.scope(), &intended)?;
+    let intended = testbed.fit(delays.table.clone(), &delays.place)?;
+    let choices = delays.backends.choices(&testbed.scope(), &intended)?;
     if args.dry_run {
-        return super::dry_run::run(&mut target, &intended, &choices, &args.json, out);
+        return super::dry_run::run(&mut testbed, &intended, &choices, &args.json, out);
     }
     let stay = args.stay.time().filter(|_| !keeps_delays);
-    let note = claim(&mut target, "apply", stay.is_some())?;
-    RealDelays::record(&mut target)?;
-    let changes = target.changes_to(&intended.to_rows(target.nodes()))?;
-    let applied = apply_intended(target.testbed(), &intended, &choices)?;
+    let note = claim(&mut testbed, "apply", stay.is_some())?;
+    RealDelays::record(&mut testbed)?;
+    let changes = testbed.changes_to(&intended.to_rows(testbed.nodes()))?;
+    let outcome = apply_intended(testbed.testbed(), &intended, &choices)?;
     hold::print_events(note);
     hold::print_notes(changes.notes(false));
-    let operations = applied.iter().map(|applied| applied.operations).sum();
+    let operations = outcome.iter().map(|applied| applied.operations).sum();
     json.write(|| {
-        let document = json!({ target.identity.kind: target.identity.name, "operations": operations, "changes": changes });
+        let document = json!({ testbed.identity.kind: testbed.identity.name, "operations": operations, "changes": changes });
         to_json(formats::APPLY, document)
     })?;
     let operations = writes(operations);
-    let backends = backends_in_words(&applied);
-    writeln!(out, "applied to {target}: {operations}, {backends}")?;
-    print_notes(&target, &intended, out)?;
+    let backends = backends_in_words(&outcome);
+    writeln!(out, "applied to {testbed}: {operations}, {backends}")?;
+    print_notes(&testbed, &intended, out)?;
     note_ignored(
         &delays.table,
-        Some(&target),
+        Some(&testbed),
         keeps_delays && args.stay.time().is_some(),
     )?;
     if keeps_delays {
@@ -161,11 +161,11 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     }
     let Some(stay) = stay else {
         let signals = SignalQueue::take()?;
-        target.follow(&delays)?;
-        return Ok(hold::hold(&mut target, &signals, out)?.exit_code());
+        testbed.follow(&delays)?;
+        return Ok(hold::hold(&mut testbed, &signals, out)?.exit_code());
     };
-    let is_kept = hold::print(&target.detach(Some(&delays), stay)?, out)?;
-    let absent = target.survey()?.absent;
+    let is_kept = hold::print(&testbed.detach(Some(&delays), stay)?, out)?;
+    let absent = testbed.survey()?.absent;
     for (node, why) in &absent {
         writeln!(out, "missing: `{node}`: {why}")?;
     }
@@ -178,39 +178,39 @@ fn changes_by(
     delays: Option<&UnresolvedDelays>,
 ) -> Option<NetworkChanges> {
     // Pods and agents may start only after the delays are declared, so this can fail.
-    let mut target = selection.connect(ConnectPurpose::Inspect).ok()?;
+    let mut testbed = selection.connect(ConnectPurpose::Inspect).ok()?;
     let mut rows = Vec::new();
     if let Some(delays) = delays {
-        let intended = target.fit(delays.table.clone(), &delays.place).ok()?;
-        rows = intended.to_rows(target.nodes());
+        let intended = testbed.fit(delays.table.clone(), &delays.place).ok()?;
+        rows = intended.to_rows(testbed.nodes());
     }
-    target.changes_to(&rows).ok()
+    testbed.changes_to(&rows).ok()
 }
 
 /// Locks the nodes for this command. Returns a note for the user if the command will replace delays
 /// that an earlier `--detach` left in place.
 pub(super) fn claim(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     verb: &str,
     will_detach: bool,
 ) -> anyhow::Result<Option<MonitorEvent>> {
     let holder = this_command(verb);
     if will_detach {
-        target.claim_to_detach(&holder)?;
+        testbed.claim_to_detach(&holder)?;
     } else {
-        target.claim(&holder)?;
+        testbed.claim(&holder)?;
     }
-    let replaces = !target.testbed().keeps_delays() && target.has_delays()?;
+    let replaces = !testbed.testbed().keeps_delays() && testbed.has_delays()?;
     Ok(replaces.then(|| {
         MonitorEvent::Note(format!(
-            "note: this replaces the existing delays of {target}"
+            "note: this replaces the existing delays of {testbed}"
         ))
     }))
 }
 
 /// Prints notes on impairments other than delay, and on exempted traffic.
 fn print_notes(
-    target: &ConnectedTestbed,
+    testbed: &ConnectedTestbed,
     intended: &IntendedNetwork,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -221,10 +221,10 @@ fn print_notes(
     for line in beyond.into_iter().chain(notes) {
         writeln!(out, "{line}")?;
     }
-    for line in target.notes(&intended.to_rows(target.nodes())) {
+    for line in testbed.notes(&intended.to_rows(testbed.nodes())) {
         writeln!(out, "{line}")?;
     }
-    if let Some(line) = target.left_alone() {
+    if let Some(line) = testbed.left_alone() {
         writeln!(out, "{line}")?;
     }
     Ok(())
@@ -234,7 +234,7 @@ fn print_notes(
 /// errors, because existing scripts contain them.
 pub(super) fn note_ignored(
     table: &IntendedNetwork,
-    target: Option<&ConnectedTestbed>,
+    testbed: Option<&ConnectedTestbed>,
     has_time_limit: bool,
 ) -> anyhow::Result<()> {
     let mut errors = terminal::errors();
@@ -244,16 +244,17 @@ pub(super) fn note_ignored(
             "note: `mtu:` only applies when a lab starts, so no interface was changed"
         )?;
     }
-    if let Some(note) = target
+    if let Some(note) = testbed
         .is_none()
         .then(|| table.clone().unshared().unshared_note())
         .flatten()
     {
         writeln!(errors, "{note}")?;
     }
-    if let Some(note) =
-        unapplied_tcp_note(table.tcp(), target.and_then(ConnectedTestbed::tcp).as_ref())
-    {
+    if let Some(note) = unapplied_tcp_note(
+        table.tcp(),
+        testbed.and_then(ConnectedTestbed::tcp).as_ref(),
+    ) {
         writeln!(errors, "{note}")?;
     }
     if table.has_programs() {
@@ -281,12 +282,12 @@ fn print_objects(
     stay: Duration,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let lifetime = if args.from_creation {
+    let expiry = if args.from_creation {
         DelayExpiry::For(stay)
     } else {
         DelayExpiry::Until(SystemTime::now() + stay)
     };
-    let objects = selection.objects(delays, lifetime)?;
+    let objects = selection.objects(delays, expiry)?;
     let items = objects["items"]
         .as_array()
         .map_or(std::slice::from_ref(&objects), Vec::as_slice);

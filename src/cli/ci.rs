@@ -225,23 +225,23 @@ fn run_in_project(
         ComposeCli::find(&files)?
     };
     results.project = Some(compose.project.clone());
-    let members = assign_regions(
+    let nodes = assign_regions(
         &mut compose.services,
         args.host_region.as_deref(),
         args.default_region.as_deref(),
     )?;
-    let has_regions = has_no_file || members.iter().any(|member| member.region.is_some());
-    let with_regions = has_regions.then_some(&members[..]);
+    let has_regions = has_no_file || nodes.iter().any(|node| node.region.is_some());
+    let with_regions = has_regions.then_some(&nodes[..]);
     let table = input.table_for(with_regions)?.unshared();
     hold::print_events(table.unshared_note().map(MonitorEvent::Note));
     let config = read_config(args, input, table, with_regions)?;
     super::apply_and_clear::note_ignored(&config.delays.table, None, false)?;
     let console = CiConsole::new(args)?;
-    let mut notes = BTreeSet::new();
+    let mut region_notes = BTreeSet::new();
     for delays in config.all_delays() {
-        notes.extend(compose.check_regions(&members, &delays)?);
+        region_notes.extend(compose.check_regions(&nodes, &delays)?);
     }
-    for note in notes {
+    for note in region_notes {
         console.print(&note);
     }
     let options = ComposeOptions {
@@ -257,12 +257,12 @@ fn run_in_project(
     Ok(Job::new(&config, &mut subject, &console, results).run()?)
 }
 
-/// Reads the delays and the timeline, whose rules may name the services and regions of `members`.
+/// Reads the delays and the timeline, whose rules may name the services and regions of `nodes`.
 fn read_config(
     args: &CiArgs,
     input: &MatrixInputArgs,
     table: IntendedNetwork,
-    members: Option<&[LookupNode]>,
+    nodes: Option<&[LookupNode]>,
 ) -> anyhow::Result<JobConfig> {
     let delays = UnresolvedDelays {
         table,
@@ -270,8 +270,7 @@ fn read_config(
         backends: BackendChoices::default(),
     };
     let timeline = args.timeline.clone().map(|file| {
-        let loaded =
-            TimelineArgs::from_file(file, args.split.clone(), args.sharing).load(members)?;
+        let loaded = TimelineArgs::from_file(file, args.split.clone(), args.sharing).load(nodes)?;
         anyhow::Ok(loaded.tables(&delays.table, &delays.place)?)
     });
     Ok(JobConfig {

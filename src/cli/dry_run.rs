@@ -15,25 +15,25 @@ use longhaul_testbed::port::ConnectedTestbed;
 
 /// Compares the state of every node with `intended`, and prints the differences.
 pub(super) fn run(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     intended: &IntendedNetwork,
     choices: &[BackendChoice],
     as_json: &JsonOutputArgs,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let rows = intended.to_rows(target.nodes());
-    let compared = target.testbed().compare(rows.clone(), choices)?;
-    let changes = target.changes_to(&rows)?;
+    let rows = intended.to_rows(testbed.nodes());
+    let row_diff = testbed.testbed().compare(rows.clone(), choices)?;
+    let changes = testbed.changes_to(&rows)?;
     super::hold::print_notes(changes.notes(true));
     if json_instead(as_json, out, formats::CHANGES, || {
-        let mut document = document(target, &rows, &compared);
+        let mut document = document(testbed, &rows, &row_diff);
         document["changes"] = json!(changes);
         document
     })? {
         return Ok(ExitCode::SUCCESS);
     }
-    writeln!(out, "{}", table(target, &rows, &compared))?;
-    let applied = compared
+    writeln!(out, "{}", table(testbed, &rows, &row_diff))?;
+    let applied = row_diff
         .iter()
         .find_map(|diff| diff.applied.as_ref()?.topology.as_deref());
     for hop in intended
@@ -43,19 +43,19 @@ pub(super) fn run(
     {
         writeln!(out, "link {hop} would change to {}", hop.settings())?;
     }
-    let writes: usize = compared.iter().map(|diff| diff.operations.len()).sum();
-    writeln!(out, "dry run: would make {writes} updates to {target}")?;
+    let writes: usize = row_diff.iter().map(|diff| diff.operations.len()).sum();
+    writeln!(out, "dry run: would make {writes} updates to {testbed}")?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn document(target: &ConnectedTestbed, rows: &[Row], compared: &[RowDiff]) -> Value {
-    let nodes: serde_json::Map<String, Value> = target
+fn document(testbed: &ConnectedTestbed, rows: &[Row], row_diff: &[RowDiff]) -> Value {
+    let nodes: serde_json::Map<String, Value> = testbed
         .nodes()
         .iter()
-        .zip(rows.iter().zip(compared))
+        .zip(rows.iter().zip(row_diff))
         .map(|(node, (row, diff))| (node.name.to_string(), node_document(row, diff)))
         .collect();
-    json!({ target.identity.kind: target.identity.name, "nodes": nodes })
+    json!({ testbed.identity.kind: testbed.identity.name, "nodes": nodes })
 }
 
 fn node_document(row: &Row, diff: &RowDiff) -> Value {
@@ -70,7 +70,7 @@ fn node_document(row: &Row, diff: &RowDiff) -> Value {
     })
 }
 
-fn table(target: &ConnectedTestbed, rows: &[Row], compared: &[RowDiff]) -> String {
+fn table(testbed: &ConnectedTestbed, rows: &[Row], row_diff: &[RowDiff]) -> String {
     let mut table = output_formatting::table([
         "NODE",
         "BACKEND",
@@ -82,7 +82,7 @@ fn table(target: &ConnectedTestbed, rows: &[Row], compared: &[RowDiff]) -> Strin
         "OPERATIONS",
         "DRIFT",
     ]);
-    for (node, (row, diff)) in target.nodes().iter().zip(rows.iter().zip(compared)) {
+    for (node, (row, diff)) in testbed.nodes().iter().zip(rows.iter().zip(row_diff)) {
         let now = diff.applied.as_ref().map_or(0, |row| row.paths.len());
         let destinations = diff.destinations;
         table.add_row([

@@ -96,13 +96,13 @@ pub(super) fn print_notes(notes: impl IntoIterator<Item = String>) {
 /// Keeps the delays in place until a signal arrives or every node has lost its delays, and then
 /// clears the nodes.
 pub(super) fn hold(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     signals: &SignalQueue,
     out: &mut dyn Write,
 ) -> anyhow::Result<DelayHoldOutcome> {
-    let watched = watch(target, signals, out);
-    let is_uninterrupted = report_gaps(target, out);
-    let released = target.release();
+    let watched = watch(testbed, signals, out);
+    let is_uninterrupted = report_gaps(testbed, out);
+    let released = testbed.release();
     watched?;
     Ok(DelayHoldOutcome {
         is_uninterrupted: is_uninterrupted?,
@@ -111,29 +111,29 @@ pub(super) fn hold(
 }
 
 fn watch(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     signals: &SignalQueue,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    print_events(target.watch_now()?);
+    print_events(testbed.watch_now()?);
     writeln!(out, "press Ctrl-C to remove the delays")?;
     out.flush()?;
     while signals.wait(TICK).is_none() {
-        print_events(target.watch()?);
-        if target.has_lost_all_delays() {
+        print_events(testbed.watch()?);
+        if testbed.has_lost_all_delays() {
             return Ok(());
         }
     }
-    print_events(target.watch_now()?);
+    print_events(testbed.watch_now()?);
     Ok(())
 }
 
 /// Prints the periods in which delays were missing. Returns `true` if there were none.
 pub(super) fn report_gaps(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     out: &mut dyn Write,
 ) -> anyhow::Result<bool> {
-    let gaps = target.take_gaps();
+    let gaps = testbed.take_gaps();
     if !gaps.is_empty() {
         writeln!(out, "FAIL: the delays were not in place all the time:")?;
     }
@@ -147,6 +147,6 @@ pub(super) fn report_gaps(
 }
 
 /// Clears the reachable nodes and lists the others. Returns `true` if all nodes were cleared.
-pub(super) fn clear(target: &mut ConnectedTestbed, out: &mut dyn Write) -> anyhow::Result<bool> {
-    print(&target.release()?, out)
+pub(super) fn clear(testbed: &mut ConnectedTestbed, out: &mut dyn Write) -> anyhow::Result<bool> {
+    print(&testbed.release()?, out)
 }

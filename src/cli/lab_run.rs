@@ -110,31 +110,32 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
     for note in notes {
         writeln!(terminal::errors(), "{note}")?;
     }
-    let mut target = ConnectedTestbed::from(lab);
-    let packets = target.delayed_packets()?;
+    let mut testbed = ConnectedTestbed::from(lab);
+    let packets = testbed.delayed_packets()?;
     let code = run_command(
         &args.command,
         &name,
         &std::path::absolute(results)?,
         timeout,
     )?;
-    let findings = LabHealthChecker::connect(&name).and_then(|mut judge| judge.check());
+    let findings =
+        LabHealthChecker::connect(&name).and_then(|mut health_checker| health_checker.check());
     for finding in findings.iter().flatten() {
         writeln!(terminal::errors(), "warning: {finding}")?;
     }
     // A node whose agent died has lost its delays without the command noticing.
-    target
+    testbed
         .testbed()
         .status()
         .context("the lab failed while the command was running")?;
-    if !packets.is_empty() && packets == target.delayed_packets()? {
+    if !packets.is_empty() && packets == testbed.delayed_packets()? {
         writeln!(
             terminal::errors(),
             "warning: no packet was delayed; the command runs outside the lab, so run clients with \
              `longhaul lab exec NODE -- COMMAND`, or use `longhaul wrap`"
         )?;
     }
-    target.end()?;
+    testbed.end()?;
     Ok(ExitCode::from(code))
 }
 
@@ -159,7 +160,11 @@ fn run_command(
     match &outcome {
         CommandOutcome::Exited(_) => {}
         CommandOutcome::NotStarted(error) => {
-            writeln!(terminal::errors(), "error: cannot run `{program}`: {error}")?;
+            let remedy = longhaul_core::remedy::for_program(program.to_string().as_ref(), error);
+            writeln!(
+                terminal::errors(),
+                "error: cannot run `{program}`: {error}{remedy}"
+            )?;
         }
         CommandOutcome::TimedOut(timeout) => {
             writeln!(

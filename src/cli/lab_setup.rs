@@ -63,7 +63,7 @@ pub(super) fn bring_up(
     let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
         .as_ref()
-        .is_some_and(|outside| outside.resolver.is_none());
+        .is_some_and(|host_access| host_access.resolver.is_none());
     let wants_awake = args.keep_awake || awake::setting()? == Some(true);
     let keep_awake = wants_awake && !awake::has_quota();
     let mut lab = Lab::start_with_options(

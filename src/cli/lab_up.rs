@@ -54,9 +54,9 @@ pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         return Ok(ExitCode::SUCCESS);
     }
     if args.until_eof {
-        let judge = LabHealthChecker::connect(&name)?;
+        let health_checker = LabHealthChecker::connect(&name)?;
         announce(args, lab.info(), &backends, &notes, out)?;
-        return judge_until_eof(args, lab, judge, out);
+        return judge_until_eof(args, lab, health_checker, out);
     }
     announce(args, lab.info(), &backends, &notes, out)?;
     lab.wait_for_end();
@@ -121,24 +121,24 @@ fn node_json(node: &Node) -> Value {
 fn judge_until_eof(
     args: &UpArgs,
     lab: Lab,
-    mut judge: LabHealthChecker,
+    mut health_checker: LabHealthChecker,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let name = lab.info().name.clone();
     let mut findings = Vec::new();
     // A socket whose peer has died reports an error instead of its end.
     for _ in io::stdin().lock().split(b'\n').map_while(Result::ok) {
-        add_findings(&mut judge, &mut findings);
-        report(args, &name, &findings, &judge, out)?;
+        add_findings(&mut health_checker, &mut findings);
+        report(args, &name, &findings, &health_checker, out)?;
     }
-    add_findings(&mut judge, &mut findings);
+    add_findings(&mut health_checker, &mut findings);
     drop(lab);
-    report(args, &name, &findings, &judge, out)?;
+    report(args, &name, &findings, &health_checker, out)?;
     Ok(yes_or_no(findings.is_empty()))
 }
 
-fn add_findings(judge: &mut LabHealthChecker, findings: &mut Vec<String>) {
-    match judge.check() {
+fn add_findings(health_checker: &mut LabHealthChecker, findings: &mut Vec<String>) {
+    match health_checker.check() {
         Ok(new) => findings.extend(new.iter().map(ToString::to_string)),
         Err(error) => findings.push(format!("cannot check the lab: {error}")),
     }
@@ -148,16 +148,16 @@ fn report(
     args: &UpArgs,
     name: &str,
     findings: &[String],
-    judge: &LabHealthChecker,
+    health_checker: &LabHealthChecker,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     if !args.json.write_line_instead_of_text(out, || {
         formats::line(
             formats::LAB_FINDINGS,
-            json!({ "lab": name, "findings": findings, "faults": judge.faults(), "blind_spot": judge.blind_spot() }),
+            json!({ "lab": name, "findings": findings, "faults": health_checker.faults(), "blind_spot": health_checker.blind_spot() }),
         ) + "\n"
     })? {
-        for line in judge.faults().iter().map(ToString::to_string).chain(judge.blind_spot()) { writeln!(out, "{line}")?; }
+        for line in health_checker.faults().iter().map(ToString::to_string).chain(health_checker.blind_spot()) { writeln!(out, "{line}")?; }
 for finding in findings {
             writeln!(out, "FAIL: {finding}")?;
         }

@@ -258,7 +258,7 @@ fn document(
     args: &LoadArgs,
     options: &LoadOptions,
     summary: &LoadSummary,
-    cut_short: Option<EarlyStop>,
+    early_stop: Option<EarlyStop>,
 ) -> String {
     let mut document = json!({
         "trace": args.trace, "clients": options.source.clients(), "rate_per_client": args.rate.per_second(), "seed": args.seed,
@@ -266,7 +266,7 @@ fn document(
         "duration_ms": args.duration.as_millis_f64(), "within_ms": args.within.as_millis_f64(),
         "window_ms": args.window.as_millis_f64(), "timeout_ms": args.timeout.as_millis_f64(), "figures": summary,
     });
-    if let Some(EarlyStop { after, under_way }) = cut_short {
+    if let Some(EarlyStop { after, under_way }) = early_stop {
         document["incomplete"] =
             json!({ "after_ms": after.as_millis_f64(), "under_way": under_way });
     }

@@ -98,15 +98,15 @@ fn measure_now(
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let record_gap = |error| recorder.record_gap(&args.target.host_names(), error);
-    let mut target = args.target.connect().map_err(record_gap)?;
+    let mut testbed = args.target.connect().map_err(record_gap)?;
     let progress = Progress::new();
-    let interrupt = InterruptHandler::watch(target.connector())?;
+    let interrupt = InterruptHandler::watch(testbed.connector())?;
     let listener = MeasurementListener {
         steps: &|what, duration| progress.run(what, duration),
         begins: &|run| interrupt.set_run(run),
         is_interrupted: &|| interrupt.is_triggered(),
     };
-    let awake = target.keep_awake()?;
+    let awake = testbed.keep_awake()?;
     let settings = LiveSettings {
         options: &|applied| args.probes.options(applied),
         is_interval_fixed: args.probes.interval_is_given(),
@@ -114,7 +114,7 @@ fn measure_now(
         listener,
     };
     let started = SystemTime::now();
-    let result = measure_in_force(&mut target, settings);
+    let result = measure_in_force(&mut testbed, settings);
     let mut result = result.map_err(|error| record_gap(error.into()))?;
     drop(awake);
     progress.finish();
@@ -129,7 +129,7 @@ fn measure_now(
     print(&result, out)?;
     args.json.write(|| json(&result))?;
     if let Some(file) = &args.csv {
-        let from = format!("{} {}", target.identity.kind, target.identity.name);
+        let from = format!("{} {}", testbed.identity.kind, testbed.identity.name);
         storage::write(
             file,
             medians(
@@ -150,7 +150,7 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
     let LiveMeasurement {
         applied,
         comparison,
-        beyond,
+        check,
         ..
     } = result;
     let backends = backend_names(&result.statuses);
@@ -159,12 +159,12 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
         &backends,
         applied.names(),
         comparison,
-        beyond,
+        check,
     );
     with_unjudged(
         formats::MEASURE,
         json,
-        &result.expectation.unjudged(comparison, beyond),
+        &result.expected.unjudged(comparison, check),
         &[],
         &[],
     )
@@ -173,7 +173,7 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
 /// Prints the result of a measurement for a terminal.
 pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result<()> {
     let LiveMeasurement {
-        comparison, beyond, ..
+        comparison, check, ..
     } = result;
     let names = result.applied.names();
     let columns = super::terminal::columns(io::stdout()).unwrap_or(usize::MAX);
@@ -182,11 +182,11 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
         "{}",
         path_tables::path_table(names, comparison, WORST_PATHS, columns)
     )?;
-    if let Some(table) = beyond_table(names, beyond, WORST_PATHS, columns) {
+    if let Some(table) = beyond_table(names, check, WORST_PATHS, columns) {
         write!(out, "\n{table}")?;
     }
     let summary = if result.judges_delays {
-        summary_line(comparison, beyond)
+        summary_line(comparison, check)
     } else {
         reachability_line(comparison)
     };
@@ -194,7 +194,7 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
     let lines = cause_lines(comparison)
         .into_iter()
         .chain(path_tables::missing_lines(names, &comparison.missing))
-        .chain(beyond_lines(beyond))
+        .chain(beyond_lines(check))
         .chain(result.notes.iter().chain(&result.details).cloned());
     for line in lines {
         writeln!(out, "{line}")?;

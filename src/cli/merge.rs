@@ -36,23 +36,23 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     // A refused merge must not create the folder.
     let is_new = !args.output.exists();
     let _lock = RunLock::acquire(&args.output)?;
-    let merged = campaign::merge(&args.runs, &args.output).inspect_err(|_| {
+    let summary = campaign::merge(&args.runs, &args.output).inspect_err(|_| {
         if is_new {
             // This removes only an empty folder.
             let _ = std::fs::remove_dir(&args.output);
         }
     })?;
-    report(&merged, &args.output, out)?;
+    report(&summary, &args.output, out)?;
     writeln!(
         out,
         "{} runs merged into {}",
         args.runs.len(),
         args.output.display()
     )?;
-    if merged.missing.is_empty() {
+    if summary.missing.is_empty() {
         return Ok(ExitCode::SUCCESS);
     }
-    let left = trials_left(&merged, &args.output)?;
+    let left = trials_left(&summary, &args.output)?;
     if left > 0 {
         writeln!(
             out,
@@ -64,20 +64,24 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
 }
 
 /// Returns the number of missing trials. In virtual time a failure is a result.
-pub(super) fn trials_left(merged: &MergeSummary, run: &Path) -> anyhow::Result<usize> {
+pub(super) fn trials_left(summary: &MergeSummary, run: &Path) -> anyhow::Result<usize> {
     let (directory, description) = RunDirectory::existing(run)?;
     let is_virtual = TestbedKind::named(&description.testbed) == Some(TestbedKind::Virtual);
-    let missing = merged.missing.iter();
+    let missing = summary.missing.iter();
     Ok(missing
         .filter(|id| !is_virtual || !directory.has_failed(**id))
         .count())
 }
 
 /// Writes the report of a merged run.
-pub(super) fn report(merged: &MergeSummary, run: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) fn report(
+    summary: &MergeSummary,
+    run: &Path,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     let (directory, description) = RunDirectory::existing(run)?;
     super::report::conclude(&directory, &description, run, PageFormat::default(), out)?;
-    for note in &merged.notes {
+    for note in &summary.notes {
         writeln!(out, "note: {note}")?;
     }
     Ok(())

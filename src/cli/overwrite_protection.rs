@@ -98,22 +98,22 @@ pub(super) fn check(matches: &ArgMatches) -> anyhow::Result<()> {
         .is_some_and(|force| *force);
     let mut files: Vec<PathBuf> = Vec::new();
     for option in matches.ids().map(clap::Id::as_str) {
-        let Some(content) = content(&command, option) else {
+        let Some(kind) = content(&command, option) else {
             continue;
         };
         let Ok(Some(file)) = matches.try_get_one::<PathBuf>(option) else {
             continue;
         };
-        if content == OutputKind::ManPage {
+        if kind == OutputKind::ManPage {
             check_pages(file, force)?;
             continue;
         }
         ensure!(
-            content != OutputKind::Picture || is_picture(file),
+            kind != OutputKind::Picture || is_picture(file),
             "--{option} {}: expected a file name that ends in .svg, .png or .pdf",
             shown_path(file)
         );
-        check_file(&command, option, file, content, force)?;
+        check_file(&command, option, file, kind, force)?;
         let real = file.canonicalize().unwrap_or_else(|_| file.clone());
         let is_file = std::fs::metadata(&real)
             .map_or(file != Path::new(storage::STDOUT), |file| file.is_file());
@@ -173,15 +173,15 @@ fn check_file(
     command: &str,
     option: &str,
     file: &Path,
-    content: OutputKind,
+    kind: OutputKind,
     force: bool,
 ) -> anyhow::Result<()> {
     // The command itself refuses a file that it cannot write.
-    if storage::may_replace(file, content, force).unwrap_or(true) {
+    if storage::may_replace(file, kind, force).unwrap_or(true) {
         return Ok(());
     }
     ensure!(
-        content != OutputKind::Plan,
+        kind != OutputKind::Plan,
         "--{option} would replace {}, which you may have edited; name another file, or add --force",
         shown_path(file)
     );

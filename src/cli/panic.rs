@@ -42,7 +42,7 @@ pub(super) fn run_everywhere(
     let sweep = selection
         .map(|selection| selection.sweep(dry_run))
         .transpose()?;
-    let Some(sweep) = sweep.flatten() else {
+    let Some(report) = sweep.flatten() else {
         let code = run(&args.here, out)?;
         let labs = longhaul_testbed::lab::living();
         if !labs.is_empty() {
@@ -54,15 +54,15 @@ pub(super) fn run_everywhere(
         }
         return Ok(code);
     };
-    for line in &sweep.removed {
+    for line in &report.removed {
         writeln!(out, "{line}")?;
     }
-    let are_nodes_clean = sweep.nodes.is_empty() || print_nodes(&sweep.nodes, dry_run, out)?;
-    for line in &sweep.remaining {
+    let are_nodes_clean = report.nodes.is_empty() || print_nodes(&report.nodes, dry_run, out)?;
+    for line in &report.remaining {
         writeln!(out, "not removed: {line}")?;
     }
     Ok(ExitCode::from(
-        if are_nodes_clean && sweep.remaining.is_empty() {
+        if are_nodes_clean && report.remaining.is_empty() {
             0
         } else {
             2

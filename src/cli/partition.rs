@@ -98,44 +98,44 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     if let Some(code) = args.duration.run_if_timer(&args.target) {
         return code;
     }
-    let mut target = args.target.connect_to_change()?;
+    let mut testbed = args.target.connect_to_change()?;
     let side = args
         .a
         .as_deref()
-        .or(is_wrapper(target.nodes()).then_some(CLIENT));
+        .or(is_wrapper(testbed.nodes()).then_some(CLIENT));
     let side = side.context("name the nodes to cut off, as in `longhaul partition oslo`")?;
     let partition = parse(side, args.b.as_deref(), args.one_way);
     let (cut, regions) = (
         vec![RuleChange::Partition(partition.clone())],
-        target.regions(),
+        testbed.regions(),
     );
-    let (changed, end) =
+    let (outcome, end) =
         args.duration
-            .change(&args.target, &mut target, cut, &regions, Some("partition"))?;
-    let proof = target.prove_partition(&changed)?;
-    let code = yes_or_no(proof.holds());
+            .change(&args.target, &mut testbed, cut, &regions, Some("partition"))?;
+    let check = testbed.prove_partition(&outcome)?;
+    let code = yes_or_no(check.holds());
     if json_instead(
         &args.json,
         out,
         formats::PARTITION,
-        || json!({ target.identity.kind: target.identity.name, "partition": partition, "paths": proof.paths, "leaks": proof.leaks, "notes": proof.notes, "changes": changed.changes(target.scope()), "until": end.time() }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partition": partition, "paths": check.paths, "leaks": check.leaks, "notes": check.notes, "changes": outcome.changes(testbed.scope()), "until": end.time() }),
     )? {
         return Ok(code);
     }
-    let summary = match (proof.count(&CutState::Cut), proof.holds()) {
+    let summary = match (check.count(&CutState::Cut), check.holds()) {
         (0, true) => "applied, but no path can be probed now".to_owned(),
         (1, true) => "probes show that 1 path is cut".to_owned(),
         (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "applied, but packets can still cross it".to_owned(),
     };
-    writeln!(out, "partition {partition} on {target}: {summary}")?;
-    for line in exceptions(&proof) {
+    writeln!(out, "partition {partition} on {testbed}: {summary}")?;
+    for line in exceptions(&check) {
         writeln!(out, "{line}")?;
     }
-    for leak in &proof.leaks {
+    for leak in &check.leaks {
         writeln!(out, "FAIL: {leak}")?;
     }
-    for note in &proof.notes {
+    for note in &check.notes {
         writeln!(out, "note: {note}")?;
     }
     end.print(out)?;
@@ -143,9 +143,9 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
 }
 
 /// Describes the paths that are not proven to be cut, with one line for each reason.
-fn exceptions(proof: &PartitionCheck) -> impl Iterator<Item = String> {
+fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = String> {
     let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for path in &proof.paths {
+    for path in &check.paths {
         let heading = match &path.state {
             CutState::Cut => continue,
             CutState::Crossed => "FAIL: probes still arrive (see `longhaul status`)".to_owned(),
@@ -171,15 +171,15 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         .a
         .as_deref()
         .map(|a| parse(a, args.b.as_deref(), args.one_way));
-    let mut target = args.target.connect_to_change()?;
-    let outcome = target.change(&RuleChange::Heal(partition), &target.regions())?;
-    let changes = outcome.changes(target.scope());
+    let mut testbed = args.target.connect_to_change()?;
+    let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
+    let changes = outcome.changes(testbed.scope());
     let RuleEditOutcome { rules, notes, .. } = outcome;
     if json_instead(
         &args.json,
         out,
         formats::HEAL,
-        || json!({ target.identity.kind: target.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes, "changes": changes }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes, "changes": changes }),
     )? {
         return Ok(ExitCode::SUCCESS);
     }
@@ -188,7 +188,7 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     }
     let left = lines(&rules);
     if left.is_empty() {
-        writeln!(out, "{target} has no partitions now")?;
+        writeln!(out, "{testbed} has no partitions now")?;
     } else {
         writeln!(out, "{}", left.join("\n"))?;
     }

@@ -94,7 +94,7 @@ impl PlanOverrideArgs {
         if count.is_some() {
             settings
                 .set
-                .retain(|setting| setting.path() != "repetitions");
+                .retain(|plan_override| plan_override.path() != "repetitions");
             settings.repetitions = count;
         }
         settings
@@ -103,13 +103,17 @@ impl PlanOverrideArgs {
     pub(super) fn sets_repetitions(&self) -> bool {
         self.all()
             .iter()
-            .any(|setting| setting.path() == "repetitions")
+            .any(|plan_override| plan_override.path() == "repetitions")
     }
 
     /// Adds a setting, unless its path has one already.
-    pub(super) fn set_default(&mut self, setting: PlanOverride) {
-        if self.set.iter().all(|other| other.path() != setting.path()) {
-            self.set.push(setting);
+    pub(super) fn set_default(&mut self, plan_override: PlanOverride) {
+        if self
+            .set
+            .iter()
+            .all(|other| other.path() != plan_override.path())
+        {
+            self.set.push(plan_override);
         }
     }
 
@@ -178,15 +182,15 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
         .filter(|run| run.join("plan.json").exists());
     let run = resumed.or(path.ends_with("plan.yaml").then_some(folder));
     let draws = run.map(RunDirectory::draw_default).unwrap_or_default();
-    let mut settings = settings.all();
+    let mut overrides = settings.all();
     if kept.is_some() && path.ends_with("plan.yaml") {
         let recorded: Vec<PlanOverride> = RunDirectory::recorded_settings(folder)?
             .into_iter()
-            .filter(|old| settings.iter().all(|new| new.path() != old.path()))
+            .filter(|old| overrides.iter().all(|new| new.path() != old.path()))
             .collect();
-        settings.splice(..0, recorded);
+        overrides.splice(..0, recorded);
     }
-    let error = match Plan::load_drawing(draws, path, &settings, read) {
+    let error = match Plan::load_drawing(draws, path, &overrides, read) {
         Ok(mut plan) => {
             if kept.is_some() {
                 plan.folder = PlanFileCopies::folder(folder);

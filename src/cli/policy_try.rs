@@ -62,11 +62,11 @@ struct TryArgs {
 
 pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let PolicyCommand::Try(args) = &args.command;
-    let rehearsal = rehearsal(args)?;
+    let replay = replay(args)?;
     end_programs_first()?;
     let start = Instant::now();
-    let rehearsed = match play(&rehearsal, &args.program) {
-        Ok(rehearsed) => rehearsed,
+    let replayed = match play(&replay, &args.program) {
+        Ok(replayed) => replayed,
         Err((line, failure)) => {
             if let (Some(line), Some(file)) = (line, &args.replay) {
                 write!(out, "{}:{line}: ", file.display())?;
@@ -76,8 +76,8 @@ pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         }
     };
     let took = start.elapsed();
-    out.write_all(summary(&rehearsed, took).as_bytes())?;
-    if let Some(node) = first_dependent(&rehearsal, &rehearsed, &args.program) {
+    out.write_all(summary(&replayed, took).as_bytes())?;
+    if let Some(node) = first_dependent(&replay, &replayed, &args.program) {
         writeln!(
             out,
             "warning: the answers for {node} depend on the queries for other nodes. In a lab, \
@@ -88,7 +88,7 @@ pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     Ok(ExitCode::SUCCESS)
 }
 
-fn rehearsal(args: &TryArgs) -> anyhow::Result<ConversationReplay> {
+fn replay(args: &TryArgs) -> anyhow::Result<ConversationReplay> {
     if let Some(file) = &args.replay {
         let text = read_text(file)?;
         return ConversationReplay::parse(&text).map_err(|problem| {
@@ -104,25 +104,25 @@ fn rehearsal(args: &TryArgs) -> anyhow::Result<ConversationReplay> {
 /// A policy program's failure, with the line number of the query that caused it, if any.
 type QueryFailure = (Option<usize>, Box<ProgramError>);
 
-fn play(rehearsal: &ConversationReplay, command: &[String]) -> Result<ReplaySummary, QueryFailure> {
+fn play(replay: &ConversationReplay, command: &[String]) -> Result<ReplaySummary, QueryFailure> {
     let mut program = PolicyProcess::start(command, Path::new("."), REPLY_TIMEOUT)
         .map_err(|failure| (None, failure))?;
-    match rehearsal.play(&mut program) {
-        Ok(rehearsed) => match program.end() {
-            Ok(()) => Ok(rehearsed),
+    match replay.play(&mut program) {
+        Ok(replayed) => match program.end() {
+            Ok(()) => Ok(replayed),
             Err(error) => Err((None, Box::new(program.failure(error)))),
         },
         Err(error) => Err((Some(error.line), Box::new(program.failure(error.cause)))),
     }
 }
 
-fn summary(rehearsed: &ReplaySummary, took: Duration) -> String {
-    let asks = rehearsed
+fn summary(replayed: &ReplaySummary, took: Duration) -> String {
+    let asks = replayed
         .asks
         .map_or_else(String::new, describe_subscription);
-    let each = took.as_secs_f64() * 1e3 / rehearsed.questions.max(1) as f64;
-    let questions = rehearsed.questions;
-    let differing = match rehearsed.differing {
+    let each = took.as_secs_f64() * 1e3 / replayed.questions.max(1) as f64;
+    let questions = replayed.questions;
+    let differing = match replayed.differing {
         0 => String::new(),
         some => format!("{some} answers differ from the recorded ones\n"),
     };
@@ -157,17 +157,17 @@ fn describe_subscription(subscription: SubscribedQueryKind) -> String {
 /// Returns the first node for which the program answers differently when it is queried for that
 /// node alone rather than for all nodes.
 fn first_dependent(
-    rehearsal: &ConversationReplay,
+    replay: &ConversationReplay,
     together: &ReplaySummary,
     command: &[String],
 ) -> Option<String> {
-    let nodes = rehearsal.nodes();
+    let nodes = replay.nodes();
     if nodes.len() < 2 {
         return None;
     }
     // Checking two nodes is enough: state shared between them shows up in one of the two.
     nodes.into_iter().take(2).find_map(|node| {
-        let alone = play(&rehearsal.only(node), command)
+        let alone = play(&replay.only(node), command)
             .ok()
             .and_then(|alone| alone.answers.get(node).cloned());
         (alone.as_ref() != together.answers.get(node)).then(|| node.to_owned())

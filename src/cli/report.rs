@@ -41,7 +41,7 @@ pub(super) struct ReportArgs {
 }
 
 impl ReportArgs {
-    fn paper(&self) -> PageFormat {
+    fn format(&self) -> PageFormat {
         let has_heading = !self.no_titles;
         match self.width {
             Some(width) => PageFormat::column(width, has_heading),
@@ -81,7 +81,7 @@ pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     if !is_same(output, &args.run) {
         output_directory::check(output, OutputCommand::Report)?;
     }
-    conclude(&directory, &description, output, args.paper(), out)?;
+    conclude(&directory, &description, output, args.format(), out)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -90,7 +90,7 @@ pub(super) fn conclude(
     directory: &RunDirectory,
     description: &RunDescription,
     output: &Path,
-    paper: PageFormat,
+    format: PageFormat,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let report = report::make(directory, description)?;
@@ -98,7 +98,7 @@ pub(super) fn conclude(
     // writing the files.
     let summary = report.summary(terminal::columns(std::io::stdout()));
     let printed = out.write_all(summary.as_bytes()).and_then(|()| out.flush());
-    let figures = report.write(output, paper)?;
+    let figures = report.write(output, format)?;
     printed?;
     writeln!(
         out,

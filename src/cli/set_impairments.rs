@@ -149,13 +149,13 @@ impl SetArgs {
         Ok(vec![RuleChange::Set(rule)])
     }
 
-    fn regions(&self, target: &ConnectedTestbed) -> anyhow::Result<Regions> {
+    fn regions(&self, testbed: &ConnectedTestbed) -> anyhow::Result<Regions> {
         let Some(file) = &self.regions else {
-            return Ok(target.regions());
+            return Ok(testbed.regions());
         };
         let intended = IntendedNetwork::load(file, ReadOptions::default(), read_bytes)?;
         let name = file.display().to_string();
-        let ordered = target.fit(intended, &name)?;
+        let ordered = testbed.fit(intended, &name)?;
         Ok(ordered.regions().clone())
     }
 }
@@ -174,17 +174,17 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
             .map(|change| RuleChange::Tagged(tag, change.into()))
             .collect(),
     };
-    let mut target = args.target.connect_to_change()?;
+    let mut testbed = args.target.connect_to_change()?;
     ensure!(
-        !args.lacks_names() || is_wrapper(target.nodes()),
+        !args.lacks_names() || is_wrapper(testbed.nodes()),
         "FROM and TO are missing; name the nodes, as in `longhaul set paris tokyo`, or use '*' for all"
     );
-    let regions = args.regions(&target)?;
+    let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
     let (outcome, end) =
         args.duration
-            .change(&args.target, &mut target, changes, &regions, command)?;
-    let changes = outcome.changes(target.scope());
+            .change(&args.target, &mut testbed, changes, &regions, command)?;
+    let changes = outcome.changes(testbed.scope());
     let set_links = outcome
         .topologies()
         .map(LinkOverride::between)
@@ -231,7 +231,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     if json_instead(&args.json, out, formats::SET, || {
         let paths: Vec<Value> = paths.iter().map(|path| document(path, nodes)).collect();
         let downlinks: Vec<Value> = downlinks.iter().map(DownlinkOverride::document).collect();
-        json!({ target.identity.kind: target.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "until": end.time() })
+        json!({ testbed.identity.kind: testbed.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "until": end.time() })
     })? {
         return Ok(ExitCode::SUCCESS);
     }
@@ -252,7 +252,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     for line in lines {
         writeln!(out, "{line}")?;
     }
-    writeln!(out, "set on {target}: {}", writes(operations))?;
+    writeln!(out, "set on {testbed}: {}", writes(operations))?;
     end.print(out)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -391,7 +391,7 @@ fn describe(intent: &PathImpairments) -> String {
     let mut parts = vec![intent.all.to_string()];
     parts.extend(
         intent
-            .services
+            .ports
             .iter()
             .map(|(service, impairment)| format!("{service} {impairment}")),
     );

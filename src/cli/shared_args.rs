@@ -144,7 +144,7 @@ impl MatrixInputArgs {
         Ok(self.table_for(None)?.for_lab())
     }
 
-    fn side_files(&self) -> ImpairmentTableFiles {
+    fn table_files(&self) -> ImpairmentTableFiles {
         ImpairmentTableFiles {
             jitter: self.jitter.clone(),
             loss: self.loss.clone(),
@@ -152,15 +152,15 @@ impl MatrixInputArgs {
         }
     }
 
-    /// Reads the matrix for a testbed. If the testbed's `members` are given, the file may specify
+    /// Reads the matrix for a testbed. If the testbed's `nodes` are given, the file may specify
     /// delays between their regions instead of between nodes.
     pub(super) fn table_for(
         &self,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> anyhow::Result<IntendedNetwork> {
-        let table = match members {
-            Some(members) => self.source.for_members(&self.side_files(), members)?,
-            None => self.source.intended(&self.side_files())?,
+        let table = match nodes {
+            Some(nodes) => self.source.for_members(&self.table_files(), nodes)?,
+            None => self.source.intended(&self.table_files())?,
         };
         self.sharing.note_if_unused(table.has_links());
         Ok(self.sharing.apply(table))

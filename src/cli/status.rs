@@ -71,27 +71,27 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     {
         return Ok(yes_or_no(hold::print(&report, out)?));
     }
-    let target = match selection.connect_to_holder()? {
+    let testbed = match selection.connect_to_holder()? {
         Some(target) => target,
         None => args
             .target
             .connect_for(&*selection, ConnectPurpose::Inspect)?,
     };
-    print(args, target, &activity, out)
+    print(args, testbed, &activity, out)
 }
 
 fn print(
     args: &StatusArgs,
-    mut target: ConnectedTestbed,
+    mut testbed: ConnectedTestbed,
     activity: &[String],
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let faults = target.evidence()?.map(|evidence| evidence.faults);
+    let faults = testbed.evidence()?.map(|evidence| evidence.faults);
     let NodeListing {
         nodes,
         mut statuses,
-        survey,
-    } = target.list()?;
+        status: survey,
+    } = testbed.list()?;
     for message in statuses
         .iter_mut()
         .filter_map(|status| status.as_mut().err())
@@ -99,10 +99,10 @@ fn print(
         *message = without_address(message).to_owned();
     }
     let nodes = nodes.as_slice();
-    let rules = target.rules()?;
-    let mut set_paths = set_paths(&target.scope(), &rules, &statuses);
+    let rules = testbed.rules()?;
+    let mut set_paths = set_paths(&testbed.scope(), &rules, &statuses);
     set_paths.retain(set_impairments::is_visible);
-    let topology = LinkStatus::read(&target, &statuses)?;
+    let topology = LinkStatus::read(&testbed, &statuses)?;
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
     let wrong = statuses.len()
         - reachable
@@ -125,7 +125,7 @@ fn print(
             .iter()
             .map(set_impairments::DownlinkOverride::document)
             .collect();
-        let mut status = json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
+        let mut status = json!({ testbed.identity.kind: testbed.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
         add_rules(&rules, &mut status);
         topology.add_to(&mut status);
         if let Some(faults) = &faults {
@@ -175,7 +175,7 @@ fn print(
             .map(|rejection| format!("rejecting {rejection}")),
     );
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
-    lines.extend(target.notes(&rows));
+    lines.extend(testbed.notes(&rows));
     for line in lines {
         writeln!(out, "{line}")?;
     }

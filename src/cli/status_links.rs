@@ -24,14 +24,14 @@ pub(super) struct LinkStatus {
 
 impl LinkStatus {
     pub(super) fn read(
-        target: &ConnectedTestbed,
+        testbed: &ConnectedTestbed,
         statuses: &[Result<NodeStatus, String>],
     ) -> anyhow::Result<Self> {
         let mut rows = statuses.iter().flatten().map(|status| &status.row);
         let Some((row, topology)) = rows.find_map(|row| Some((row, row.topology.as_ref()?))) else {
             return Ok(Self::default());
         };
-        let shared = target.shared_links().filter(|_| topology.is_shared());
+        let shared = testbed.shared_links().filter(|_| topology.is_shared());
         let applied = row.as_applied().topology.as_ref().unwrap_or(topology);
         Ok(Self {
             topology: Some(Arc::clone(topology)),

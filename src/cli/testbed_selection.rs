@@ -162,11 +162,11 @@ impl TestbedSelectionArgs {
         selection: &dyn TestbedSelection,
         purpose: ConnectPurpose,
     ) -> anyhow::Result<ConnectedTestbed> {
-        let target = selection.connect(purpose)?;
+        let testbed = selection.connect(purpose)?;
         if self.hosts.containers.is_some() || self.hosts.ssh_names().is_some() {
-            super::hold::print_notes(target.discovered());
+            super::hold::print_notes(testbed.discovered());
         }
-        Ok(target)
+        Ok(testbed)
     }
 }
 

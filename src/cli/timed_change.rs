@@ -50,7 +50,7 @@ impl ChangeDurationArgs {
     pub(super) fn change(
         &self,
         selection: &TestbedSelectionArgs,
-        target: &mut ConnectedTestbed,
+        testbed: &mut ConnectedTestbed,
         changes: Vec<RuleChange>,
         regions: &Regions,
         command: Option<&str>,
@@ -60,9 +60,9 @@ impl ChangeDurationArgs {
             .map(|stay| (stay, Expiry::at(SystemTime::now() + stay)));
         let until = limit.map(|(_, until)| until);
         // The timer starts first, so that no change is left without one.
-        let timer = until.map(|until| start_timer(target, until)).transpose();
+        let timer = until.map(|until| start_timer(testbed, until)).transpose();
         let mut timer = timer.context("cannot start the process that ends the change")?;
-        let result = target.change_all(ChangeRequest {
+        let result = testbed.change_all(ChangeRequest {
             changes,
             regions,
             limit,
@@ -117,7 +117,7 @@ impl ChangeDurationArgs {
 }
 
 /// Runs this command line again as a timer.
-fn start_timer(target: &ConnectedTestbed, until: Expiry) -> io::Result<std::process::Child> {
+fn start_timer(testbed: &ConnectedTestbed, until: Expiry) -> io::Result<std::process::Child> {
     let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     arguments.insert(1, format!("--expire-at={}", until.0).into());
     let mut command = own_program();
@@ -126,8 +126,8 @@ fn start_timer(target: &ConnectedTestbed, until: Expiry) -> io::Result<std::proc
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    if target.identity.kind == "lab" {
-        command.env(LAB_VARIABLE, &target.identity.name);
+    if testbed.identity.kind == "lab" {
+        command.env(LAB_VARIABLE, &testbed.identity.name);
     } else {
         command.env_remove(LAB_VARIABLE);
     }
@@ -135,10 +135,10 @@ fn start_timer(target: &ConnectedTestbed, until: Expiry) -> io::Result<std::proc
 }
 
 fn expire(selection: &TestbedSelectionArgs, until: Expiry) -> anyhow::Result<()> {
-    let mut target = selection.connect_to_change()?;
-    let rules = target.rules()?;
+    let mut testbed = selection.connect_to_change()?;
+    let rules = testbed.rules()?;
     if rules.next_expiry().is_some_and(|next| next <= until) {
-        let outcome = target.change(&RuleChange::Expire(until), &target.regions())?;
+        let outcome = testbed.change(&RuleChange::Expire(until), &testbed.regions())?;
         anyhow::ensure!(outcome.rules.next_expiry().is_none_or(|next| next > until));
     }
     Ok(())

@@ -80,10 +80,10 @@ pub fn serve(
     input: impl BufRead + Send + 'static,
     output: impl Write + Send + 'static,
     node: &mut dyn NodeControl,
-    measuring: impl MeasurementRunner,
+    runner: impl MeasurementRunner,
     interrupt: impl Fn(MeasurementInterrupt) + Send + Sync + 'static,
 ) -> io::Result<()> {
-    session::serve(input, output, &mut NodeAdapter(node), measuring, interrupt)
+    session::serve(input, output, &mut NodeAdapter(node), runner, interrupt)
 }
 
 pub trait Switching: Send + 'static {

@@ -153,13 +153,13 @@ impl Known {
         self.to_engine().late_since(&before.to_engine())
     }
 
-    pub fn missing(&self, measured: &MeasurementData) -> MissingNodes {
-        self.to_engine().missing(measured)
+    pub fn missing(&self, measurement: &MeasurementData) -> MissingNodes {
+        self.to_engine().missing(measurement)
     }
 }
 
-pub fn caveats(measured: &MeasurementData, faults: Faults) -> Vec<String> {
-    engine::caveats(measured, faults.to_engine())
+pub fn caveats(measurement: &MeasurementData, faults: Faults) -> Vec<String> {
+    engine::caveats(measurement, faults.to_engine())
 }
 
 pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
@@ -218,9 +218,9 @@ mirror! {
         pub interval: Span,
         pub measurement: Measurement,
         pub samples: Vec<ProbeSample>,
-        pub expectation: Expectation,
+        pub expectation: Expectation = expected,
         pub comparison: DelayComparison,
-        pub beyond: ImpairmentCheck,
+        pub beyond: ImpairmentCheck = check,
     }
 }
 

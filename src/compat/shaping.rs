@@ -60,8 +60,8 @@ pub enum Setting {
 impl FromEngine for Setting {
     type Engine = engine::KernelObjectConfig;
 
-    fn from_engine(setting: engine::KernelObjectConfig) -> Self {
-        match setting {
+    fn from_engine(config: engine::KernelObjectConfig) -> Self {
+        match config {
             engine::KernelObjectConfig::Class(shape) => Self::Class(shape),
             engine::KernelObjectConfig::Leaf(netem) => Self::Leaf(released(netem)),
             engine::KernelObjectConfig::Rule(target) => Self::Rule(target),

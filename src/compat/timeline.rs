@@ -357,12 +357,8 @@ pub fn switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
     report::switch_line(&timeline.engine, summary)
 }
 
-pub fn replay_json(
-    timeline: &Timeline,
-    replayed: &ReplayRecord,
-    measured: Option<&Value>,
-) -> String {
-    report::replay_json(&timeline.engine, replayed, measured)
+pub fn replay_json(timeline: &Timeline, record: &ReplayRecord, measured: Option<&Value>) -> String {
+    report::replay_json(&timeline.engine, record, measured)
 }
 
 pub fn label(
@@ -377,10 +373,10 @@ pub fn label(
 
 pub fn judge(
     timeline: &Timeline,
-    circumstances: &MeasurementConditions<'_>,
+    conditions: &MeasurementConditions<'_>,
     samples: &[LabelledProbe],
 ) -> Result<Vec<StepResult>, MatrixError> {
-    report::judge(&timeline.engine, circumstances, samples)
+    report::judge(&timeline.engine, conditions, samples)
 }
 
 pub fn results_table(

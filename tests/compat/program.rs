@@ -193,15 +193,15 @@ fn own_traffic_control_gets_the_desired_state() {
         ..row(impairment())
     };
     let mut kernel = Kernel(State::default());
-    let wanted = desired(&row, Backend::Userspace, &abilities(), &kernel.0).unwrap();
+    let desired = desired(&row, Backend::Userspace, &abilities(), &kernel.0).unwrap();
     tc::impair(&mut kernel, &row, Backend::Userspace, &abilities()).unwrap();
-    assert_eq!(kernel.0.first_difference(&wanted), None);
+    assert_eq!(kernel.0.first_difference(&desired), None);
     let bucket = Setting::Bucket(Bucket {
         rate: link().rate,
         limit: 101_514,
     });
     assert!(kernel.0.iter().any(|(_, setting)| *setting == bucket));
-    assert_eq!(tc::apply(&mut kernel, &wanted).unwrap().operations, 0);
+    assert_eq!(tc::apply(&mut kernel, &desired).unwrap().operations, 0);
 
     row.paths[0].impairment.rate = None;
     let error = tc::impair(&mut kernel, &row, Backend::Userspace, &abilities()).unwrap_err();
@@ -274,10 +274,10 @@ fn own_testbed_has_the_operations_of_all_testbeds() {
     testbed
         .change(|_, statuses| Ok::<_, OperationError>((vec![statuses[0].row.clone(); 2], ())))
         .unwrap();
-    let mut present = testbed.present().unwrap();
-    assert_eq!(present.among(vec!['a', 'b']), ['b']);
-    assert_eq!(present.failures().len(), 1);
-    assert_eq!(present.testbed().status().unwrap()[0].row, rows[0]);
+    let mut reachable = testbed.present().unwrap();
+    assert_eq!(reachable.among(vec!['a', 'b']), ['b']);
+    assert_eq!(reachable.failures().len(), 1);
+    assert_eq!(reachable.testbed().status().unwrap()[0].row, rows[0]);
 }
 
 /// The other methods of `dyn Testbed`, which `tests/compat/api` cannot see in rustdoc's JSON.

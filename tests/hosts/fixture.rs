@@ -350,7 +350,7 @@ impl Fixture {
     }
 
     /// Returns the agent's processes in a host's network namespace: its daemon (keeper), worker and
-    /// guardian.
+    /// watchdog.
     pub(crate) fn processes(&self, host: usize) -> Vec<Pid> {
         let own = self.on(host, "readlink /proc/thread-self/ns/net");
         let entries = fs::read_dir("/proc").unwrap().flatten();

@@ -184,7 +184,7 @@ fn bulk_transfers_keep_large_segments() {
     drop(lines);
     server.wait().unwrap();
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
-    let received = &report["end"]["sum_received"];
+    let receiver_report = &report["end"]["sum_received"];
     // The median interval, as TCP takes a while to recover from a stall.
     let intervals = report["intervals"].as_array().unwrap().iter();
     let mut rates: Vec<f64> = intervals
@@ -199,7 +199,7 @@ fn bulk_transfers_keep_large_segments() {
         (0, None),
         "{counters:?}"
     );
-    let bytes = received["bytes"].as_f64().unwrap();
+    let bytes = receiver_report["bytes"].as_f64().unwrap();
     assert!(
         bytes / counters.captured as f64 > 5_000.0,
         "segments were split: {bytes} bytes, {counters:?}"

@@ -42,16 +42,20 @@ fn tables_compile_and_fit_a_column() {
         ("booktabs", &[0, 1, 3][..]),
         ("booktabs,graphicx", &[0, 3, 7, 14]),
     ] {
-        let mut paper = format!(
+        let mut format = format!(
             "\\documentclass[twocolumn]{{article}}\\usepackage{{{packages}}}\\begin{{document}}\n"
         );
         for (text, numbers) in texts
             .iter()
             .flat_map(|text| columns.iter().map(move |numbers| (text, *numbers)))
         {
-            paper.extend([latex(&table(text, numbers)), "\n\\clearpage\n".to_owned()]);
+            format.extend([latex(&table(text, numbers)), "\n\\clearpage\n".to_owned()]);
         }
-        fs::write(folder.path().join("paper.tex"), paper + "\\end{document}\n").unwrap();
+        fs::write(
+            folder.path().join("paper.tex"),
+            format + "\\end{document}\n",
+        )
+        .unwrap();
         let output = Command::new(&pdflatex)
             .args(["-halt-on-error", "-no-shell-escape", "paper.tex"])
             .current_dir(folder.path())

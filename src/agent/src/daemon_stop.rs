@@ -120,7 +120,7 @@ fn wait_until_free(held: &HeldLock) -> bool {
 }
 
 /// Returns the processes that have the lock socket with this inode open: the agent's daemon and its
-/// guardian and worker processes.
+/// watchdog and worker processes.
 fn holders_of(inode: u64) -> Vec<ProcessHandle> {
     let wanted = format!("socket:[{inode}]");
     let found = longhaul_core::processes::all()

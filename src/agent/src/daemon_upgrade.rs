@@ -157,12 +157,12 @@ fn end(config: &DaemonConfig) -> Result<(), UpgradeError> {
 
 fn greet(
     config: &DaemonConfig,
-    greeting: &HandshakeRequest,
+    handshake: &HandshakeRequest,
 ) -> Result<Option<(UnixStream, HandshakeReply)>, UpgradeError> {
     let Some(stream) = interface_lock::connect(&config.interface)? else {
         return Ok(None);
     };
-    let welcome = ask(&stream, greeting, TIMEOUT)?;
+    let welcome = ask(&stream, handshake, TIMEOUT)?;
     Ok(Some((stream, welcome)))
 }
 

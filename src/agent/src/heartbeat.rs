@@ -15,7 +15,7 @@ pub struct Heartbeat {
     limit: Duration,
     heard: LeaseTime,
     /// The time of the first ping since the last message.
-    asked: Option<LeaseTime>,
+    pinged_at: Option<LeaseTime>,
     last_check: LeaseTime,
 }
 
@@ -34,7 +34,7 @@ impl Heartbeat {
         Self {
             limit,
             heard: now,
-            asked: None,
+            pinged_at: None,
             last_check: now,
         }
     }
@@ -54,12 +54,12 @@ impl Heartbeat {
 
     pub fn heard(&mut self, now: LeaseTime) {
         self.heard = self.heard.max(now);
-        self.asked = None;
+        self.pinged_at = None;
     }
 
     pub const fn asked(&mut self, now: LeaseTime) {
-        if self.asked.is_none() {
-            self.asked = Some(now);
+        if self.pinged_at.is_none() {
+            self.pinged_at = Some(now);
         }
     }
 
@@ -76,11 +76,11 @@ impl Heartbeat {
                 .heard
                 .saturating_add(since.saturating_sub(beat))
                 .min(now);
-            self.asked = self
-                .asked
+            self.pinged_at = self
+                .pinged_at
                 .map(|asked| asked.saturating_add(since.saturating_sub(beat)).min(now));
         }
-        match self.asked {
+        match self.pinged_at {
             Some(asked) if now >= asked.saturating_add(rest) => HeartbeatStatus::Hangs,
             Some(asked) => HeartbeatStatus::Fine((asked + rest).min(now + beat)),
             None if now >= self.heard.saturating_add(beat) => HeartbeatStatus::Ask,

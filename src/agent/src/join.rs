@@ -120,13 +120,13 @@ fn greet(
             user: peer.user(),
         });
     }
-    let greeting = HandshakeRequest::Join {
+    let handshake = HandshakeRequest::Join {
         protocol: PROTOCOL,
         testbed: config.testbed.clone(),
         lease_ms: u64::try_from(config.lease.as_millis()).unwrap_or(u64::MAX),
     };
     let timeout = deadline.saturating_duration_since(Instant::now());
-    match ask(stream, &greeting, timeout.max(RETRY_INTERVAL)) {
+    match ask(stream, &handshake, timeout.max(RETRY_INTERVAL)) {
         Ok(HandshakeReply::Joined) => Ok(true),
         Ok(HandshakeReply::Refused { message }) => Err(DaemonConnectError::Keeper(message)),
         Ok(other) => Err(UnexpectedReply(Box::new(other)).into()),
@@ -148,11 +148,11 @@ fn greet(
 /// Sends a handshake line to the daemon and returns its reply.
 pub(super) fn ask(
     mut stream: &UnixStream,
-    greeting: &HandshakeRequest,
+    handshake: &HandshakeRequest,
     timeout: Duration,
 ) -> io::Result<HandshakeReply> {
     stream.set_read_timeout(Some(timeout))?;
-    write_json(&mut stream, greeting)?;
+    write_json(&mut stream, handshake)?;
     let answer = read_only_line(stream)?;
     stream.set_read_timeout(None)?;
     Ok(longhaul_core::json::from_slice(&answer)?)

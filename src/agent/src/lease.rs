@@ -19,7 +19,7 @@ const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
 pub struct LeaseTable {
     sessions: BTreeMap<u64, Lease>,
     /// Time until which the applied delays are kept while no session is open.
-    detached: Option<LeaseTime>,
+    detached_until: Option<LeaseTime>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ struct Lease {
     length: Duration,
     until: LeaseTime,
     /// How long the applied state is kept after this session ends.
-    after: Option<Duration>,
+    detach_for: Option<Duration>,
 }
 
 impl LeaseTable {
@@ -39,7 +39,7 @@ impl LeaseTable {
             Lease {
                 length,
                 until,
-                after: None,
+                detach_for: None,
             },
         );
     }
@@ -50,29 +50,33 @@ impl LeaseTable {
         }
     }
 
-    /// Keeps the delays for `after` beyond the session's end. Returns the duration granted.
+    /// Keeps the delays for `detach_for` beyond the session's end. Returns the duration granted.
     pub fn detach(&mut self, session: u64, after: Duration) -> Duration {
         let after = after.min(MAX_DETACH);
         if let Some(lease) = self.sessions.get_mut(&session) {
-            lease.after = Some(after);
+            lease.detach_for = Some(after);
         }
         after
     }
 
     pub fn leave(&mut self, session: u64, now: LeaseTime) {
-        let Some(after) = self.sessions.remove(&session).and_then(|lease| lease.after) else {
+        let Some(after) = self
+            .sessions
+            .remove(&session)
+            .and_then(|lease| lease.detach_for)
+        else {
             return;
         };
         let until = now.saturating_add(after);
-        self.detached = self.detached.max(Some(until));
+        self.detached_until = self.detached_until.max(Some(until));
     }
 
     /// Ends all leases that outlive their session. Called when the delays have been cleared or
     /// handed over, or when their interface is gone.
     pub fn cleared(&mut self) {
-        self.detached = None;
+        self.detached_until = None;
         for lease in self.sessions.values_mut() {
-            lease.after = None;
+            lease.detach_for = None;
         }
     }
 
@@ -87,16 +91,16 @@ impl LeaseTable {
 
     /// Removes a detached lease that has ended, so that [`next`](Self::next) lies in the future.
     pub(crate) fn expire_detached(&mut self, now: LeaseTime) {
-        self.detached.take_if(|until| *until <= now);
+        self.detached_until.take_if(|until| *until <= now);
     }
 
     pub fn wanted(&self, now: LeaseTime) -> bool {
-        !self.sessions.is_empty() || self.detached.is_some_and(|until| until > now)
+        !self.sessions.is_empty() || self.detached_until.is_some_and(|until| until > now)
     }
 
     /// Returns the time at which delays that outlive their session expire, if there are any.
     pub const fn detached_until(&self) -> Option<LeaseTime> {
-        self.detached
+        self.detached_until
     }
 
     /// Returns the shortest lease, which bounds how long a failure may go unnoticed, or `None`
@@ -109,7 +113,7 @@ impl LeaseTable {
         self.sessions
             .values()
             .map(|lease| lease.until)
-            .chain(self.detached)
+            .chain(self.detached_until)
             .min()
     }
 }

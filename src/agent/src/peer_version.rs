@@ -103,13 +103,13 @@ mod tests {
             Request::Hello,
             Request::Release,
         ] {
-            for program in [&first, &later] {
-                assert_eq!(program.refusal(&request, ""), None, "{request:?}");
+            for version in [&first, &later] {
+                assert_eq!(version.refusal(&request, ""), None, "{request:?}");
             }
         }
         let switches = Request::Switches { from: 0 };
-        for program in [&first, &program(2, 9)] {
-            assert_eq!(program.refusal(&switches, ""), None);
+        for version in [&first, &program(2, 9)] {
+            assert_eq!(version.refusal(&switches, ""), None);
         }
         let refused = later.refusal(&switches, "").unwrap_or_default();
         for part in ["protocol 98 or later", "a newer longhaul here"] {

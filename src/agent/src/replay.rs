@@ -55,14 +55,14 @@ fn nanos(time: Duration) -> u64 {
 
 /// The replay state of a node: idle, waiting for its start, or running.
 ///
-/// `accept` stores a timeline in `accepted`, and `begin` moves it to `schedule` and starts
+/// `accept` stores a timeline in `accepted`, and `begin` moves it to `timeline` and starts
 /// `thread`. After a missed start it is in `accepted` again. The previous thread is always joined
-/// first, so at most one applies steps. `stop` keeps `schedule` and the log for later queries, and
+/// first, so at most one applies steps. `stop` keeps `timeline` and the log for later queries, and
 /// `forget` discards them.
 #[derive(Default)]
 pub struct Replay {
     accepted: Option<ReplayRequest>,
-    schedule: Option<Arc<StartedTimeline>>,
+    timeline: Option<Arc<StartedTimeline>>,
     /// True if the replay was started by this agent and has not been stopped.
     is_running: bool,
     thread: Option<JoinHandle<()>>,
@@ -71,7 +71,7 @@ pub struct Replay {
 
 /// A timeline with its start time.
 struct StartedTimeline {
-    order: ReplayRequest,
+    request: ReplayRequest,
     instants: Vec<Span>,
     start_ns: u64,
 }
@@ -90,7 +90,7 @@ struct TimelinePosition {
 /// State shared between the replay thread and the session.
 #[derive(Default)]
 struct SharedReplayState {
-    progress: Mutex<ReplayLog>,
+    log: Mutex<ReplayLog>,
     changed: Condvar,
 }
 
@@ -111,7 +111,7 @@ pub(super) fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ReplayRequest {
     /// Returns the rules that apply on top of every step. The first step carries them.
-    pub(crate) fn overlay(&self) -> Result<Option<ReplayRules>, RuleError> {
+    pub(crate) fn rules(&self) -> Result<Option<ReplayRules>, RuleError> {
         self.steps
             .first()
             .map_or(Ok(None), |step| ReplayRules::read(step.change.row()))
@@ -142,10 +142,10 @@ impl ReplayRequest {
 }
 
 impl StartedTimeline {
-    fn new(order: ReplayRequest, start_ns: u64) -> Arc<Self> {
+    fn new(request: ReplayRequest, start_ns: u64) -> Arc<Self> {
         Arc::new(Self {
-            instants: order.instants(),
-            order,
+            instants: request.instants(),
+            request,
             start_ns,
         })
     }
@@ -155,7 +155,9 @@ impl StartedTimeline {
     }
 
     fn switches(&self, first: u64) -> impl Iterator<Item = StepSwitch> {
-        self.order.pace.switches_from(self.instants.clone(), first)
+        self.request
+            .pace
+            .switches_from(self.instants.clone(), first)
     }
 
     fn stamp(&self, switch: StepSwitch) -> SwitchRecord {
@@ -183,7 +185,7 @@ impl Replay {
     /// Stores a validated timeline until its start, and stops any earlier replay.
     pub fn accept(&mut self, order: ReplayRequest) {
         self.forget();
-        lock(&self.shared.progress).phase = ReplayPhase::Armed;
+        lock(&self.shared.log).phase = ReplayPhase::Armed;
         self.accepted = Some(order);
     }
 
@@ -194,11 +196,11 @@ impl Replay {
         node: Arc<Mutex<S>>,
         start_ns: u64,
     ) -> Result<(), RequestFailure> {
-        let begun = self.schedule.as_ref().filter(|_| self.is_running);
+        let begun = self.timeline.as_ref().filter(|_| self.is_running);
         let order = self
             .accepted
             .take()
-            .or_else(|| begun.map(|schedule| schedule.order.clone()))
+            .or_else(|| begun.map(|timeline| timeline.request.clone()))
             .ok_or("there is no replay to start; prepare one first")?;
         self.stop();
         // Prepare before confirming the start, so that all nodes make the first switch together.
@@ -232,34 +234,34 @@ impl Replay {
         self.stop();
         let start_ns = taken.start_realtime_ns;
         let mut gaps = taken.gaps;
-        let schedule = StartedTimeline::new(taken.order, start_ns);
-        let order = &schedule.order;
+        let timeline = StartedTimeline::new(taken.order, start_ns);
+        let order = &timeline.request;
         let latest = order.latest(start_ns, now_ns());
         let row = order.row(latest);
-        let mut progress = ReplayLog::default();
+        let mut log = ReplayLog::default();
         if let Some(gap) = gaps.last_mut() {
             let made = order
                 .latest(start_ns, gap.from_ns)
                 .max(latest.saturating_sub(MAX_STAMPS as u64));
-            let due = schedule.switches(made.saturating_add(1));
+            let due = timeline.switches(made.saturating_add(1));
             for switch in due.take_while(|switch| switch.number < latest) {
-                progress.add(schedule.skipped(switch, &gap.why));
+                log.add(timeline.skipped(switch, &gap.why));
             }
         }
-        if let Some(switch) = schedule.switches(latest).next().filter(|_| latest > 0) {
+        if let Some(switch) = timeline.switches(latest).next().filter(|_| latest > 0) {
             let mut kernel = lock(&*node);
-            let mut stamp = schedule.stamp(switch);
+            let mut stamp = timeline.stamp(switch);
             stamp.begun_ns = now_ns();
             stamp.operations = kernel.prepare(&row)?;
             stamp.done_ns = kernel.switch()?;
-            progress.add(stamp);
+            log.add(stamp);
         }
         if let Some(gap) = gaps.last_mut() {
             gap.until_ns.get_or_insert_with(now_ns);
         }
-        progress.gaps = gaps;
+        log.gaps = gaps;
         self.shared = Arc::new(SharedReplayState {
-            progress: Mutex::new(progress),
+            log: Mutex::new(log),
             ..SharedReplayState::default()
         });
         let position = TimelinePosition {
@@ -267,22 +269,22 @@ impl Replay {
             row,
             prepared: None,
         };
-        self.spawn_thread(schedule, position, node)
+        self.spawn_thread(timeline, position, node)
     }
 
     /// Spawns the thread that applies the remaining steps.
     fn spawn_thread<S: ImpairmentSwitcher>(
         &mut self,
-        schedule: Arc<StartedTimeline>,
+        timeline: Arc<StartedTimeline>,
         position: TimelinePosition,
         node: Arc<Mutex<S>>,
     ) -> Result<(), String> {
-        lock(&self.shared.progress).phase = ReplayPhase::Running;
-        self.schedule = Some(Arc::clone(&schedule));
+        lock(&self.shared.log).phase = ReplayPhase::Running;
+        self.timeline = Some(Arc::clone(&timeline));
         let shared = Arc::clone(&self.shared);
         let thread = std::thread::Builder::new()
             .name("longhaul-replay".to_owned())
-            .spawn(move || run(&schedule, position, &node, &shared))
+            .spawn(move || run(&timeline, position, &node, &shared))
             .map_err(|error| format!("cannot start a thread for the replay: {error}"))?;
         self.thread = Some(thread);
         Ok(())
@@ -293,11 +295,11 @@ impl Replay {
     pub fn stop(&mut self) {
         self.accepted = None;
         self.is_running = false;
-        let mut progress = lock(&self.shared.progress);
-        if matches!(progress.phase, ReplayPhase::Armed | ReplayPhase::Running) {
-            progress.phase = ReplayPhase::Stopped;
+        let mut log = lock(&self.shared.log);
+        if matches!(log.phase, ReplayPhase::Armed | ReplayPhase::Running) {
+            log.phase = ReplayPhase::Stopped;
         }
-        drop(progress);
+        drop(log);
         self.shared.changed.notify_all();
         if let Some(thread) = self.thread.take() {
             // A panic has been reported on standard error already.
@@ -307,7 +309,7 @@ impl Replay {
 
     /// Returns the impairments in all stored timelines, both complete sets and per-step changes.
     pub fn rows(&self) -> impl Iterator<Item = &Row> {
-        let scheduled = self.schedule.iter().map(|schedule| &schedule.order);
+        let scheduled = self.timeline.iter().map(|timeline| &timeline.request);
         let steps = self
             .accepted
             .iter()
@@ -320,45 +322,45 @@ impl Replay {
     pub fn forget(&mut self) {
         self.stop();
         self.shared = Arc::default();
-        self.schedule = None;
+        self.timeline = None;
     }
 
     /// Returns the phase of the replay, with the timestamps of the step changes numbered `from` or
     /// higher.
     pub fn state(&self, from: u64) -> ReplayState {
-        let progress = lock(&self.shared.progress);
-        let stamps = progress.stamps.iter();
+        let log = lock(&self.shared.log);
+        let stamps = log.stamps.iter();
         ReplayState {
-            phase: progress.phase,
+            phase: log.phase,
             stamps: stamps
                 .filter(|stamp| stamp.number >= from)
                 .cloned()
                 .collect(),
-            gaps: progress.gaps.clone(),
+            gaps: log.gaps.clone(),
         }
     }
 
     /// Returns a summary of the progress, or `None` if no replay was started.
     pub fn progress(&self) -> Option<ReplayProgress> {
-        let schedule = self.schedule.as_ref()?;
-        let order = &schedule.order;
-        let progress = lock(&self.shared.progress);
-        let latest = order.latest(schedule.start_ns, now_ns());
-        let next = schedule
+        let timeline = self.timeline.as_ref()?;
+        let order = &timeline.request;
+        let log = lock(&self.shared.log);
+        let latest = order.latest(timeline.start_ns, now_ns());
+        let next = timeline
             .switches(latest.saturating_add(1))
             .next()
-            .filter(|_| progress.phase == ReplayPhase::Running);
-        let last = progress.last.as_ref();
+            .filter(|_| log.phase == ReplayPhase::Running);
+        let last = log.last.as_ref();
         let step = last.and_then(|last| order.steps.get(last.step));
         Some(ReplayProgress {
             name: order.name.clone(),
-            phase: progress.phase,
+            phase: log.phase,
             steps: order.steps.len(),
-            last: progress.last.clone(),
+            last: log.last.clone(),
             step: step.map_or_else(String::new, |step| step.name.clone()),
-            next_ns: next.map(|switch| schedule.planned(switch.at)),
-            failed: progress.failed,
-            gaps: progress.gaps.clone(),
+            next_ns: next.map(|switch| timeline.planned(switch.at)),
+            failed: log.failed,
+            gaps: log.gaps.clone(),
         })
     }
 }
@@ -387,9 +389,9 @@ impl SharedReplayState {
     /// Waits until `at_ns` on the real-time clock. Returns `false` if the replay was stopped
     /// meanwhile.
     fn wait_until(&self, at_ns: u64) -> bool {
-        let mut progress = lock(&self.progress);
+        let mut log = lock(&self.log);
         loop {
-            if progress.phase != ReplayPhase::Running {
+            if log.phase != ReplayPhase::Running {
                 return false;
             }
             let left = at_ns.saturating_sub(now_ns());
@@ -397,14 +399,14 @@ impl SharedReplayState {
                 return true;
             }
             let timeout = Duration::from_nanos(left).min(MAX_SLEEP);
-            let woken = self.changed.wait_timeout(progress, timeout);
-            progress = woken.unwrap_or_else(PoisonError::into_inner).0;
+            let woken = self.changed.wait_timeout(log, timeout);
+            log = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 }
 
 fn run<S: ImpairmentSwitcher>(
-    schedule: &StartedTimeline,
+    timeline: &StartedTimeline,
     position: TimelinePosition,
     node: &Mutex<S>,
     shared: &SharedReplayState,
@@ -414,17 +416,17 @@ fn run<S: ImpairmentSwitcher>(
         mut row,
         mut prepared,
     } = position;
-    let mut switches = schedule.switches(number.saturating_add(1)).peekable();
+    let mut switches = timeline.switches(number.saturating_add(1)).peekable();
     while let Some(switch) = switches.next() {
-        row = schedule.order.steps[switch.step].change.on(&row);
-        let next = switches.peek().map(|next| schedule.planned(next.at));
+        row = timeline.request.steps[switch.step].change.on(&row);
+        let next = switches.peek().map(|next| timeline.planned(next.at));
         if next.is_some_and(|next_ns| next_ns <= now_ns()) {
             let why = "the previous step took so long that the next step was already due";
-            lock(&shared.progress).add(schedule.skipped(switch, why));
+            lock(&shared.log).add(timeline.skipped(switch, why));
             prepared = None;
             continue;
         }
-        let mut stamp = schedule.stamp(switch);
+        let mut stamp = timeline.stamp(switch);
         if !shared.wait_until(stamp.planned_ns.saturating_sub(nanos(PREPARE_AHEAD))) {
             return;
         }
@@ -446,11 +448,11 @@ fn run<S: ImpairmentSwitcher>(
                 stamp.done_ns = now_ns();
             }
         }
-        lock(&shared.progress).add(stamp);
+        lock(&shared.log).add(stamp);
     }
-    let mut progress = lock(&shared.progress);
-    if progress.phase == ReplayPhase::Running {
-        progress.phase = ReplayPhase::Finished;
+    let mut log = lock(&shared.log);
+    if log.phase == ReplayPhase::Running {
+        log.phase = ReplayPhase::Finished;
     }
 }
 
@@ -496,7 +498,7 @@ mod tests {
         )
     }
 
-    fn order(delays: &[(u64, u64)], pace: ReplaySchedule) -> ReplayRequest {
+    fn order(delays: &[(u64, u64)], schedule: ReplaySchedule) -> ReplayRequest {
         let steps = delays.iter().map(|(at, delay)| {
             let path = RowPath {
                 selectors: vec!["10.0.0.2".parse().unwrap()],
@@ -511,7 +513,7 @@ mod tests {
         ReplayRequest {
             name: "day".to_owned(),
             steps: steps.collect(),
-            pace,
+            pace: schedule,
             backend: BackendChoice::Auto,
         }
     }
@@ -526,13 +528,13 @@ mod tests {
 
     #[test]
     fn failed_step_does_not_delay_later_steps() {
-        let pace = ReplaySchedule {
+        let schedule = ReplaySchedule {
             length: Some(Span::from_millis(90)),
             repeat: RepeatCount::Times(2),
             until: None,
         };
         let mut replay = Replay::default();
-        let (start, switched) = begin(&mut replay, order(&[(0, 10), (30, 13), (60, 20)], pace));
+        let (start, switched) = begin(&mut replay, order(&[(0, 10), (30, 13), (60, 20)], schedule));
         // The sender is dropped when the replay ends.
         let switched: Vec<_> = switched.iter().collect();
         let state = replay.state(0);
@@ -571,13 +573,13 @@ mod tests {
 
     #[test]
     fn no_steps_are_applied_after_stop() {
-        let pace = ReplaySchedule {
+        let schedule = ReplaySchedule {
             length: Some(Span::from_millis(20)),
             repeat: RepeatCount::Forever,
             until: None,
         };
         let mut replay = Replay::default();
-        let (_, switched) = begin(&mut replay, order(&[(0, 10)], pace));
+        let (_, switched) = begin(&mut replay, order(&[(0, 10)], schedule));
         switched.recv().unwrap();
         replay.stop();
         let state = replay.state(0);

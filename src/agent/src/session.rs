@@ -74,13 +74,13 @@ pub fn serve(
     input: impl BufRead + Send + 'static,
     output: impl Write + Send + 'static,
     node: &mut dyn NodeControl,
-    measuring: impl MeasurementRunner,
+    runner: impl MeasurementRunner,
     interrupt: impl Fn(MeasurementInterrupt) + Send + Sync + 'static,
 ) -> io::Result<()> {
     let session = Arc::new(Session {
         output: Mutex::new(output),
-        probing: Mutex::default(),
-        spot_checker: measuring.spot_checker(),
+        probes: Mutex::default(),
+        spot_checker: runner.spot_checker(),
         interrupt,
     });
     let (sender, requests) = mpsc::channel();
@@ -89,7 +89,7 @@ pub fn serve(
     let (measurements, waiting) = mpsc::channel();
     let prober = Arc::clone(&session);
     let prober =
-        thread("probes", 2 * 1024 * 1024).spawn(move || prober.measure_all(&waiting, measuring))?;
+        thread("probes", 2 * 1024 * 1024).spawn(move || prober.measure_all(&waiting, runner))?;
     let served = session.answer_all(&requests, node, &measurements);
     drop(measurements);
     // A panic has already been reported.
@@ -107,7 +107,7 @@ fn thread(name: &str, stack: usize) -> std::thread::Builder {
 /// State that the threads of a session share.
 struct Session<W, I> {
     output: Mutex<W>,
-    probing: Mutex<ProbeTracker>,
+    probes: Mutex<ProbeTracker>,
     spot_checker: Option<SpotCheckFn>,
     interrupt: I,
 }
@@ -135,14 +135,14 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                 }
             };
             if let Some(line) = CancelMessage::read(&line) {
-                lock(&self.probing).cancel(line.cancel, &self.interrupt);
+                lock(&self.probes).cancel(line.cancel, &self.interrupt);
             } else if let Some(beat) = HeartbeatMessage::read(&line) {
                 let _ = write_json(&mut *lock(&self.output), &beat);
             } else if !is_alive(&line) && requests.send(line).is_err() {
                 break;
             }
         }
-        lock(&self.probing).ended = true;
+        lock(&self.probes).ended = true;
         (self.interrupt)(MeasurementInterrupt::Abandon);
     }
 
@@ -189,7 +189,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     continue;
                 }
                 Request::FinishProbe { run } => {
-                    lock(&self.probing).finish(run, &self.interrupt);
+                    lock(&self.probes).finish(run, &self.interrupt);
                     Response::ProbeFinishes
                 }
                 Request::OpenSink { address, lifetime } => {
@@ -235,14 +235,14 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
     fn measure_all(
         &self,
         measurements: &mpsc::Receiver<MeasurementTask>,
-        mut measuring: impl MeasurementRunner,
+        mut runner: impl MeasurementRunner,
     ) {
         for (id, order) in measurements {
             let response = match order {
                 None => Response::Ready {
                     now_realtime_ns: now_ns(),
                 },
-                Some(order) => match self.probe(id, &order, &mut measuring) {
+                Some(order) => match self.probe(id, &order, &mut runner) {
                     Ok(report) => Response::Probed(Box::new(report)),
                     Err(failure) => Response::Failed(failure),
                 },
@@ -256,20 +256,20 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
         &self,
         id: u64,
         order: &ProbeRequest,
-        measuring: &mut impl MeasurementRunner,
+        runner: &mut impl MeasurementRunner,
     ) -> Result<ProbeReport, RequestFailure> {
-        let is_wanted = lock(&self.probing).begin(id, order.run);
-        let probed = if is_wanted {
-            measuring.probe(order)
+        let is_wanted = lock(&self.probes).begin(id, order.run);
+        let result = if is_wanted {
+            runner.probe(order)
         } else {
             Err("the measurement was cancelled".into())
         };
-        let mut probing = lock(&self.probing);
-        probing.running = None;
-        if !probing.ended {
-            measuring.resume();
+        let mut probes = lock(&self.probes);
+        probes.running = None;
+        if !probes.ended {
+            runner.resume();
         }
-        probed
+        result
     }
 }
 

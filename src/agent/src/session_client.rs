@@ -132,7 +132,7 @@ fn relay(
     output: &mut dyn Write,
 ) -> io::Result<i32> {
     let mut keeper = LineStream::new(stream)?;
-    let mut unanswered = PendingRequests::default();
+    let mut pending = PendingRequests::default();
     let mut is_open = true;
     let mut close_reason = None;
     loop {
@@ -150,7 +150,7 @@ fn relay(
         }
         if ready.contains(&PollSource::Input) {
             let bytes = read_some(input)?;
-            unanswered.record(&bytes);
+            pending.record(&bytes);
             is_open = !bytes.is_empty();
             // A write error is detected later, when the connection closes.
             let _ = keeper.write_bytes(&bytes);
@@ -167,7 +167,7 @@ fn relay(
             if let Some(line) = CloseMessage::read(&line) {
                 close_reason = Some(line.farewell);
             } else {
-                unanswered.answered(&line);
+                pending.answered(&line);
                 output.write_all(&[&line[..], b"\n"].concat())?;
             }
         }
@@ -176,43 +176,43 @@ fn relay(
             break;
         }
     }
-    if close_reason.as_deref() == Some("") && unanswered.ids.is_empty() {
+    if close_reason.as_deref() == Some("") && pending.ids.is_empty() {
         return Ok(0);
     }
     let why = close_reason.unwrap_or_else(|| {
         let interface = &config.interface;
         format!("the agent daemon for {interface} exited, and its delays were removed")
     });
-    fail_all(is_open.then_some(input), unanswered, &why, output)?;
+    fail_all(is_open.then_some(input), pending, &why, output)?;
     Ok(2)
 }
 
 /// Fails all unanswered requests with the reason `why`, including those still waiting in `input`.
 fn fail_all(
     input: Option<&File>,
-    mut unanswered: PendingRequests,
+    mut pending: PendingRequests,
     why: &str,
     output: &mut dyn Write,
 ) -> io::Result<()> {
     if let Some(input) = input {
-        record_remaining(input, &mut unanswered)?;
+        record_remaining(input, &mut pending)?;
     }
-    for id in unanswered.ids {
+    for id in pending.ids {
         fail(id, why, output)?;
     }
     let _ = writeln!(io::stderr(), "error: {why}");
     Ok(())
 }
 
-/// Reads the requests still waiting in `input` into `unanswered`, so that they also get a response.
-fn record_remaining(input: &File, unanswered: &mut PendingRequests) -> io::Result<()> {
+/// Reads the requests still waiting in `input` into `pending`, so that they also get a response.
+fn record_remaining(input: &File, pending: &mut PendingRequests) -> io::Result<()> {
     let mut fds = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
     while poll(&mut fds, PollTimeout::ZERO)? > 0 {
         let bytes = read_some(input).unwrap_or_default();
         if bytes.is_empty() {
             break;
         }
-        unanswered.record(&bytes);
+        pending.record(&bytes);
     }
     Ok(())
 }
@@ -236,13 +236,13 @@ fn read_some(mut input: &File) -> io::Result<Vec<u8>> {
 /// be opened.
 fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
     let _ = writeln!(io::stderr(), "error: {why}");
-    let mut unanswered = PendingRequests::default();
+    let mut pending = PendingRequests::default();
     loop {
         let bytes = read_some(input)?;
         if bytes.is_empty() {
             return Ok(2);
         }
-        for line in unanswered.record(&bytes) {
+        for line in pending.record(&bytes) {
             if let Some(beat) = HeartbeatMessage::read(&line) {
                 write_json(output, &beat)?;
             } else if !is_alive(&line) {
@@ -263,13 +263,13 @@ mod tests {
 
     #[test]
     fn tracks_requests_split_across_reads() {
-        let mut unanswered = PendingRequests::default();
-        assert!(unanswered.record(br#"{"id":1,"req"#).is_empty());
-        let lines = unanswered.record(b"uest\":\"ready\"}\n{\"alive\":true}\n{\"id\":2,");
+        let mut pending = PendingRequests::default();
+        assert!(pending.record(br#"{"id":1,"req"#).is_empty());
+        let lines = pending.record(b"uest\":\"ready\"}\n{\"alive\":true}\n{\"id\":2,");
         assert_eq!(lines.len(), 2);
-        assert_eq!(unanswered.ids, BTreeSet::from([1]));
-        unanswered.record(b"\"request\":\"clear\"}\n{\"id\":3}\n");
-        unanswered.answered(br#"{"id":1,"response":"ready"}"#);
-        assert_eq!(unanswered.ids, BTreeSet::from([2]));
+        assert_eq!(pending.ids, BTreeSet::from([1]));
+        pending.record(b"\"request\":\"clear\"}\n{\"id\":3}\n");
+        pending.answered(br#"{"id":1,"response":"ready"}"#);
+        assert_eq!(pending.ids, BTreeSet::from([2]));
     }
 }

@@ -138,35 +138,35 @@ impl<'a> CallTreeBuilder<'a> {
     /// Expands a step and returns the resulting sequential steps, each as the indices of its
     /// parallel calls.
     fn steps(&mut self, step: &'a Located<StepDocument>) -> Result<Vec<Vec<usize>>, LocatedError> {
-        let spot = step.spot;
+        let location = step.spot;
         let fields = match &step.value {
-            StepDocument::Part(name) => return self.part(name, spot),
+            StepDocument::Part(name) => return self.part(name, location),
             StepDocument::Fields(fields) => fields,
         };
         let times = fields.times.unwrap_or(1);
         if times == 0 {
             let message = "`times` must be at least 1; remove the call, or remove `times: 0`";
-            return Err((spot, message.to_owned()));
+            return Err((location, message.to_owned()));
         }
         let mut steps = Vec::new();
         for _ in 0..times {
             match (&fields.to, fields.together.as_slice(), &fields.part) {
-                (Some(to), [], None) => steps.push(vec![self.call(to, fields, spot)?]),
+                (Some(to), [], None) => steps.push(vec![self.call(to, fields, location)?]),
                 (None, together @ [_, ..], None) => {
                     steps.push(self.parallel_calls(together)?);
                 }
                 (None, [], Some(part)) => {
-                    fields.check_no_call_fields(spot)?;
-                    steps.extend(self.part(part, spot)?);
+                    fields.check_no_call_fields(location)?;
+                    steps.extend(self.part(part, location)?);
                 }
                 (None, [], None) => {
                     let message = "a call needs `to`, the service to call (in `then`, you may use \
                         `together` or `part` instead)";
-                    return Err((spot, message.to_owned()));
+                    return Err((location, message.to_owned()));
                 }
                 _ => {
                     let message = "a step may have only one of `to`, `together` and `part`";
-                    return Err((spot, message.to_owned()));
+                    return Err((location, message.to_owned()));
                 }
             }
         }
@@ -190,19 +190,23 @@ impl<'a> CallTreeBuilder<'a> {
         Ok(indices)
     }
 
-    fn part(&mut self, name: &str, spot: YamlLocation) -> Result<Vec<Vec<usize>>, LocatedError> {
+    fn part(
+        &mut self,
+        name: &str,
+        location: YamlLocation,
+    ) -> Result<Vec<Vec<usize>>, LocatedError> {
         let Some((name, step)) = self.parts.get_key_value(name) else {
-            return Err((spot, self.unknown_part(name)));
+            return Err((location, self.unknown_part(name)));
         };
         let name = *name;
         let step = *step;
         if self.open.contains(&name) {
             let message = format!("the part `{}` contains itself", excerpt(name));
-            return Err((spot, message));
+            return Err((location, message));
         }
         if self.open.len() == MAX_NESTING {
             let message = format!("parts are nested more than {MAX_NESTING} levels deep");
-            return Err((spot, message));
+            return Err((location, message));
         }
         self.open.push(name);
         let steps = self.steps(step)?;
@@ -230,27 +234,27 @@ impl<'a> CallTreeBuilder<'a> {
         &mut self,
         to: &str,
         fields: &'a StepFields,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<usize, LocatedError> {
         let Some(service) = self.services.get(to) else {
-            return Err((spot, format!("there is no service `{}`", excerpt(to))));
+            return Err((location, format!("there is no service `{}`", excerpt(to))));
         };
         if fields.request_bytes.max(fields.response_bytes) > MAX_MESSAGE_BYTES {
             return Err((
-                spot,
+                location,
                 format!("`requestBytes` and `responseBytes` must be at most {MAX_MESSAGE_BYTES}"),
             ));
         }
         let index = self.calls.len();
         if index == MAX_CALLS {
             return Err((
-                spot,
+                location,
                 format!("a request may cause at most {MAX_CALLS} calls"),
             ));
         }
         if self.built + index == MAX_TOTAL_CALLS {
             return Err((
-                spot,
+                location,
                 format!("all requests and parts together may have at most {MAX_TOTAL_CALLS} calls"),
             ));
         }
@@ -270,12 +274,12 @@ impl<'a> CallTreeBuilder<'a> {
 
 impl StepFields {
     /// Fails if the step sets a field that is only valid on a single call.
-    fn check_no_call_fields(&self, spot: YamlLocation) -> Result<(), LocatedError> {
+    fn check_no_call_fields(&self, location: YamlLocation) -> Result<(), LocatedError> {
         if self.request_bytes == 0 && self.response_bytes == 0 && self.then.is_empty() {
             return Ok(());
         }
         let message = "`requestBytes`, `responseBytes` and `then` apply only to a call with `to`";
-        Err((spot, message.to_owned()))
+        Err((location, message.to_owned()))
     }
 }
 

@@ -18,10 +18,10 @@ const VERSION: &str = "longhaul/v1";
 
 /// An error in a service graph file.
 #[derive(Debug, thiserror::Error)]
-#[error("{file}{}", OneLine(format_args!("{}: {}", .spot, .message)))]
+#[error("{file}{}", OneLine(format_args!("{}: {}", .location, .message)))]
 pub struct GraphError {
     file: String,
-    spot: YamlLocation,
+    location: YamlLocation,
     message: String,
 }
 
@@ -73,16 +73,16 @@ struct CallDocument {
 impl ServiceGraph {
     /// Parses a service graph or a muBench work model. `file` is used in errors.
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
-        let with_file = |(spot, message): (YamlLocation, String)| GraphError {
+        let with_file = |(location, message): (YamlLocation, String)| GraphError {
             file: file.to_owned(),
-            spot,
+            location,
             message,
         };
         if mubench::recognises(bytes) {
             return mubench::parse(bytes).map_err(with_file);
         }
         let document: GraphDocument =
-            yaml::parse(bytes).map_err(|complaint| with_file((complaint.spot, complaint.words)))?;
+            yaml::parse(bytes).map_err(|error| with_file((error.spot, error.words)))?;
         let version = &document.api_version;
         if version.value != VERSION {
             let message = format!(

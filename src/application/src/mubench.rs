@@ -63,7 +63,7 @@ impl CalledServiceGroup {
 
 pub(super) fn parse(bytes: &[u8]) -> Result<ServiceGraph, LocatedError> {
     let model: OrderedMap<Located<ServiceModel>> =
-        yaml::parse(bytes).map_err(|complaint| (complaint.spot, complaint.words))?;
+        yaml::parse(bytes).map_err(|error| (error.spot, error.words))?;
     let model = &model.0;
     if !(1..=MAX_SERVICES).contains(&model.len()) {
         return Err((
@@ -74,10 +74,10 @@ pub(super) fn parse(bytes: &[u8]) -> Result<ServiceGraph, LocatedError> {
     let names = model.iter().map(|(name, _)| name.value.as_str());
     let reader = WorkModelReader {
         indices: names.zip(0..).collect(),
-        works: model.iter().map(|(_, work)| work).collect(),
+        models: model.iter().map(|(_, work)| work).collect(),
         sizes: model
             .iter()
-            .map(|(name, work)| response(&name.value, work))
+            .map(|(name, model)| response(&name.value, model))
             .collect::<Result<_, _>>()?,
     };
     let mut services = Vec::new();
@@ -99,8 +99,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<ServiceGraph, LocatedError> {
 }
 
 /// Returns the response size of a service in bytes.
-fn response(name: &str, work: &Located<ServiceModel>) -> Result<u32, LocatedError> {
-    let functions = work.value.internal_service.iter().flatten();
+fn response(name: &str, model: &Located<ServiceModel>) -> Result<u32, LocatedError> {
+    let functions = model.value.internal_service.iter().flatten();
     let mut sizes = functions.filter_map(|(_, function)| function.mean_response_size);
     let size = sizes.next().ok_or_else(|| {
         let name = excerpt(name);
@@ -108,12 +108,12 @@ fn response(name: &str, work: &Located<ServiceModel>) -> Result<u32, LocatedErro
             "service `{name}` has no response size; pass a muBench work model with \
              `mean_response_size` in each `internal_service`, not the service mesh file"
         );
-        (work.spot, message)
+        (model.spot, message)
     })?;
     let bytes = (size * KILOBYTE as f64).round();
     if !(0.0..=f64::from(1u32 << 24)).contains(&bytes) {
         let message = format!("invalid response size {size} kB; expected 0 to 16777 kilobytes");
-        return Err((work.spot, message));
+        return Err((model.spot, message));
     }
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     // in range by the check above
@@ -151,45 +151,45 @@ const MEMORY: QuantityNotation = QuantityNotation {
 /// Parses a resource request. A missing request counts as 0.
 fn quantity(
     text: Option<&Located<String>>,
-    resource: &QuantityNotation,
+    notation: &QuantityNotation,
 ) -> Result<u64, LocatedError> {
     let Some(text) = text else { return Ok(0) };
     let value = text.value.trim();
-    resource
+    notation
         .units
         .iter()
         .find_map(|(unit, scale)| {
             let number = value.strip_suffix(unit)?;
             scaled_decimal(number, *scale)
         })
-        .map(|amount| amount.div_ceil(resource.scale))
+        .map(|amount| amount.div_ceil(notation.scale))
         .and_then(|amount| u64::try_from(amount).ok())
         .ok_or_else(|| {
-            let message = format!("`{}` is not {}", excerpt(value), resource.what);
+            let message = format!("`{}` is not {}", excerpt(value), notation.what);
             (text.spot, message)
         })
 }
 
 struct WorkModelReader<'a> {
     indices: BTreeMap<&'a str, usize>,
-    works: Vec<&'a Located<ServiceModel>>,
+    models: Vec<&'a Located<ServiceModel>>,
     sizes: Vec<u32>,
 }
 
 impl WorkModelReader<'_> {
-    fn index_of(&self, name: &str, spot: YamlLocation) -> Result<usize, LocatedError> {
+    fn index_of(&self, name: &str, location: YamlLocation) -> Result<usize, LocatedError> {
         self.indices
             .get(name)
             .copied()
-            .ok_or_else(|| (spot, format!("there is no service `{}`", excerpt(name))))
+            .ok_or_else(|| (location, format!("there is no service `{}`", excerpt(name))))
     }
 
     /// Returns the caller-to-callee edges, each with the average traffic caused by one request to
     /// the caller.
     fn edges(&self) -> Result<Vec<Edge>, LocatedError> {
         let mut sums: BTreeMap<(usize, usize), f64> = BTreeMap::new();
-        for (from, work) in self.works.iter().enumerate() {
-            for group in &work.value.external_services {
+        for (from, model) in self.models.iter().enumerate() {
+            for group in &model.value.external_services {
                 for name in &group.value.services {
                     let to = self.index_of(name, group.spot)?;
                     *sums.entry((from, to)).or_default() += group.value.share(name);
@@ -219,7 +219,7 @@ impl WorkModelReader<'_> {
         services: &[GraphService],
         edges: &[Edge],
     ) -> Result<Vec<RequestKind>, LocatedError> {
-        if !self.works.iter().all(|work| is_deterministic(&work.value)) {
+        if !self.models.iter().all(|work| is_deterministic(&work.value)) {
             return Ok(Vec::new());
         }
         let mut kinds = Vec::new();
@@ -244,14 +244,17 @@ impl WorkModelReader<'_> {
         calls: &mut Vec<ServiceCall>,
         open: &mut Vec<usize>,
     ) -> Result<usize, LocatedError> {
-        let work = self.works[to];
+        let model = self.models[to];
         if open.contains(&to) {
-            return Err((work.spot, "this service is part of a call cycle".to_owned()));
+            return Err((
+                model.spot,
+                "this service is part of a call cycle".to_owned(),
+            ));
         }
         let index = calls.len();
         if index == MAX_CALLS {
             let message = format!("a request may cause at most {MAX_CALLS} calls");
-            return Err((work.spot, message));
+            return Err((model.spot, message));
         }
         calls.push(ServiceCall {
             to,
@@ -260,7 +263,7 @@ impl WorkModelReader<'_> {
             steps: Vec::new(),
         });
         open.push(to);
-        let groups: Vec<_> = work
+        let groups: Vec<_> = model
             .value
             .external_services
             .iter()
@@ -285,8 +288,8 @@ impl WorkModelReader<'_> {
 
 /// Returns `true` if every request makes the same calls, in a form that sequential steps can
 /// express.
-fn is_deterministic(work: &ServiceModel) -> bool {
-    let groups: Vec<&CalledServiceGroup> = work
+fn is_deterministic(model: &ServiceModel) -> bool {
+    let groups: Vec<&CalledServiceGroup> = model
         .external_services
         .iter()
         .map(|group| &group.value)

@@ -127,7 +127,7 @@ const CURRENT: &str = include_str!("../data/social-network/current.yaml");
 pub(super) fn run(args: &PlaceBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut run = BenchRun::start(&args.options, 7)?;
     let progress = Progress::new();
-    let repeat = u64::from(run.effort.repeat);
+    let repeat = u64::from(run.durations.repeat);
     progress.set_step("TraDE's example");
     let example = example()?;
     run.add(EXAMPLE.name, measure_mapper(&example, repeat));
@@ -143,20 +143,24 @@ pub(super) fn run(args: &PlaceBenchArgs, out: &mut dyn Write) -> anyhow::Result<
         measure_size(SMALL, repeat, 1, |seed| random(27, 9, 1.3, seed)),
     );
     progress.set_step("small cases with a known optimal placement");
-    let (count, effort_factor) = if run.effort.quick { (8, 4) } else { (40, 16) };
+    let (count, effort_factor) = if run.durations.quick {
+        (8, 4)
+    } else {
+        (40, 16)
+    };
     run.add_with_heading(
         "up to 15 x 5",
         "up to 15 services, 5 nodes",
         measure_optimality(count),
     );
     progress.set_step("1,000 services on 100 nodes");
-    for (size, shape) in [
+    for (case, shape) in [
         (LARGE, LARGE_SHAPE),
         (TIGHT, TIGHT_SHAPE),
         (ONE_GRAPH, ONE_GRAPH_SHAPE),
     ] {
-        let rows = measure_size(size, repeat, effort_factor, |_| shaped(shape, 1));
-        run.add_with_heading(size.name, size.heading, rows);
+        let rows = measure_size(case, repeat, effort_factor, |_| shaped(shape, 1));
+        run.add_with_heading(case.name, case.heading, rows);
     }
     progress.finish();
     run.finish("PGA", "none".to_owned(), out)
@@ -202,34 +206,34 @@ fn shaped(shape: Shape, seed: u64) -> anyhow::Result<Problem> {
 /// Measures time and quality for one case. Each repetition passes its own seed to `problem` and to
 /// the search.
 fn measure_size(
-    size: PlacementCase,
+    case: PlacementCase,
     repeat: u64,
     effort_factor: u64,
     problem: impl Fn(u64) -> anyhow::Result<Problem>,
 ) -> anyhow::Result<Vec<ResultRow>> {
-    let mut time = ResultRow::new(size.name, "time", ResultUnit::Millis)
+    let mut time = ResultRow::new(case.name, "time", ResultUnit::Millis)
         .with_label("search time")
         .beside(BaselineComparison::Speedup, [])
-        .at_most(size.target_ms);
-    let mut quality = ResultRow::new(size.name, "cost above the best known", ResultUnit::Percent)
+        .at_most(case.target_ms);
+    let mut quality = ResultRow::new(case.name, "cost above the best known", ResultUnit::Percent)
         .with_label("cost above the best known placement")
         .beside(BaselineComparison::Difference, []);
-    if let Some(max_excess_percent) = size.max_excess_percent {
+    if let Some(max_excess_percent) = case.max_excess_percent {
         quality = quality.at_most(max_excess_percent);
     }
     let mut known: Option<(Problem, f64)> = None;
     for seed in 1..=repeat {
         let problem = problem(seed)?;
         let effort = [("effort", "1000000")];
-        let search = place(&problem, "search", &effort, seed, Some(size.limit))?;
-        let pga = if size.with_pga {
+        let search = place(&problem, "search", &effort, seed, Some(case.limit))?;
+        let pga = if case.with_pga {
             Some(place(&problem, "pga", &[], seed, None)?)
         } else {
             None
         };
         let best = match known.take().filter(|(before, _)| *before == problem) {
             Some((_, best)) => best,
-            None => best_known(&problem, effort_factor)?.min(size.record.unwrap_or(f64::INFINITY)),
+            None => best_known(&problem, effort_factor)?.min(case.record.unwrap_or(f64::INFINITY)),
         };
         let best = [Some(&search), pga.as_ref()]
             .into_iter()

@@ -44,7 +44,7 @@ pub(super) fn selected<M: ValueEnum + PartialEq + 'static>(
 
 pub(super) struct BenchRun<'a> {
     options: &'a BenchOptions,
-    pub(super) effort: BenchDurations,
+    pub(super) durations: BenchDurations,
     started: SystemTime,
     clock: Instant,
     noise: NoiseMeter,
@@ -59,7 +59,7 @@ impl<'a> BenchRun<'a> {
         let repeat = if options.quick { 1 } else { repeat };
         Ok(Self {
             options,
-            effort: BenchDurations::new(options.quick, options.repeat.unwrap_or(repeat)),
+            durations: BenchDurations::new(options.quick, options.repeat.unwrap_or(repeat)),
             started: SystemTime::now(),
             clock: Instant::now(),
             noise: NoiseMeter::start(),
@@ -124,8 +124,8 @@ impl<'a> BenchRun<'a> {
             backend,
             started: humantime::format_rfc3339_seconds(self.started).to_string(),
             seconds: self.clock.elapsed().as_secs_f64(),
-            repeat: self.effort.repeat,
-            quick: self.effort.quick,
+            repeat: self.durations.repeat,
+            quick: self.durations.quick,
             host_noise: self.noise.stop(),
         };
         let json = &self.options.json;

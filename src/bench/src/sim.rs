@@ -56,11 +56,15 @@ const CITIES: &str = include_str!("../data/europe-30.csv");
 
 pub(super) fn run(args: &SimBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut run = BenchRun::start(&args.options, 5)?;
-    let repeat = run.effort.repeat;
+    let repeat = run.durations.repeat;
     let progress = Progress::new();
     run.add_with_heading("queue", "event queue", Ok(queue(repeat, &progress)));
     let disturbed = PAPER.replacen(QUIET, "noise: 2ms, seed: 1, jitter: 0.5ms, loss: 0.1%}", 1);
-    let [long, short] = if run.effort.quick { [30, 2] } else { [300, 10] };
+    let [long, short] = if run.durations.quick {
+        [30, 2]
+    } else {
+        [300, 10]
+    };
     for (name, text, seconds) in [
         ("QEdgeProxy, 30 proxies", PAPER, long),
         ("with jitter and loss", &disturbed, long),

@@ -93,8 +93,8 @@ mod tests {
                 limit,
                 command: command.split_whitespace().map(str::to_owned).collect(),
             };
-            let timed = time(&args, input).ok();
-            assert_eq!(timed.map(|timed| timed.calls), calls, "{command}");
+            let report = time(&args, input).ok();
+            assert_eq!(report.map(|report| report.calls), calls, "{command}");
         }
     }
 }

@@ -98,10 +98,10 @@ pub(super) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Result<()>
                 .port();
             writeln!(out, "{}", serde_json::to_string(&ReadyMessage { port })?)?;
             out.flush()?;
-            let mut ledger = receive(&socket, least_ns).context("cannot receive packets")?;
+            let mut tracker = receive(&socket, least_ns).context("cannot receive packets")?;
             let table = std::fs::read_to_string("/proc/self/net/udp").unwrap_or_default();
-            ledger.received.no_room = drops(&table, port).unwrap_or(0);
-            writeln!(out, "{}", serde_json::to_string(&ledger.received)?)?;
+            tracker.report.no_room = drops(&table, port).unwrap_or(0);
+            writeln!(out, "{}", serde_json::to_string(&tracker.report)?)?;
         }
     }
     Ok(())
@@ -169,13 +169,13 @@ fn enlarge_buffer(socket: &UdpSocket) {
 fn receive(socket: &UdpSocket, least_ns: u64) -> io::Result<PacketTracker> {
     socket.set_nonblocking(true)?;
     let stdin = io::stdin();
-    let mut ledger = PacketTracker {
+    let mut tracker = PacketTracker {
         least_ns,
         ..PacketTracker::default()
     };
     let mut is_open = true;
     loop {
-        drain(socket, &mut ledger)?;
+        drain(socket, &mut tracker)?;
         let mut fds = [
             PollFd::new(socket.as_fd(), PollFlags::POLLIN),
             PollFd::new(stdin.as_fd(), PollFlags::POLLIN),
@@ -187,7 +187,7 @@ fn receive(socket: &UdpSocket, least_ns: u64) -> io::Result<PacketTracker> {
             (1, PollTimeout::from(SILENCE_MS))
         };
         match poll(&mut fds[..watched], timeout) {
-            Ok(0) => return Ok(ledger),
+            Ok(0) => return Ok(tracker),
             Ok(_) => is_open &= !fds[1].any().unwrap_or(false),
             Err(Errno::EINTR) => {}
             Err(errno) => return Err(errno.into()),
@@ -195,7 +195,7 @@ fn receive(socket: &UdpSocket, least_ns: u64) -> io::Result<PacketTracker> {
     }
 }
 
-fn drain(socket: &UdpSocket, ledger: &mut PacketTracker) -> io::Result<()> {
+fn drain(socket: &UdpSocket, tracker: &mut PacketTracker) -> io::Result<()> {
     let mut payloads = [[0u8; PAYLOAD]; BATCH];
     loop {
         let mut slices: Vec<[IoSliceMut<'_>; 1]> = payloads
@@ -222,7 +222,7 @@ fn drain(socket: &UdpSocket, ledger: &mut PacketTracker) -> io::Result<()> {
         for payload in &payloads[..count] {
             if let (Some(number), Some(sent)) = (payload.first_chunk(), payload[4..].first_chunk())
             {
-                ledger.record(
+                tracker.record(
                     u32::from_be_bytes(*number),
                     now.saturating_sub(u64::from_be_bytes(*sent)),
                 );
@@ -237,7 +237,7 @@ struct PacketTracker {
     seen: Vec<u64>,
     least_ns: u64,
     next: u32,
-    received: ReceiverReport,
+    report: ReceiverReport,
 }
 
 impl PacketTracker {
@@ -249,13 +249,13 @@ impl PacketTracker {
             self.seen.resize(word + 1, 0);
         }
         if self.seen[word] & bit != 0 {
-            self.received.duplicates += 1;
+            self.report.duplicates += 1;
             return;
         }
         self.seen[word] |= bit;
-        self.received.packets += 1;
-        self.received.early += u32::from(delay_ns < self.least_ns);
-        self.received.reordered += u32::from(number < self.next);
+        self.report.packets += 1;
+        self.report.early += u32::from(delay_ns < self.least_ns);
+        self.report.reordered += u32::from(number < self.next);
         self.next = self.next.max(number.saturating_add(1));
     }
 }
@@ -313,13 +313,13 @@ mod tests {
     fn loopback_stream_arrives() {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = socket.local_addr().unwrap().port();
-        let sent = send(SocketAddrV4::new(Ipv4Addr::LOCALHOST, port), 20_000, 100).unwrap();
-        assert_eq!(sent.packets, 100);
+        let report = send(SocketAddrV4::new(Ipv4Addr::LOCALHOST, port), 20_000, 100).unwrap();
+        assert_eq!(report.packets, 100);
         socket.set_nonblocking(true).unwrap();
-        let mut ledger = PacketTracker::default();
-        drain(&socket, &mut ledger).unwrap();
+        let mut tracker = PacketTracker::default();
+        drain(&socket, &mut tracker).unwrap();
         assert_eq!(
-            ledger.received,
+            tracker.report,
             ReceiverReport {
                 packets: 100,
                 ..ReceiverReport::default()
@@ -337,10 +337,10 @@ mod tests {
             let unique: std::collections::BTreeSet<u32> = numbers.iter().copied().collect();
             let first_times = numbers.iter().enumerate().filter(|(at, number)| !numbers[..*at].contains(number));
             let late = first_times.filter(|(at, number)| numbers[..*at].iter().any(|earlier| earlier > number)).count();
-            prop_assert_eq!(ledger.received.packets as usize, unique.len());
-            prop_assert_eq!(ledger.received.early as usize, unique.iter().filter(|number| **number < 50).count());
-            prop_assert_eq!(ledger.received.duplicates as usize, numbers.len() - unique.len());
-            prop_assert_eq!(ledger.received.reordered as usize, late);
+            prop_assert_eq!(ledger.report.packets as usize, unique.len());
+            prop_assert_eq!(ledger.report.early as usize, unique.iter().filter(|number| **number < 50).count());
+            prop_assert_eq!(ledger.report.duplicates as usize, numbers.len() - unique.len());
+            prop_assert_eq!(ledger.report.reordered as usize, late);
         }
     }
 }

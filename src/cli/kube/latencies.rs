@@ -34,15 +34,15 @@ impl KubeArgs {
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
         let kubectl = self.kubectl()?;
-        let rows = kubectl.latencies()?;
-        let mut found = latencies(&rows, SystemTime::now());
+        let objects = kubectl.latencies()?;
+        let mut found = latencies(&objects, SystemTime::now());
         // Nodes whose agents are still starting have no results yet. They are not reported if the
         // user lacks permission to list pods.
         let nodes = kubectl.measuring_nodes().unwrap_or_default();
         found.missing.extend(
             nodes
                 .into_iter()
-                .filter(|node| rows.iter().all(|row| row.metadata.name != *node)),
+                .filter(|node| objects.iter().all(|row| row.metadata.name != *node)),
         );
         found.missing.sort();
         recorder.record(SystemTime::now(), || samples(&found))?;
@@ -138,8 +138,8 @@ fn milliseconds(rtt: Option<Rtt>) -> String {
     )
 }
 
-fn table(rounds: &[PathRtt]) -> String {
-    let mut shown: Vec<&PathRtt> = rounds.iter().collect();
+fn table(rtts: &[PathRtt]) -> String {
+    let mut shown: Vec<&PathRtt> = rtts.iter().collect();
     if shown.len() > SHOWN_PATHS {
         shown.sort_by_key(|round| std::cmp::Reverse(round.p50));
         shown.truncate(SHOWN_PATHS);
@@ -154,7 +154,7 @@ fn table(rounds: &[PathRtt]) -> String {
             &round.lost.to_string(),
         ]);
     }
-    let more = rounds.len().saturating_sub(SHOWN_PATHS);
+    let more = rtts.len().saturating_sub(SHOWN_PATHS);
     let rest = if more == 0 {
         String::new()
     } else {

@@ -37,10 +37,10 @@ pub(super) struct CheckArgs {
 }
 
 pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let side_files = ImpairmentTableFiles::default();
-    let intended = match args.source.intended(&side_files) {
+    let table_files = ImpairmentTableFiles::default();
+    let intended = match args.source.intended(&table_files) {
         Err(_) if args.source.is_table_of_regions() => {
-            let table = args.source.between_regions(&side_files)?;
+            let table = args.source.between_regions(&table_files)?;
             print_note(
                 "this is a table of regions, whose diagonal has the delays within them; a lab needs \
                  an impairment file that names it as `matrix` and lists the nodes under `regions`",

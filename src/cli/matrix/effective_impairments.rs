@@ -18,11 +18,7 @@ pub(super) fn paths(intended: &IntendedNetwork) -> String {
         .unwrap_or(0);
     let mut text = String::new();
     for (from, to) in intended.matrix().paths() {
-        let PathImpairments {
-            all,
-            services,
-            except,
-        } = intended.path_intent(from, to);
+        let PathImpairments { all, ports, except } = intended.path_intent(from, to);
         let ends = format!(
             "{:width$} → {:width$}",
             names[from].as_str(),
@@ -30,7 +26,7 @@ pub(super) fn paths(intended: &IntendedNetwork) -> String {
         );
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{ends}  {all}");
-        for (service, impairment) in services {
+        for (service, impairment) in ports {
             let _ = writeln!(text, "{ends}  {service}: {impairment}");
         }
         for service in except {

@@ -183,15 +183,15 @@ struct TableArgs {
 }
 
 pub(super) fn run(args: GenerateArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let (matrix, target) = match args.generator {
+    let (matrix, output) = match args.generator {
         GeneratorCommand::Random(args) => (random(&args)?, args.target),
         GeneratorCommand::Regions(args) => (regions(&args)?, args.target),
         GeneratorCommand::Cities(args) => (cities(&args)?, args.target),
         GeneratorCommand::Pairs(args) => (pairs(&args)?, args.target),
         GeneratorCommand::Table(args) => (table(&args)?, args.target),
     };
-    target.note_unused_addresses();
-    let written = target.write(&matrix, out);
+    output.note_unused_addresses();
+    let written = output.write(&matrix, out);
     // Notes come last, where a large matrix does not push them off the screen.
     noted(matrix, |matrix| matrix);
     written?;

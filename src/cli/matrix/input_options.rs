@@ -67,10 +67,10 @@ impl MatrixSource {
     }
 
     /// Reads a matrix or an impairment file, together with tables of jitter, loss and rate.
-    pub fn intended(&self, side_files: &ImpairmentTableFiles) -> anyhow::Result<IntendedNetwork> {
+    pub fn intended(&self, table_files: &ImpairmentTableFiles) -> anyhow::Result<IntendedNetwork> {
         let intended = IntendedNetwork::load_beside(
             self.file(),
-            side_files,
+            table_files,
             self.split.options(),
             |file: &Path| {
                 let is_example = self.matrix.is_none() && file == Path::new(EXAMPLE_NAME);
@@ -88,12 +88,12 @@ impl MatrixSource {
     /// Like [`Self::intended`], but for a file that gives delays between regions instead of nodes.
     pub fn between_regions(
         &self,
-        side_files: &ImpairmentTableFiles,
+        table_files: &ImpairmentTableFiles,
     ) -> anyhow::Result<IntendedNetwork> {
         let Some(file) = &self.matrix else {
-            return self.intended(side_files);
+            return self.intended(table_files);
         };
-        let intended = self.split.between_regions(file, side_files)?;
+        let intended = self.split.between_regions(file, table_files)?;
         self.split.sheet.check_used()?;
         Ok(intended)
     }
@@ -132,16 +132,16 @@ impl MatrixSource {
         header.is_some_and(|header| header.get(0).to_lowercase().starts_with("region"))
     }
 
-    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `members`.
+    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `nodes`.
     pub(in crate::cli) fn for_members(
         &self,
-        side_files: &ImpairmentTableFiles,
-        members: &[LookupNode],
+        table_files: &ImpairmentTableFiles,
+        nodes: &[LookupNode],
     ) -> anyhow::Result<IntendedNetwork> {
         let Some(file) = &self.matrix else {
-            return self.intended(side_files);
+            return self.intended(table_files);
         };
-        let intended = self.split.for_members(file, side_files, members)?;
+        let intended = self.split.for_members(file, table_files, nodes)?;
         self.split.sheet.check_used()?;
         Ok(intended)
     }
@@ -274,7 +274,7 @@ impl SplitRtt {
     pub fn between_regions(
         &self,
         path: &Path,
-        side_files: &ImpairmentTableFiles,
+        table_files: &ImpairmentTableFiles,
     ) -> anyhow::Result<IntendedNetwork> {
         // Read only once, as the path may be standard input.
         let table = self.read_file(path)?;
@@ -285,7 +285,7 @@ impl SplitRtt {
                 }
                 self.read_file(file)
             };
-            IntendedNetwork::load_beside(path, side_files, options, bytes)
+            IntendedNetwork::load_beside(path, table_files, options, bytes)
         };
         let intended = load(&table, self.options());
         let has_diagonal = !is_impairment_file(path)
@@ -294,7 +294,7 @@ impl SplitRtt {
             return Ok(noted(intended?, IntendedNetwork::matrix));
         }
         let name = path.display().to_string();
-        let has_side_files = [&side_files.jitter, &side_files.loss, &side_files.rate]
+        let has_side_files = [&table_files.jitter, &table_files.loss, &table_files.rate]
             .into_iter()
             .any(Option::is_some);
         if self.rows.is_some() && has_side_files {
@@ -311,21 +311,21 @@ impl SplitRtt {
         Ok(noted(intended, IntendedNetwork::matrix).with_within(within.collect()))
     }
 
-    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `members`.
+    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `nodes`.
     pub(in crate::cli) fn for_members(
         &self,
         path: &Path,
-        side_files: &ImpairmentTableFiles,
-        members: &[LookupNode],
+        table_files: &ImpairmentTableFiles,
+        nodes: &[LookupNode],
     ) -> anyhow::Result<IntendedNetwork> {
         if !is_impairment_file(path) {
-            return self.between_regions(path, side_files);
+            return self.between_regions(path, table_files);
         }
         let intended = IntendedNetwork::load_for_members(
             path,
-            side_files,
+            table_files,
             self.options(),
-            members,
+            nodes,
             |file: &Path| self.read_file(file),
         )?;
         Ok(noted(intended, IntendedNetwork::matrix))

@@ -188,23 +188,23 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         return run_place(&namespace, options, &outputs, out);
     }
     let problem = problem(args)?;
-    let answer = PlacementReport {
-        decided: solve::decide(args, &problem)?,
+    let report = PlacementReport {
+        decision: solve::decide(args, &problem)?,
         problem: &problem,
         initial: start(&problem),
     };
     if !output_formatting::json_instead(&args.json, out, formats::PLACE, || {
-        answer.document(args.explain)
+        report.document(args.explain)
     })? {
-        out.write_all(answer.text(args.explain).as_bytes())?;
+        out.write_all(report.text(args.explain).as_bytes())?;
     }
     if let Some(path) = &args.output {
-        storage::write(path, answer.file())?;
+        storage::write(path, report.file())?;
     }
     if let Some(path) = &args.plot {
-        super::overwrite_protection::write_picture(path, &plot::svg(&answer), 2.0)?;
+        super::overwrite_protection::write_picture(path, &plot::svg(&report), 2.0)?;
     }
-    let fits = explain::is_allowed(&problem, &answer.decided.placed.placement);
+    let fits = explain::is_allowed(&problem, &report.decision.placed.placement);
     Ok(yes_or_no(fits))
 }
 

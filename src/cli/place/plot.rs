@@ -9,9 +9,9 @@ use longhaul_report::plot::{PlacementDiagram, TopologyLink, TopologyNode, topolo
 /// Maximum number of links for which the picture labels every link.
 const MAX_LABELS: usize = 12;
 
-pub(super) fn svg(answer: &PlacementReport<'_>) -> String {
-    let problem = answer.problem;
-    let placement = &answer.decided.placed.placement;
+pub(super) fn svg(report: &PlacementReport<'_>) -> String {
+    let problem = report.problem;
+    let placement = &report.decision.placed.placement;
     let ring = ring(problem);
     let position: BTreeMap<_, _> = ring.iter().zip(0..).collect();
     let loads = Loads::from_placement(problem, placement);
@@ -59,9 +59,9 @@ pub(super) fn svg(answer: &PlacementReport<'_>) -> String {
             "Placement of {} services on {} nodes: {}",
             placement.len(),
             ring.len(),
-            answer.decided.name
+            report.decision.name
         ),
-        subtitle: answer.headline(),
+        subtitle: report.headline(),
         links: links.collect(),
         nodes: nodes.collect(),
     })

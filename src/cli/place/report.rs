@@ -18,7 +18,7 @@ use longhaul_policies::placement::{
 
 /// A computed placement, with the problem that it solves and the initial placement.
 pub(super) struct PlacementReport<'a> {
-    pub(super) decided: PlacementDecision,
+    pub(super) decision: PlacementDecision,
     pub(super) problem: &'a Problem,
     /// The initial placement: the current node of each existing service, and the node that
     /// Kubernetes would choose for each new one.
@@ -50,8 +50,8 @@ impl PlacementReport<'_> {
     /// Returns a one-line summary of the cost before and after, and the number of moves.
     pub(super) fn headline(&self) -> String {
         let before = self.value(&self.initial);
-        let after = self.value(&self.decided.placed.placement);
-        let proven = if self.decided.placed.proven {
+        let after = self.value(&self.decision.placed.placement);
+        let proven = if self.decision.placed.proven {
             ", proven optimal"
         } else {
             ""
@@ -79,23 +79,23 @@ impl PlacementReport<'_> {
     }
 
     fn write(&self, text: &mut String, explained: bool) -> std::fmt::Result {
-        let after = self.value(&self.decided.placed.placement);
+        let after = self.value(&self.decision.placed.placement);
         writeln!(
             text,
             "policy     {} ({:.1} ms)",
-            self.decided.name,
-            self.decided.took.as_secs_f64() * 1000.0
+            self.decision.name,
+            self.decision.took.as_secs_f64() * 1000.0
         )?;
         writeln!(text, "cost       {}", self.headline())?;
         writeln!(text, "before     {}", self.initial_description())?;
         self.write_nodes(text)?;
-        if self.decided.placed.makeshift > 0 {
-            let fallbacks = self.decided.placed.makeshift;
-            let all = self.decided.placed.placement.len();
+        if self.decision.placed.makeshift > 0 {
+            let fallbacks = self.decision.placed.makeshift;
+            let all = self.decision.placed.placement.len();
             let note = format!("{fallbacks} of {all} {FALLBACK_NOTE}");
             writeln!(text, "\n{}", hanging("", &note, 0, 100))?;
         }
-        let moves = moves(self.problem, &self.decided.placed.placement);
+        let moves = moves(self.problem, &self.decision.placed.placement);
         if !moves.is_empty() {
             let width = self.width();
             writeln!(
@@ -148,7 +148,7 @@ impl PlacementReport<'_> {
     }
 
     fn write_nodes(&self, text: &mut String) -> std::fmt::Result {
-        let loads = Loads::from_placement(self.problem, &self.decided.placed.placement);
+        let loads = Loads::from_placement(self.problem, &self.decision.placed.placement);
         writeln!(text)?;
         for node in 0..self.problem.hosts().len() {
             let asked = self
@@ -166,7 +166,7 @@ impl PlacementReport<'_> {
                 .join(", ");
             writeln!(text, "{:<10} {}", self.node(node), OneLine(asked))?;
             let here = self
-                .decided
+                .decision
                 .placed
                 .placement
                 .iter()
@@ -180,7 +180,7 @@ impl PlacementReport<'_> {
     }
 
     fn write_reasons(&self, text: &mut String) -> std::fmt::Result {
-        let evaluator = Evaluator::new(self.problem, self.decided.placed.placement.clone());
+        let evaluator = Evaluator::new(self.problem, self.decision.placed.placement.clone());
         writeln!(text, "\nWhy the other services are not moved:")?;
         let width = self.width();
         for service in self.stays() {
@@ -198,7 +198,7 @@ impl PlacementReport<'_> {
 
     /// Returns the services that do not move, including new ones.
     fn stays(&self) -> impl Iterator<Item = usize> + '_ {
-        self.decided
+        self.decision
             .placed
             .placement
             .iter()
@@ -237,7 +237,7 @@ impl PlacementReport<'_> {
 
     /// Describes each resource shortage. The list is empty if all services fit.
     fn shortages(&self) -> Vec<String> {
-        let over = overloads(self.problem, &self.decided.placed.placement);
+        let over = overloads(self.problem, &self.decision.placed.placement);
         if over.is_empty() {
             return Vec::new();
         }
@@ -268,15 +268,15 @@ impl PlacementReport<'_> {
     }
 
     pub(super) fn document(&self, explained: bool) -> Value {
-        let evaluator = Evaluator::new(self.problem, self.decided.placed.placement.clone());
+        let evaluator = Evaluator::new(self.problem, self.decision.placed.placement.clone());
         let placement: serde_json::Map<String, Value> = self
-            .decided
+            .decision
             .placed
             .placement
             .iter()
             .map(|(service, node)| (self.service(service).to_owned(), self.node(node).into()))
             .collect();
-        let moves: Vec<Value> = moves(self.problem, &self.decided.placed.placement)
+        let moves: Vec<Value> = moves(self.problem, &self.decision.placed.placement)
             .iter()
             .map(|step| {
                 json!({
@@ -286,9 +286,9 @@ impl PlacementReport<'_> {
             })
             .collect();
         let mut document = json!({
-            "policy": self.decided.name, "parameters": self.decided.parameters, "seconds": self.decided.took.as_secs_f64(),
-            "proven": self.decided.placed.proven, "tried": self.decided.placed.tried,
-            "makeshift": self.decided.placed.makeshift,
+            "policy": self.decision.name, "parameters": self.decision.parameters, "seconds": self.decision.took.as_secs_f64(),
+            "proven": self.decision.placed.proven, "tried": self.decision.placed.tried,
+            "makeshift": self.decision.placed.makeshift,
             "begin": self.initial_description(), "before": valuation_json(&self.value(&self.initial)), "after": valuation_json(&evaluator.valuation()),
             "placement": placement, "moves": moves, "does_not_fit": self.shortages(),
         });
@@ -306,7 +306,7 @@ impl PlacementReport<'_> {
     /// Formats the placement as a file that `--current` reads.
     pub(super) fn file(&self) -> String {
         let lines = self
-            .decided
+            .decision
             .placed
             .placement
             .iter()
@@ -319,7 +319,7 @@ impl PlacementReport<'_> {
             .concat();
         format!(
             "# {}: {}\napiVersion: longhaul/v1\nplacement:\n{lines}",
-            self.decided.name,
+            self.decision.name,
             self.headline()
         )
     }

@@ -10,15 +10,15 @@ use longhaul_testbed::port::ConnectedTestbed;
 
 /// Prints and returns what the first step of a timeline changes, if `rules` apply on top of it.
 pub(super) fn report_first_changes(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     timeline: &Timeline,
     rules: &Rules,
     is_dry_run: bool,
 ) -> anyhow::Result<NetworkChanges> {
-    let scope = target.scope();
+    let scope = testbed.scope();
     let first = timeline.intent(0);
     let rows = (0..scope.nodes.len()).map(|from| first.row(&scope.nodes, from));
-    let changes = target.changes_to(&rules.rows(&scope, &rows.collect::<Vec<_>>()))?;
+    let changes = testbed.changes_to(&rules.rows(&scope, &rows.collect::<Vec<_>>()))?;
     hold::print_notes(changes.notes(is_dry_run));
     if !rules.is_empty() {
         let note = "note: partitions and manual overrides from `set` still apply on top of the \

@@ -50,20 +50,20 @@ pub(super) fn on_testbed(
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     loaded.check_length()?;
-    let mut target = selection.connect(ConnectPurpose::Apply)?;
-    let timeline = super::timeline_for(loaded, &target)?;
-    let rules = target.rules()?;
+    let mut testbed = selection.connect(ConnectPurpose::Apply)?;
+    let timeline = super::timeline_for(loaded, &testbed)?;
+    let rules = testbed.rules()?;
     let choices = args
         .backend
         .backends()
-        .choices_under(&target.scope(), &rules)?;
-    let first = compare_steps(&mut target, &timeline, &choices)?;
-    let changes = report_first_changes(&mut target, &timeline, &rules, true)?;
+        .choices_under(&testbed.scope(), &rules)?;
+    let first = compare_steps(&mut testbed, &timeline, &choices)?;
+    let changes = report_first_changes(&mut testbed, &timeline, &rules, true)?;
     let writes: usize = first.iter().map(|node| node.operations.len()).sum();
     write!(
         out,
         "{}",
-        plan_table_from(&timeline, &in_force(target.nodes(), &first))
+        plan_table_from(&timeline, &in_force(testbed.nodes(), &first))
     )?;
     write!(out, "{}", plan_details(&timeline))?;
     writeln!(out, "{}", plan_line(&timeline))?;
@@ -71,7 +71,7 @@ pub(super) fn on_testbed(
         .write(|| with_changes(formats::REPLAY_PLAN, plan_json(&timeline), &changes))?;
     writeln!(
         out,
-        "dry run: step 1 would make {writes} updates to {target}"
+        "dry run: step 1 would make {writes} updates to {testbed}"
     )?;
     Ok(ExitCode::SUCCESS)
 }
@@ -79,11 +79,11 @@ pub(super) fn on_testbed(
 /// Has every node validate the first step and each step with a new kind of impairment. Returns the
 /// comparison for the first step.
 fn compare_steps(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     timeline: &Timeline,
     choices: &[BackendChoice],
 ) -> anyhow::Result<Vec<RowDiff>> {
-    let nodes = target.nodes().to_vec();
+    let nodes = testbed.nodes().to_vec();
     let changes: Vec<_> = (0..nodes.len())
         .map(|from| timeline.rows_of(&nodes, from))
         .collect();
@@ -112,7 +112,7 @@ fn compare_steps(
         if !is_new && !has_new_downlink && index > 0 && !timeline.has_whole_networks() {
             continue;
         }
-        let compared = target.testbed().compare(rows.clone(), choices);
+        let compared = testbed.testbed().compare(rows.clone(), choices);
         let compared =
             compared.with_context(|| format!("step {} at {}", index + 1, write_moment(step.at)))?;
         first.get_or_insert(compared);
@@ -121,9 +121,8 @@ fn compare_steps(
 }
 
 /// Returns the impairments that currently apply to pings, in row-major order.
-fn in_force(nodes: &[Node], compared: &[RowDiff]) -> Vec<Impairment> {
-    compared
-        .iter()
+fn in_force(nodes: &[Node], diff: &[RowDiff]) -> Vec<Impairment> {
+    diff.iter()
         .flat_map(|node| {
             nodes
                 .iter()

@@ -145,19 +145,19 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
             None => dry_run_preview::from_files(args, loaded, out),
         };
     }
-    let mut target = match selection.filter(|_| !args.lab) {
+    let mut testbed = match selection.filter(|_| !args.lab) {
         Some(selection) => selection.connect(ConnectPurpose::Apply)?,
         None => args.temporary_lab(&loaded)?,
     };
     let settings = loaded.settings();
-    let timeline = timeline_for(loaded, &target)?;
-    hold::print_events(claim(&mut target, "replay", false)?);
-    RealDelays::record(&mut target)?;
+    let timeline = timeline_for(loaded, &testbed)?;
+    hold::print_events(claim(&mut testbed, "replay", false)?);
+    RealDelays::record(&mut testbed)?;
     let protected = Row {
-        exclusions: target.protected().concat(),
+        exclusions: testbed.protected().concat(),
         ..Row::default()
     };
-    for line in target.notes(&[protected]) {
+    for line in testbed.notes(&[protected]) {
         writeln!(out, "{line}")?;
     }
     let code = ReplaySession {
@@ -165,27 +165,27 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         timeline: &timeline,
         settings: &settings,
     }
-    .execute(&mut target, out)?;
+    .execute(&mut testbed, out)?;
     if args.lab {
-        target.end()?;
+        testbed.end()?;
     }
     Ok(code)
 }
 
-/// Builds the timeline for the nodes of `target`. Fails if a node has no agent.
-fn timeline_for(loaded: LoadedTimeline, target: &ConnectedTestbed) -> anyhow::Result<Timeline> {
-    if let Some(node) = target.without_agents().first() {
-        let node = &target.nodes()[*node].name;
+/// Builds the timeline for the nodes of `testbed`. Fails if a node has no agent.
+fn timeline_for(loaded: LoadedTimeline, testbed: &ConnectedTestbed) -> anyhow::Result<Timeline> {
+    if let Some(node) = testbed.without_agents().first() {
+        let node = &testbed.nodes()[*node].name;
         anyhow::bail!(
             "a replay needs an agent on every host, but `{node}` has none; remove it from the inventory"
         );
     }
-    let loaded = loaded.expand_regions(|intended, name| target.spread(intended, name))?;
+    let loaded = loaded.expand_regions(|intended, name| testbed.spread(intended, name))?;
     hold::print_events(loaded.unshared_note().map(MonitorEvent::Note));
-    let names = target.aliases(&loaded.names());
-    let timeline = loaded.timeline(&names, &target.to_string())?;
+    let names = testbed.aliases(&loaded.names());
+    let timeline = loaded.timeline(&names, &testbed.to_string())?;
     print_link_notes(&timeline);
-    Ok(timeline.protecting(target.protected()))
+    Ok(timeline.protecting(testbed.protected()))
 }
 
 impl ReplayArgs {
@@ -235,7 +235,7 @@ struct ReplaySession<'a> {
 impl ReplaySession<'_> {
     fn execute(
         &self,
-        target: &mut ConnectedTestbed,
+        testbed: &mut ConnectedTestbed,
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
         let args = self.args;
@@ -249,24 +249,24 @@ impl ReplaySession<'_> {
             .transpose()?;
         let before = measure
             .measure
-            .then(|| TestbedStatus::query(target.testbed()))
+            .then(|| TestbedStatus::query(testbed.testbed()))
             .transpose()?;
         // From here on, a signal stops the replay instead of terminating this process.
         let signals = SignalQueue::take()?;
-        target.testbed().reserve()?;
-        let begun = self.rules(target).and_then(|rules| {
+        testbed.testbed().reserve()?;
+        let begun = self.rules(testbed).and_then(|rules| {
             let choices = args
                 .backend
                 .backends()
-                .choices_under(&target.scope(), &rules)?;
-            let changes = report_first_changes(target, timeline, &rules, false)?;
-            Ok((self.begin(target, &choices, &rules)?, changes))
+                .choices_under(&testbed.scope(), &rules)?;
+            let changes = report_first_changes(testbed, timeline, &rules, false)?;
+            Ok((self.begin(testbed, &choices, &rules)?, changes))
         });
-        target.testbed().release();
+        testbed.testbed().release();
         let ((backends, measurement, begun), changes) = begun?;
         let plan = plan_line(timeline);
-        writeln!(out, "replay on {target}: {plan}, backend {backends}")?;
-        let tcp = target.tcp();
+        writeln!(out, "replay on {testbed}: {plan}, backend {backends}")?;
+        let tcp = testbed.tcp();
         let shown = tcp
             .as_ref()
             .filter(|_| args.lab)
@@ -279,17 +279,17 @@ impl ReplaySession<'_> {
         }
         out.flush()?;
         if args.detach || args.stay.is_some() {
-            return self.detach(target, out);
+            return self.detach(testbed, out);
         }
-        let mut follower = ReplayTracker::new(timeline, begun);
+        let mut tracker = ReplayTracker::new(timeline, begun);
         let to_the_end = args.lab || measurement.is_some();
-        let ending = follower.run(target, &ReplayConsole(&signals), to_the_end, out)?;
-        for line in follower.lines() {
+        let ending = tracker.run(testbed, &ReplayConsole(&signals), to_the_end, out)?;
+        for line in tracker.lines() {
             writeln!(out, "{line}")?;
         }
-        hold::print_events(target.find_newcomers(true)?);
-        let is_uninterrupted = hold::report_gaps(target, out)?;
-        let mut verdict = if follower.failed() || !is_uninterrupted {
+        hold::print_events(testbed.find_newcomers(true)?);
+        let is_uninterrupted = hold::report_gaps(testbed, out)?;
+        let mut verdict = if tracker.failed() || !is_uninterrupted {
             Verdict::Fail
         } else {
             Verdict::Pass
@@ -298,22 +298,22 @@ impl ReplaySession<'_> {
             let (options, mut measured) = match ending {
                 ReplayEndReason::Over => measurement.finish()?,
                 ReplayEndReason::Signal(_) => {
-                    measurement.cut_short(target.testbed(), follower.cut_short_ns())?
+                    measurement.cut_short(testbed.testbed(), tracker.cut_short_ns())?
                 }
                 ReplayEndReason::Stopped => return stopped_externally(),
             };
-            let real = RealDelays::recorded(target);
+            let real = RealDelays::recorded(testbed);
             measured.collected.samples = real.subtracted_from(&measured.collected.samples);
             hold::print_notes(real.note());
-            let applied_before = applied_matrix(target.nodes(), &before.statuses)?;
-            let after = TestbedStatus::query(target.testbed())?;
+            let applied_before = applied_matrix(testbed.nodes(), &before.statuses)?;
+            let after = TestbedStatus::query(testbed.testbed())?;
             let evidence = MeasuredReplay {
                 tolerance: measure.tolerance.0,
                 tolerance_text: measure.tolerance.to_string(),
                 timeline,
-                follower: &follower,
+                tracker: &tracker,
                 options,
-                measured: &measured,
+                measurement: &measured,
                 before: applied_before.delays(),
                 faults: after.faults_since(&before),
                 late: after.late_since(&before),
@@ -326,13 +326,13 @@ impl ReplaySession<'_> {
             verdict = verdict.max(evidence.conclude(folder, out)?);
         }
         args.json
-            .write(|| with_changes(formats::REPLAY, follower.json(None), &changes))?;
-        self.end(target, &ending, verdict, &signals, out)
+            .write(|| with_changes(formats::REPLAY, tracker.json(None), &changes))?;
+        self.end(testbed, &ending, verdict, &signals, out)
     }
 
     /// Returns the rules that stay on top of the timeline. `--measure` verifies it alone.
-    fn rules(&self, target: &mut ConnectedTestbed) -> anyhow::Result<Rules> {
-        let mut rules = target.rules()?;
+    fn rules(&self, testbed: &mut ConnectedTestbed) -> anyhow::Result<Rules> {
+        let mut rules = testbed.rules()?;
         if self.args.measure.measure && !rules.is_empty() {
             rules.clear();
         }
@@ -343,50 +343,50 @@ impl ReplaySession<'_> {
     /// replay. Returns the backend names, the measurement and the start time.
     fn begin(
         &self,
-        target: &mut ConnectedTestbed,
+        testbed: &mut ConnectedTestbed,
         choices: &[BackendChoice],
         rules: &Rules,
     ) -> anyhow::Result<(String, Option<BackgroundMeasurement>, ReplayStart)> {
         let source_name = self.args.timeline.source_name();
-        let scope = target.scope();
-        let rehearsed = target.testbed().order_replay_under(
+        let scope = testbed.scope();
+        let replayed = testbed.testbed().order_replay_under(
             rules,
             &scope,
             &source_name,
             self.timeline,
             choices,
         )?;
-        let backends = backends(rehearsed.iter().map(|node| node.backend));
+        let backends = backends(replayed.iter().map(|node| node.backend));
         if !self.args.measure.measure {
-            return Ok((backends, None, target.testbed().begin_replay()?));
+            return Ok((backends, None, testbed.testbed().begin_replay()?));
         }
-        let connect = target.connector();
+        let connect = testbed.connector();
         let connection = connect()?;
         // Read the clocks first: a node does not answer clock queries while it measures.
-        let clocks = target.testbed().clocks()?;
+        let clocks = testbed.testbed().clocks()?;
         let measurement = BackgroundMeasurement::begin(
             self.timeline,
-            target.testbed(),
+            testbed.testbed(),
             connection,
             self.args.measure.interval,
             self.args.measure.ipv6,
         )?;
-        let begun = target
+        let start = testbed
             .testbed()
             .begin_replay_at(&clocks, measurement.replay_start_ns)?;
-        Ok((backends, Some(measurement), begun))
+        Ok((backends, Some(measurement), start))
     }
 
     /// Leaves the replay running after this process exits.
     fn detach(
         &self,
-        target: &mut ConnectedTestbed,
+        testbed: &mut ConnectedTestbed,
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
         let Some(stay) = self.args.stay else {
             return Ok(ExitCode::SUCCESS);
         };
-        let code = yes_or_no(hold::print(&target.detach(None, stay)?, out)?);
+        let code = yes_or_no(hold::print(&testbed.detach(None, stay)?, out)?);
         let end = self.timeline.end();
         if end.is_none_or(|end| end.as_duration() > stay) {
             let stay = humantime::format_duration(stay);
@@ -402,16 +402,16 @@ impl ReplaySession<'_> {
     /// delays last only while this process runs, and they are cleared if the replay was measured.
     fn end(
         &self,
-        target: &mut ConnectedTestbed,
-        ending: &ReplayEndReason,
+        testbed: &mut ConnectedTestbed,
+        end_reason: &ReplayEndReason,
         verdict: Verdict,
         signals: &SignalQueue,
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
         let measured = self.args.measure.measure;
-        let keeps_delays = target.testbed().keeps_delays();
+        let keeps_delays = testbed.testbed().keeps_delays();
         let mut succeeded = true;
-        match ending {
+        match end_reason {
             ReplayEndReason::Stopped => return stopped_externally(),
             ReplayEndReason::Signal(_) if self.args.lab => {
                 writeln!(out, "stopped; removing the lab")?;
@@ -423,7 +423,7 @@ impl ReplaySession<'_> {
                 )?;
             }
             ReplayEndReason::Signal(_) => {
-                let which = if hold::clear(target, out)? {
+                let which = if hold::clear(testbed, out)? {
                     ""
                 } else {
                     " that could be reached"
@@ -431,13 +431,13 @@ impl ReplaySession<'_> {
                 writeln!(out, "stopped; removed the delays from every node{which}")?;
             }
             ReplayEndReason::Over if keeps_delays => {}
-            ReplayEndReason::Over if measured => succeeded &= hold::clear(target, out)?,
+            ReplayEndReason::Over if measured => succeeded &= hold::clear(testbed, out)?,
             ReplayEndReason::Over => {
-                let held = hold::hold(target, signals, out)?;
+                let held = hold::hold(testbed, signals, out)?;
                 succeeded &= held.is_uninterrupted && held.is_cleared;
             }
         }
-        Ok(match ending {
+        Ok(match end_reason {
             ReplayEndReason::Signal(number) => ExitCode::from(128u8.wrapping_add(*number)),
             _ if succeeded => exit_code(verdict),
             _ => ExitCode::from(1),

@@ -93,11 +93,11 @@ impl TimelineArgs {
         }
     }
 
-    /// Reads all files of the timeline. If `members` is given, matrices may specify delays between
+    /// Reads all files of the timeline. If `nodes` is given, matrices may specify delays between
     /// the members' regions.
     pub(in crate::cli) fn load(
         &self,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> anyhow::Result<LoadedTimeline> {
         let options = TimelineOptions {
             files: self.files.clone(),
@@ -111,7 +111,7 @@ impl TimelineArgs {
             needs_rates: self.needs_rates,
             has_matrix_beside: self.has_matrix_beside,
         };
-        let loaded = options.load(&FileReader(self.split.clone()), members)?;
+        let loaded = options.load(&FileReader(self.split.clone()), nodes)?;
         if !self.has_matrix_beside {
             self.sharing.note_if_unused(loaded.has_links());
         }
@@ -160,12 +160,12 @@ impl TimelineReader for FileReader {
     fn read_network(
         &self,
         path: &Path,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<IntendedNetwork, ReaderError> {
-        Ok(match members {
-            Some(members) => self
+        Ok(match nodes {
+            Some(nodes) => self
                 .0
-                .for_members(path, &ImpairmentTableFiles::default(), members)?,
+                .for_members(path, &ImpairmentTableFiles::default(), nodes)?,
             None => self.0.intended(path)?,
         })
     }

@@ -14,7 +14,7 @@ use longhaul_experiment::session::RunSession;
 
 /// Prints the number of trials and what to do next, and returns the exit code.
 pub(super) fn finish(
-    ended: &RunSummary,
+    summary: &RunSummary,
     args: &RunArgs,
     session: &RunSession,
     out: &mut dyn Write,
@@ -24,21 +24,21 @@ pub(super) fn finish(
     let options = session.options();
     let is_virtual = plan.testbed == TestbedKind::Virtual;
     // In virtual time a failure is a result, which another attempt would only repeat.
-    let failures = if is_virtual { ended.failed.len() } else { 0 };
-    let count = ended.run + ended.failed.len();
+    let failures = if is_virtual { summary.failed.len() } else { 0 };
+    let count = summary.run + summary.failed.len();
     writeln!(
         out,
         "{count} trials run; results are in {}",
         folder.display()
     )?;
-    if ended.left == 0 {
+    if summary.left == 0 {
         if args.until_failure {
             writeln!(out, "no trial failed")?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     let common = args.as_flags(plan);
-    let first = ended
+    let first = summary
         .failed
         .iter()
         .min_by_key(|trial| is_undecided(&trial.why));
@@ -59,7 +59,7 @@ pub(super) fn finish(
             "replay the first {what} with: longhaul run {copy}{common}{record} --trial {}",
             first.id
         )?;
-        if args.until_failure || ended.left == failures {
+        if args.until_failure || summary.left == failures {
             return Ok(ExitCode::from(1));
         }
     }
@@ -91,7 +91,7 @@ pub(super) fn finish(
                 .map(|limit| format!(" --until-decided {limit}")),
         )
         .collect();
-    let action = if ended.left == ended.failed.len() {
+    let action = if summary.left == summary.failed.len() {
         "as they did not pass, try them again"
     } else {
         "continue"
@@ -99,7 +99,7 @@ pub(super) fn finish(
     writeln!(
         out,
         "{} trials left; {action} with longhaul run {}{common}{more} --output {} --resume",
-        ended.left - failures,
+        summary.left - failures,
         quoted(&args.plan.to_string_lossy()),
         quoted(&folder.to_string_lossy())
     )?;

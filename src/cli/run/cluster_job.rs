@@ -66,15 +66,15 @@ pub(super) fn conclude(
     run: &Path,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let (JobOutcome::Merged(merged) | JobOutcome::Cancelled(merged)) = outcome else {
+    let (JobOutcome::Merged(summary) | JobOutcome::Cancelled(summary)) = outcome else {
         return Ok(ExitCode::SUCCESS);
     };
-    report(merged, run, out)?;
-    if merged.missing.is_empty() {
+    report(summary, run, out)?;
+    if summary.missing.is_empty() {
         writeln!(out, "all trials have run; results are in {}", run.display())?;
         return Ok(ExitCode::SUCCESS);
     }
-    let left = trials_left(merged, run)?;
+    let left = trials_left(summary, run)?;
     if left == 0 {
         return Ok(ExitCode::from(1));
     }

@@ -215,7 +215,7 @@ fn conclude(
 ) -> anyhow::Result<ExitCode> {
     let folder = session.folder();
     let selected = &session.options().selection.trial;
-    let ended = match outcome {
+    let summary = match outcome {
         RunPassOutcome::Job(outcome) => {
             let code = cluster_job::conclude(&outcome, args, folder, out)?;
             if outcome.is_complete() {
@@ -243,19 +243,19 @@ fn conclude(
             super::report::conclude(&directory, &description, folder, PageFormat::default(), out)?;
         }
     }
-    print_failures(&ended.failed, &directory);
+    print_failures(&summary.failed, &directory);
     print_match(session, out)?;
     if session.options().is_search() {
         for line in report::injected(&directory, &description)? {
             writeln!(out, "{line}")?;
         }
-        failure_search::examine(session, &directory, &ended.failed, out)?;
+        failure_search::examine(session, &directory, &summary.failed, out)?;
     }
-    if session.known_failures() > 0 && ended.left == 0 {
-        writeln!(out, "{} trials run, with no new failures", ended.run)?;
+    if session.known_failures() > 0 && summary.left == 0 {
+        writeln!(out, "{} trials run, with no new failures", summary.run)?;
         return Ok(ExitCode::from(1));
     }
-    finish(&ended, args, session, out)
+    finish(&summary, args, session, out)
 }
 
 /// Stops the session at the first Ctrl-C or `SIGTERM`. A second signal exits at once.

@@ -161,7 +161,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     };
     let matrix = intended.matrix();
     let (trial, interrupt) = run_verification::run(args, &intended, hosts)?;
-    let Some(trial) = trial else {
+    let Some(result) = trial else {
         writeln!(
             terminal::errors(),
             "interrupted before the delays were measured; no files were written"
@@ -172,20 +172,20 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         args,
         matrix,
         topology: intended.topology().map(|topology| &**topology),
-        trial: &trial,
+        result: &result,
         notes: &notes,
         started,
     };
     if args.is_virtual {
         // The outer command, which started this kernel, moves the files and writes the JSON.
-        print_all(out, matrix, &trial)?;
+        print_all(out, matrix, &result)?;
         evidence.write(Path::new(OUT))?;
-        return Ok(exit_code(trial.comparison.verdict));
+        return Ok(exit_code(result.comparison.verdict));
     }
     // Print first, as the disk may be full. A closed pipe, as in `… | head`, must not prevent
     // writing the files.
     let mut text = args.json.text(out);
-    let printed = print_all(&mut text, matrix, &trial);
+    let printed = print_all(&mut text, matrix, &result);
     let progress = Progress::new();
     progress.set_step("writing the files");
     let written = output_directory::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)
@@ -199,35 +199,35 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     writeln!(text, "files: {}", folder.display())?;
     Ok(interrupt
         .exit_code()
-        .unwrap_or_else(|| exit_code(trial.comparison.verdict)))
+        .unwrap_or_else(|| exit_code(result.comparison.verdict)))
 }
 
 fn print_all(
     out: &mut dyn Write,
     matrix: &DelayMatrix,
-    trial: &VerifyResult,
+    result: &VerifyResult,
 ) -> anyhow::Result<()> {
-    print_tables(out, matrix, trial)?;
+    print_tables(out, matrix, result)?;
     let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
-    let applied: Vec<_> = trial
-        .applied
+    let outcome: Vec<_> = result
+        .outcome
         .iter()
         .map(|(_, applied)| applied.clone())
         .collect();
-    let missing = path_tables::missing_lines(matrix.names(), &trial.comparison.missing);
-    let large = large_lines(matrix.names(), &trial.beyond.large);
+    let missing = path_tables::missing_lines(matrix.names(), &result.comparison.missing);
+    let large = large_lines(matrix.names(), &result.check.large);
     let mut lines = vec![summary_line_with_links(
-        &trial.comparison,
-        &trial.beyond,
-        &trial.links,
+        &result.comparison,
+        &result.check,
+        &result.links,
     )];
-    lines.extend(cause_lines(&trial.comparison));
+    lines.extend(cause_lines(&result.comparison));
     lines.extend(missing.into_iter().chain(large));
-    lines.extend(rate_lines(matrix.names(), &trial.beyond.rates));
-    lines.extend(link_lines(&trial.links));
-    lines.extend(impairment_table::beyond_lines(&trial.beyond));
-    lines.extend(trial.caveats());
-    lines.push(backends_in_words(&applied));
+    lines.extend(rate_lines(matrix.names(), &result.check.rates));
+    lines.extend(link_lines(&result.links));
+    lines.extend(impairment_table::beyond_lines(&result.check));
+    lines.extend(result.caveats());
+    lines.push(backends_in_words(&outcome));
     for line in lines {
         writeln!(out, "{}", terminal::hanging("", &line, 0, columns))?;
     }
@@ -237,11 +237,11 @@ fn print_all(
 fn print_tables(
     out: &mut dyn Write,
     matrix: &DelayMatrix,
-    trial: &VerifyResult,
+    result: &VerifyResult,
 ) -> anyhow::Result<()> {
     let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
     let names = matrix.names();
-    let comparison = &trial.comparison;
+    let comparison = &result.comparison;
     let mut max_paths = WORST_PATHS;
     if matrix.len() <= PRINT_ALL_NODES {
         max_paths = usize::MAX;
@@ -251,7 +251,7 @@ fn print_tables(
     }
     let paths = path_tables::path_table(names, comparison, max_paths, columns);
     writeln!(out, "{paths}")?;
-    if let Some(table) = impairment_table::beyond_table(names, &trial.beyond, max_paths, columns) {
+    if let Some(table) = impairment_table::beyond_table(names, &result.check, max_paths, columns) {
         writeln!(out, "{table}")?;
     }
     Ok(())

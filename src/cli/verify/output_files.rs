@@ -30,7 +30,7 @@ pub(super) struct VerifyOutput<'a> {
     pub(super) args: &'a VerifyArgs,
     pub(super) matrix: &'a DelayMatrix,
     pub(super) topology: Option<&'a Topology>,
-    pub(super) trial: &'a VerifyResult,
+    pub(super) result: &'a VerifyResult,
     /// Notes on how the input was read.
     pub(super) notes: &'a [String],
     pub(super) started: SystemTime,
@@ -42,7 +42,7 @@ impl VerifyOutput<'_> {
     pub(super) fn write(&self, folder: &Path) -> anyhow::Result<Option<PathBuf>> {
         let moved = output_directory::begin(folder, OutputCommand::Verify)?;
         let mut document = json!(self.record());
-        document["tcp"] = json!(self.trial.tcp);
+        document["tcp"] = json!(self.result.tcp);
         document["notes"] = json!(self.notes);
         // Write this first: it marks the folder as longhaul's even if the disk fills up afterwards.
         let record = WithFormat {
@@ -53,7 +53,7 @@ impl VerifyOutput<'_> {
         let intended = to_csv(self.matrix, CsvOptions::default());
         storage::write(&folder.join("intended.csv"), intended)?;
         let names = self.matrix.names();
-        let comparison = &self.trial.comparison;
+        let comparison = &self.result.comparison;
         let without = missing_suffix(&missing_words(names, &comparison.missing));
         let source = format!(
             "longhaul verify {}, medians{without}",
@@ -62,7 +62,7 @@ impl VerifyOutput<'_> {
         let measured = measured_csv(names, comparison, source, self.date())?;
         storage::write(&folder.join("measured.csv"), measured)?;
         // Samples stay raw, even if the baseline is subtracted from all derived figures.
-        let samples = &self.trial.measured.collected.samples;
+        let samples = &self.result.measurement.collected.samples;
         storage::write(&folder.join("samples.csv"), samples_csv(names, samples))?;
         storage::write(&folder.join("result.json"), self.result_json())?;
         for (name, svg) in self.plots() {
@@ -77,30 +77,30 @@ impl VerifyOutput<'_> {
     pub(super) fn result_json(&self) -> String {
         let VerifyResult {
             comparison,
-            beyond,
-            unjudged,
+            check,
+            unverified,
             ..
-        } = self.trial;
+        } = self.result;
         let result = result_json(
             formats::VERIFY,
             &self.backend(),
             self.matrix.names(),
             comparison,
-            beyond,
+            check,
         );
         with_unjudged(
             formats::VERIFY,
             result,
-            unjudged,
+            unverified,
             self.notes,
-            &self.trial.links,
+            &self.result.links,
         )
     }
 
     fn backend(&self) -> String {
         backends(
-            self.trial
-                .applied
+            self.result
+                .outcome
                 .iter()
                 .map(|(_, applied)| applied.backend),
         )
@@ -112,7 +112,7 @@ impl VerifyOutput<'_> {
 
     fn plots(&self) -> Vec<(&'static str, String)> {
         let names = self.matrix.names();
-        let comparison = &self.trial.comparison;
+        let comparison = &self.result.comparison;
         let stem = self.args.matrix.stem();
         let subtitle = format!(
             "{stem}, {} backend, {} probes per path",
@@ -145,11 +145,11 @@ impl VerifyOutput<'_> {
         let cdf = plot::ErrorCdf::new(
             &format!("Error of the {quantity}"),
             &subtitle,
-            &self.trial.samples,
+            &self.result.samples,
             comparison,
         );
-        let links = self.topology.filter(|_| !self.trial.links.is_empty());
-        let links = links.map(|links| LinkMap::from_verdicts(&stem, links, &self.trial.links));
+        let links = self.topology.filter(|_| !self.result.links.is_empty());
+        let links = links.map(|links| LinkMap::from_verdicts(&stem, links, &self.result.links));
         let mut plots = vec![
             ("intended", plot::heat_map(&intended)),
             ("measured", plot::heat_map(&measured)),
@@ -163,16 +163,16 @@ impl VerifyOutput<'_> {
     fn record(&self) -> RunRecord {
         let names = self.matrix.names();
         let backends = self
-            .trial
-            .applied
+            .result
+            .outcome
             .iter()
-            .map(|(node, applied)| NodeBackend {
+            .map(|(node, outcome)| NodeBackend {
                 node: names[*node].to_string(),
-                backend: applied.backend.to_string(),
-                reason: applied.reason.clone(),
+                backend: outcome.backend.to_string(),
+                reason: outcome.reason.clone(),
             });
         let capabilities = self
-            .trial
+            .result
             .abilities
             .list()
             .into_iter()
@@ -191,27 +191,27 @@ impl VerifyOutput<'_> {
             capabilities: capabilities.collect(),
             seed: self.args.probes.seed(),
             probes: self.args.probes.probes(self.matrix),
-            interval: self.trial.interval.to_string(),
+            interval: self.result.interval.to_string(),
             matrix: MatrixProvenance {
                 source: self.args.matrix.source_name(),
                 digest: longhaul_formats::digest(self.matrix),
             },
             tolerance: self.args.tolerance.to_string(),
             base_path: Some(self.base_path()),
-            missing: missing_words(names, &self.trial.comparison.missing),
-            incomplete: self.trial.comparison.interrupted,
-            probing: self.trial.probing(),
-            host_noise: self.trial.noise,
+            missing: missing_words(names, &self.result.comparison.missing),
+            incomplete: self.result.comparison.interrupted,
+            probing: self.result.quality(),
+            host_noise: self.result.noise,
         }
     }
 
     fn base_path(&self) -> String {
-        let handling = if self.trial.subtracted {
+        let handling = if self.result.subtracted {
             "subtracted"
         } else {
             "not subtracted"
         };
-        match self.trial.base.error {
+        match self.result.base.error {
             Some(base) => format!(
                 "one-way p50 {}, p99 {}, max {}; {handling}",
                 base.p50, base.p99, base.max

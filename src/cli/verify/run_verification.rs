@@ -31,7 +31,7 @@ use longhaul_testbed::verification::{
 
 pub(super) struct VerifyResult {
     /// Result of applying the matrix, per node in index order.
-    pub(super) applied: Vec<(NodeIndex, ApplyOutcome)>,
+    pub(super) outcome: Vec<(NodeIndex, ApplyOutcome)>,
     /// Capabilities of the first reachable node's kernel; all nodes of a lab share one.
     pub(super) abilities: KernelCapabilities,
     /// The samples, with the baseline subtracted if that was requested.
@@ -45,19 +45,19 @@ pub(super) struct VerifyResult {
     pub(super) subtracted: bool,
     pub(super) comparison: DelayComparison,
     /// Comparison of loss, duplication and jitter with their intended values.
-    pub(super) beyond: ImpairmentCheck,
+    pub(super) check: ImpairmentCheck,
     pub(super) links: Vec<LinkVerdict>,
     /// Further notes for the user, such as caveats on the verdicts and the location of program
     /// logs.
     expectation: Vec<String>,
     /// Configured properties that the measurement could not verify.
-    pub(super) unjudged: Vec<UnverifiedProperty>,
+    pub(super) unverified: Vec<UnverifiedProperty>,
     /// Baseline delays, measured without impairments.
     pub(super) base: DelayComparison,
     /// Emulation errors that the backends reported.
     faults: EmulationFaults,
     /// The raw samples, and statistics on how reliably they were taken.
-    pub(super) measured: MeasurementData,
+    pub(super) measurement: MeasurementData,
     /// Load of the host during the measurement.
     pub(super) noise: Option<HostNoise>,
     /// The TCP settings in force, if the nodes were a lab.
@@ -66,9 +66,9 @@ pub(super) struct VerifyResult {
 
 impl VerifyResult {
     /// Returns statistics on the quality of the probing.
-    pub(super) fn probing(&self) -> ProbeQuality {
-        let collected = &self.measured.collected;
-        let reports = &self.measured.reports;
+    pub(super) fn quality(&self) -> ProbeQuality {
+        let collected = &self.measurement.collected;
+        let reports = &self.measurement.reports;
         let lateness = reports.iter().filter_map(|report| report.lateness);
         ProbeQuality {
             user_stamped: reports
@@ -120,7 +120,7 @@ impl VerifyResult {
         let base = self.subtracted.then(|| {
             "note: each path's baseline (its median without delays) was subtracted".to_owned()
         });
-        caveats(&self.measured, self.faults)
+        caveats(&self.measurement, self.faults)
             .into_iter()
             .chain(slowed)
             .chain(short)
@@ -169,7 +169,7 @@ pub(super) fn run(
     announce_duration(args, matrix);
     let is_own_lab = hosts.is_none();
     let programs = programs(args, matrix, !is_own_lab)?;
-    let mut target = match hosts {
+    let mut testbed = match hosts {
         Some(mut hosts) => {
             // Check before taking the lock, which stops the process that maintains detached delays.
             require_untouched(&mut hosts)?;
@@ -178,8 +178,8 @@ pub(super) fn run(
         }
         None => bring_up(args, intended, &progress)?,
     };
-    let awake = target.keep_awake()?;
-    let interrupt = InterruptHandler::watch(target.connector())?;
+    let awake = testbed.keep_awake()?;
+    let interrupt = InterruptHandler::watch(testbed.connector())?;
     let noise = NoiseMeter::start();
     let settings = VerifySettings {
         probes: args.probes.options(matrix),
@@ -187,7 +187,10 @@ pub(super) fn run(
         tolerance: args.tolerance.0,
         subtract_base: args.subtract_base,
         only_probes: false,
-        backends: args.backend.backends().choices(&target.scope(), intended)?,
+        backends: args
+            .backend
+            .backends()
+            .choices(&testbed.scope(), intended)?,
         listener: MeasurementListener {
             steps: &|what, duration| progress.run(what, duration),
             begins: &|run| interrupt.set_run(run),
@@ -195,10 +198,10 @@ pub(super) fn run(
         },
         progress: &|what| progress.set_step(what),
     };
-    let name = target.identity.name.clone();
+    let name = testbed.identity.name.clone();
     let mut logs = None;
-    let tcp = target.tcp();
-    let verified = verify(&mut target, intended, &settings, || {
+    let tcp = testbed.tcp();
+    let verified = verify(&mut testbed, intended, &settings, || {
         logs = programs
             .map(|programs| programs.start(&name, ProgramFileLifetime::Kept))
             .transpose()?;
@@ -207,10 +210,10 @@ pub(super) fn run(
     let noise = noise.stop();
     drop(awake);
     progress.set_step("removing the delays");
-    target.end()?;
+    testbed.end()?;
     progress.finish();
     let Some(VerifyOutcome {
-        applied,
+        apply_outcomes,
         abilities,
         base,
         mut outcome,
@@ -220,35 +223,35 @@ pub(super) fn run(
         return Ok((None, interrupt));
     };
     if is_own_lab {
-        outcome.expectation.confirm_lab(intended, &outcome.beyond);
+        outcome.expected.confirm_lab(intended, &outcome.check);
     }
     let mut expectation = notes(&outcome, intended);
     expectation.extend(tcp.as_ref().map(|tcp| format!("TCP: {tcp}")));
     expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
     expectation.extend(left_out);
     expectation.extend(logs.map(|logs| format!("program logs: {}", logs.display())));
-    let trial = VerifyResult {
+    let result = VerifyResult {
         slowed: (outcome.interval > args.probes.options(matrix).interval)
             .then_some(outcome.measurement.took),
         interval: outcome.interval,
-        subtracted: outcome.expectation.has_subtracted_base(),
-        applied,
+        subtracted: outcome.expected.has_subtracted_base(),
+        outcome: apply_outcomes,
         abilities,
         samples: outcome.samples,
-        unjudged: outcome
-            .expectation
-            .unjudged(&outcome.comparison, &outcome.beyond),
+        unverified: outcome
+            .expected
+            .unjudged(&outcome.comparison, &outcome.check),
         expectation,
         comparison: outcome.comparison,
-        beyond: outcome.beyond,
+        check: outcome.check,
         links: outcome.links,
         base,
         faults: outcome.measurement.faults,
-        measured: outcome.measurement.measured,
+        measurement: outcome.measurement.measured,
         noise,
         tcp,
     };
-    Ok((Some(trial), interrupt))
+    Ok((Some(result), interrupt))
 }
 
 /// Reads the `programs:` section of the input file. Fails if programs are to run on remote hosts,
@@ -270,11 +273,7 @@ fn programs(
 /// Returns notes on dropped packets and on the expected values.
 fn notes(outcome: &MeasurementOutcome, intended: &IntendedNetwork) -> Vec<String> {
     let mut notes = Vec::from_iter(drops_note(&outcome.measurement.known.statuses));
-    notes.extend(
-        outcome
-            .expectation
-            .notes(&outcome.comparison, &outcome.beyond),
-    );
+    notes.extend(outcome.expected.notes(&outcome.comparison, &outcome.check));
     notes.extend(intended.notes());
     notes
 }

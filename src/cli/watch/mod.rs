@@ -80,10 +80,10 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         );
     }
     let recorder = recorder.into_inner();
-    let target = args.target.connect()?;
-    let title = format!("{} {}", target.identity.kind, target.identity.name);
-    let names = target.names();
-    let pace = RoundSchedule {
+    let testbed = args.target.connect()?;
+    let title = format!("{} {}", testbed.identity.kind, testbed.identity.name);
+    let names = testbed.names();
+    let schedule = RoundSchedule {
         interval: args.interval,
         probes: args.probes,
         rounds: args.rounds,
@@ -95,19 +95,19 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         // terminal receives them.
         let signals = [SIGTERM, SIGINT, SIGHUP, SIGQUIT];
         let signals = SignalQueue::take_only(&signals)?;
-        let measuring = MeasurementHandle::start(target, pace, args.tolerance.0, recorder)?;
+        let measurement = MeasurementHandle::start(testbed, schedule, args.tolerance.0, recorder)?;
         return terminal::run(
             view_state::ViewState::new(&title, names),
-            &measuring,
+            &measurement,
             &signals,
         );
     }
-    let kind = target.identity.kind;
-    let name = target.identity.name.clone();
-    let measuring = MeasurementHandle::start(target, pace, args.tolerance.0, recorder)?;
+    let kind = testbed.identity.kind;
+    let name = testbed.identity.name.clone();
+    let measurement = MeasurementHandle::start(testbed, schedule, args.tolerance.0, recorder)?;
     let mut code = ExitCode::SUCCESS;
     loop {
-        match measuring.next(Duration::MAX)? {
+        match measurement.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}
             Some(MeasurementEvent::Note(note)) => print_notes([note]),
             Some(MeasurementEvent::Finished) => return Ok(code),

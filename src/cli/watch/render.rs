@@ -37,14 +37,14 @@ pub(super) struct FrameGeometry {
 
 /// Draws the whole view. `age` is the time since the last round finished.
 pub(super) fn paint(
-    screen: &ViewState,
+    view: &ViewState,
     age: Duration,
     colour: ColourSupport,
     frame: &mut Frame<'_>,
 ) -> FrameGeometry {
     let width = frame.area().width;
     let mut last: Vec<Line<'_>> = Vec::new();
-    if let Some(round) = &screen.round {
+    if let Some(round) = &view.round {
         let notes = round.notes.iter().take(2);
         last.extend(notes.map(|note| Line::from(truncate(note, width)).bold()));
         last.extend(
@@ -53,14 +53,14 @@ pub(super) fn paint(
                 .map(Line::from),
         );
     }
-    let traffic = traffic_line(&screen.traffic).unwrap_or_default();
+    let traffic = traffic_line(&view.traffic).unwrap_or_default();
     last.extend(wrap_list(&traffic, width).into_iter().map(Line::from));
     last.push(KEYS.dim().into());
     // The title, and the matrix with its heading, its legend and an empty line, get most of the room.
-    let used = 2 + screen.names.len() + 3 + last.len();
+    let used = 2 + view.names.len() + 3 + last.len();
     let height = usize::from(frame.area().height);
     let spare = height.saturating_sub(used).max(height / 6);
-    let table = traffic_table(&screen.traffic, spare).into_iter();
+    let table = traffic_table(&view.traffic, spare).into_iter();
     last.splice(..0, table.map(|line| Line::from(truncate(&line, width))));
     let [head, body, foot] = Layout::vertical([
         Constraint::Length(2),
@@ -68,15 +68,15 @@ pub(super) fn paint(
         Constraint::Length(u16::try_from(last.len()).unwrap_or(0)),
     ])
     .areas(frame.area());
-    let first = vec![title(screen, age), totals(screen)];
+    let first = vec![title(view, age), totals(view)];
     frame.render_widget(Text::from(first), head);
     frame.render_widget(Text::from(last), foot);
-    let Some(round) = &screen.round else {
+    let Some(round) = &view.round else {
         let placeholder = Text::from("\nmeasuring the first round …");
         frame.render_widget(placeholder, body);
         return FrameGeometry::default();
     };
-    let name = path_name_width(screen, round, body.width);
+    let name = path_name_width(view, round, body.width);
     let beside = if body.width >= LIST_WIDTH + MIN_MATRIX_WIDTH {
         LIST_WIDTH + name - NAME_WIDTH
     } else {
@@ -84,18 +84,18 @@ pub(super) fn paint(
     };
     let [matrix, side] =
         Layout::horizontal([Constraint::Min(1), Constraint::Length(beside)]).areas(body);
-    let paths = worst(screen, round, side, usize::from(name));
+    let paths = worst(view, round, side, usize::from(name));
     frame.render_widget(Text::from(paths), side);
-    paint_matrix(screen, round, colour, frame, matrix)
+    paint_matrix(view, round, colour, frame, matrix)
 }
 
 /// Returns the width of the longest path name, limited by the available space.
-fn path_name_width(screen: &ViewState, round: &MeasurementRound, width: u16) -> u16 {
+fn path_name_width(view: &ViewState, round: &MeasurementRound, width: u16) -> u16 {
     let longest = round
         .comparison
         .paths
         .iter()
-        .map(|path| path_name(&screen.names, path).chars().count())
+        .map(|path| path_name(&view.names, path).chars().count())
         .max()
         .unwrap_or(0);
     let spare = width.saturating_sub(LIST_WIDTH + WIDE_MATRIX_WIDTH);
@@ -163,29 +163,29 @@ fn truncate(text: &str, width: impl Into<usize>) -> String {
         .collect()
 }
 
-fn title(screen: &ViewState, age: Duration) -> Line<'static> {
-    let state = match (screen.measuring, screen.paused) {
+fn title(view: &ViewState, age: Duration) -> Line<'static> {
+    let state = match (view.measuring, view.paused) {
         (true, true) => "pausing after this round",
         (true, false) => "measuring",
         (false, true) => "PAUSED",
         (false, false) => "waiting",
     };
-    let testbed = &screen.testbed;
-    let nodes = screen.names.len();
+    let testbed = &view.testbed;
+    let nodes = view.names.len();
     let ago = age.as_secs();
-    let when = screen.round.as_ref().map_or(String::new(), |round| {
+    let when = view.round.as_ref().map_or(String::new(), |round| {
         format!("round {} at {}, {ago} s ago · ", round.number, round.at)
     });
     Line::from(format!("{testbed} · {nodes} nodes · {when}{state}")).bold()
 }
 
-fn totals(screen: &ViewState) -> Line<'static> {
+fn totals(view: &ViewState) -> Line<'static> {
     let ProbeTotals {
         sent,
         lost,
         dropped,
         failed,
-    } = screen.totals;
+    } = view.totals;
     let line = Line::from(format!(
         "total: {sent} probes, {lost} lost, {dropped} dropped by the backends, failed rounds: \
          {failed}"
@@ -198,7 +198,7 @@ fn totals(screen: &ViewState) -> Line<'static> {
 }
 
 fn worst(
-    screen: &ViewState,
+    view: &ViewState,
     round: &MeasurementRound,
     area: Rect,
     name_width: usize,
@@ -210,7 +210,7 @@ fn worst(
     let lines = worst_paths(&round.comparison, max_paths)
         .into_iter()
         .map(|path| {
-            let line = Line::from(list_line(screen, round, path, name_width));
+            let line = Line::from(list_line(view, round, path, name_width));
             if path.verdict == Verdict::Fail {
                 line.bold()
             } else {
@@ -223,13 +223,13 @@ fn worst(
 }
 
 fn list_line(
-    screen: &ViewState,
+    view: &ViewState,
     round: &MeasurementRound,
     path: &PathResult,
     name_width: usize,
 ) -> String {
     let comparison = &round.comparison;
-    let name = shorten_path_name(&path_name(&screen.names, path), name_width);
+    let name = shorten_path_name(&path_name(&view.names, path), name_width);
     if comparison.lacks(path) {
         return format!("!{name:name_width$} a node is missing");
     }
@@ -256,19 +256,19 @@ fn list_line(
 }
 
 fn paint_matrix(
-    screen: &ViewState,
+    view: &ViewState,
     round: &MeasurementRound,
     colour: ColourSupport,
     frame: &mut Frame<'_>,
     area: Rect,
 ) -> FrameGeometry {
-    let window = Viewport {
+    let viewport = Viewport {
         columns: usize::from(area.width.saturating_sub(1)),
         lines: usize::from(area.height.saturating_sub(2)),
-        corner: screen.corner,
+        corner: view.corner,
     };
-    let shown = board(&screen.names, &round.comparison, screen.quantity, window);
-    let name_width = name_width(&screen.names);
+    let shown = board(&view.names, &round.comparison, view.quantity, viewport);
+    let name_width = name_width(&view.names);
     let mut lines = vec![Line::from(format!("{:name_width$}{}", "", head(&shown)))];
     for (name, tiles) in &shown.rows {
         let mut spans = vec![Span::raw(format!(
@@ -282,7 +282,7 @@ fn paint_matrix(
         );
         lines.push(Line::from(spans));
     }
-    lines.push(legend_line(screen, round, colour));
+    lines.push(legend_line(view, round, colour));
     frame.render_widget(Text::from(lines), area);
     FrameGeometry {
         rows: shown.rows.len(),
@@ -319,12 +319,8 @@ fn shade(rgb: Rgb, colour: ColourSupport) -> Color {
     }
 }
 
-fn legend_line(
-    screen: &ViewState,
-    round: &MeasurementRound,
-    colour: ColourSupport,
-) -> Line<'static> {
-    let (low, steps, high) = legend(&round.comparison, screen.quantity);
+fn legend_line(view: &ViewState, round: &MeasurementRound, colour: ColourSupport) -> Line<'static> {
+    let (low, steps, high) = legend(&round.comparison, view.quantity);
     let mut spans = vec![Span::raw(format!("{low} "))];
     match colour {
         ColourSupport::None => spans.push(Span::raw("to")),
@@ -392,21 +388,21 @@ mod tests {
             dropped: 2,
             notes,
         };
-        let mut screen = ViewState::new("lab trade", names);
-        screen.begin();
-        screen.take(round);
-        screen
+        let mut view = ViewState::new("lab trade", names);
+        view.begin();
+        view.take(round);
+        view
     }
 
     fn drawn(
-        screen: &ViewState,
+        view: &ViewState,
         (width, height): (u16, u16),
         colour: ColourSupport,
     ) -> (String, FrameGeometry, Terminal<TestBackend>) {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
         let mut shown = FrameGeometry::default();
         terminal
-            .draw(|frame| shown = paint(screen, Duration::from_secs(4), colour, frame))
+            .draw(|frame| shown = paint(view, Duration::from_secs(4), colour, frame))
             .unwrap();
         let buffer = terminal.backend().buffer();
         let lines: Vec<String> = (0..height)
@@ -423,14 +419,14 @@ mod tests {
 
     #[test]
     fn small_matrix_shows_numeric_values() {
-        let mut screen = screen(4);
-        let first = drawn(&screen, (80, 14), ColourSupport::None).0;
+        let mut view = screen(4);
+        let first = drawn(&view, (80, 14), ColourSupport::None).0;
         assert!(
             first.contains("n1         ·       45       10") && first.contains("0 to 45 ms"),
             "{first}"
         );
-        screen.press(KeyPress::Errors, 0);
-        insta::assert_snapshot!(drawn(&screen, (80, 14), ColourSupport::None).0, @r#"
+        view.press(KeyPress::Errors, 0);
+        insta::assert_snapshot!(drawn(&view, (80, 14), ColourSupport::None).0, @r#"
         lab trade · 4 nodes · round 3 at 2026-11-21T23:00:00Z, 4 s ago · waiting
         total: 12 probes, 1 lost, 2 dropped by the backends, failed rounds: 1
                   n1       n2       n3       n4   worst (ms)   expected     p50    error
@@ -450,10 +446,10 @@ mod tests {
 
     #[test]
     fn names_use_available_width() {
-        let mut screen = screen(3);
-        screen.names[0] = "Frankfurt-am-Main".parse().unwrap();
+        let mut view = screen(3);
+        view.names[0] = "Frankfurt-am-Main".parse().unwrap();
         assert!(
-            drawn(&screen, (80, 12), ColourSupport::None)
+            drawn(&view, (80, 12), ColourSupport::None)
                 .0
                 .contains("!Frankfurt…→n2")
         );
@@ -468,7 +464,7 @@ mod tests {
             ["6 paths, 0 lost,", "2 cut"]
         );
         assert!(
-            drawn(&screen, (200, 12), ColourSupport::None)
+            drawn(&view, (200, 12), ColourSupport::None)
                 .0
                 .contains("!Frankfurt-am-Main→n2   10.0   45.00   +35.00")
         );
@@ -476,9 +472,9 @@ mod tests {
 
     #[test]
     fn key_switches_view_to_delays() {
-        let mut screen = screen(3);
-        assert_eq!(screen.press(KeyPress::Delays, 9), KeyAction::None);
-        let text = drawn(&screen, (80, 12), ColourSupport::None).0;
+        let mut view = screen(3);
+        assert_eq!(view.press(KeyPress::Delays, 9), KeyAction::None);
+        let text = drawn(&view, (80, 12), ColourSupport::None).0;
         for line in [
             "n1          ·        45        10         !n3→n2",
             "n3         10         ?         ·          n1→n3",
@@ -490,8 +486,8 @@ mod tests {
 
     #[test]
     fn shows_placeholder_before_first_round() {
-        let screen = ViewState::new("lab trade", (1..=2).map(NodeName::numbered).collect());
-        insta::assert_snapshot!(drawn(&screen, (80, 8), ColourSupport::None).0, @r#"
+        let view = ViewState::new("lab trade", (1..=2).map(NodeName::numbered).collect());
+        insta::assert_snapshot!(drawn(&view, (80, 8), ColourSupport::None).0, @r#"
         lab trade · 2 nodes · waiting
         total: 0 probes, 0 lost, 0 dropped by the backends, failed rounds: 0
 
@@ -509,9 +505,9 @@ mod tests {
             (ColourSupport::TrueColour, Color::Rgb(172, 70, 6)),
             (ColourSupport::Ansi256, Color::Indexed(130)),
         ] {
-            let mut screen = screen(4);
-            screen.press(KeyPress::Errors, 0);
-            let (_, _, terminal) = drawn(&screen, (80, 14), colour);
+            let mut view = screen(4);
+            view.press(KeyPress::Errors, 0);
+            let (_, _, terminal) = drawn(&view, (80, 14), colour);
             let cells = &terminal.backend().buffer().content;
             let cell = cells.iter().find(|cell| cell.symbol() == "9").unwrap();
             assert_eq!(cell.bg, first);
@@ -521,38 +517,38 @@ mod tests {
 
     #[test]
     fn large_labs_are_averaged_and_scroll() {
-        let mut screen = screen(100);
-        let (text, shown, _) = drawn(&screen, (80, 24), ColourSupport::None);
+        let mut view = screen(100);
+        let (text, shown, _) = drawn(&view, (80, 24), ColourSupport::None);
         assert!(
             text.contains("to → (6×6 paths per cell)") && text.contains("n1→n2"),
             "{text}"
         );
-        screen.press(KeyPress::Scroll(1, 0), shown.rows);
-        let (text, shown, _) = drawn(&screen, (80, 24), ColourSupport::None);
+        view.press(KeyPress::Scroll(1, 0), shown.rows);
+        let (text, shown, _) = drawn(&view, (80, 24), ColourSupport::None);
         assert!(
             shown.corner == (0, 0) && !text.contains("per cell"),
             "{text}"
         );
         for _ in 0..20 {
-            screen.press(KeyPress::Page(1), shown.rows);
+            view.press(KeyPress::Page(1), shown.rows);
         }
-        let (text, shown, _) = drawn(&screen, (80, 24), ColourSupport::None);
+        let (text, shown, _) = drawn(&view, (80, 24), ColourSupport::None);
         assert!(
             shown.corner.0 + shown.rows == 100 && text.contains("n100"),
             "{text}"
         );
-        screen.settle(shown.corner);
-        screen.press(KeyPress::Scroll(-1, 1), shown.rows);
-        assert_eq!(screen.corner, Some((shown.corner.0 - 1, 1)));
-        screen.press(KeyPress::Whole, shown.rows);
-        assert_eq!(screen.corner, None);
+        view.settle(shown.corner);
+        view.press(KeyPress::Scroll(-1, 1), shown.rows);
+        assert_eq!(view.corner, Some((shown.corner.0 - 1, 1)));
+        view.press(KeyPress::Whole, shown.rows);
+        assert_eq!(view.corner, None);
     }
 
     #[test]
     fn pause_and_quit_keys_return_their_actions() {
-        let mut screen = screen(2);
+        let mut view = screen(2);
         assert_eq!(
-            [KeyPress::Pause, KeyPress::Pause, KeyPress::Quit].map(|key| screen.press(key, 5)),
+            [KeyPress::Pause, KeyPress::Pause, KeyPress::Quit].map(|key| view.press(key, 5)),
             [
                 KeyAction::Pause(true),
                 KeyAction::Pause(false),
@@ -564,7 +560,7 @@ mod tests {
     #[test]
     fn draws_at_any_size() {
         for n in [2, 9, 30, 300] {
-            let mut screen = screen(n);
+            let mut view = screen(n);
             for size in [
                 (1, 1),
                 (3, 40),
@@ -575,8 +571,8 @@ mod tests {
                 (300, 100),
             ] {
                 for corner in [None, Some((n, n))] {
-                    screen.corner = corner;
-                    drawn(&screen, size, ColourSupport::TrueColour);
+                    view.corner = corner;
+                    drawn(&view, size, ColourSupport::TrueColour);
                 }
             }
         }

@@ -34,19 +34,19 @@ const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the view until a key, a signal, the last round or an error ends it.
 pub(super) fn run(
-    mut screen: ViewState,
-    measuring: &MeasurementHandle,
+    mut view: ViewState,
+    measurement: &MeasurementHandle,
     signals: &SignalQueue,
 ) -> anyhow::Result<ExitCode> {
     let guard = TerminalGuard::enter().context("cannot switch the terminal to full-screen mode")?;
-    let outcome = show(&mut screen, measuring, signals);
+    let outcome = show(&mut view, measurement, signals);
     drop(guard);
     outcome
 }
 
 fn show(
-    screen: &mut ViewState,
-    measuring: &MeasurementHandle,
+    view: &mut ViewState,
+    measurement: &MeasurementHandle,
     signals: &SignalQueue,
 ) -> anyhow::Result<ExitCode> {
     let mut terminal =
@@ -56,27 +56,27 @@ fn show(
         let age = last_round.elapsed();
         let mut drawn = FrameGeometry::default();
         terminal
-            .draw(|frame| drawn = paint(screen, age, terminal_colour(), frame))
+            .draw(|frame| drawn = paint(view, age, terminal_colour(), frame))
             .context("cannot draw on the terminal")?;
-        screen.settle(drawn.corner);
+        view.settle(drawn.corner);
         let due = Instant::now() + REDRAW_INTERVAL;
         let mut changed = false;
         while !changed && Instant::now() < due {
             if let Some(signal) = signals.wait(Duration::ZERO) {
                 return Ok(ExitCode::from(128 + signal));
             }
-            match measuring.next(TICK)? {
+            match measurement.next(TICK)? {
                 None => {}
-                Some(MeasurementEvent::Began) => screen.begin(),
+                Some(MeasurementEvent::Began) => view.begin(),
                 Some(MeasurementEvent::Round(round, traffic)) => {
-                    screen.take(*round);
-                    screen.traffic = traffic;
+                    view.take(*round);
+                    view.traffic = traffic;
                     last_round = Instant::now();
                     changed = true;
                 }
                 Some(MeasurementEvent::Note(note)) => print_notes([note]),
                 Some(MeasurementEvent::Finished) => {
-                    let last = screen.round.as_ref();
+                    let last = view.round.as_ref();
                     let verdict = last.map_or(Verdict::Pass, |round| round.comparison.verdict);
                     return Ok(exit_code(verdict));
                 }
@@ -86,9 +86,9 @@ fn show(
                 let Some(key) = key(&event::read().context("cannot read a key press")?) else {
                     continue;
                 };
-                match screen.press(key, drawn.rows) {
+                match view.press(key, drawn.rows) {
                     KeyAction::None => {}
-                    KeyAction::Pause(paused) => measuring.pause(paused),
+                    KeyAction::Pause(paused) => measurement.pause(paused),
                     KeyAction::Quit => return Ok(ExitCode::SUCCESS),
                 }
             }

@@ -390,7 +390,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
         "namespace": plan.namespace,
         "moves": report.moves,
         "predictedGainMs": plan.predicted_ms(&report),
-        "probe": report.judgement,
+        "probe": report.evaluation,
     });
     for (index, check) in checks.iter().enumerate().take(report.moves.len()) {
         document["moves"][index]["discards"] = json!(check.discards);
@@ -406,7 +406,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     if let Some(error) = report.error {
         return Err(error.into());
     }
-    match report.judgement.map(|judgement| judgement.outcome) {
+    match report.evaluation.map(|judgement| judgement.outcome) {
         Some(BatchOutcome::RollbackBlocked) => {
             anyhow::bail!("the moves made the service worse, and their rollback is blocked")
         }

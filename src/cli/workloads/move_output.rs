@@ -95,13 +95,13 @@ impl MoveArgs {
         out: &mut dyn Write,
     ) -> std::io::Result<()> {
         let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
-        if let Some(judgement) = &report.judgement {
+        if let Some(evaluation) = &report.evaluation {
             writeln!(out)?;
             let stays = matches!(
-                judgement.outcome,
+                evaluation.outcome,
                 BatchOutcome::Kept | BatchOutcome::Inconclusive
             );
-            if let Some(measured) = judgement
+            if let Some(measured) = evaluation
                 .measured_gain_ms
                 .filter(|gain| stays || *gain < 0.0)
             {
@@ -122,20 +122,20 @@ impl MoveArgs {
             writeln!(
                 out,
                 "{:?}: {}",
-                judgement.outcome,
-                judgement.message.replace("; ", ";\n  ")
+                evaluation.outcome,
+                evaluation.message.replace("; ", ";\n  ")
             )?;
-            if !judgement.unreversed.is_empty() {
+            if !evaluation.unreversed.is_empty() {
                 writeln!(out, "\nTo finish the rollback:")?;
             }
-            for step in &judgement.unreversed {
+            for step in &evaluation.unreversed {
                 writeln!(
                     out,
                     "  {command} {} {} {} --rollback",
                     step.workload, step.to, step.from
                 )?;
             }
-            match judgement.outcome {
+            match evaluation.outcome {
                 BatchOutcome::Kept => {}
                 BatchOutcome::Inconclusive => writeln!(
                     out,

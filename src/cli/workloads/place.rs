@@ -260,7 +260,7 @@ impl PlacementAdvice {
             snapshot: &snapshot,
             traffic: &traffic,
             delays: delays.as_ref(),
-            by: *by,
+            objective: *by,
             entries: &[],
             restrictions: &restrictions,
         };

@@ -174,7 +174,7 @@ impl PlacementAdvice {
     pub(super) fn print_stays(&self, explain: bool, out: &mut dyn Write) -> io::Result<()> {
         let stays: Vec<_> = self
             .recommendation
-            .stays
+            .unmoved
             .iter()
             .filter(|stay| {
                 self.blocked()
@@ -251,7 +251,7 @@ impl PlacementAdvice {
             "accompanying": self.accompanying().map(|(step, _)| step).collect::<Vec<_>>(),
             "responseMs": found.response_ms,
             "patch": self.patch.as_ref().map(|patch| json!({"nodes": patch.nodes, "warnings": patch.warnings})),
-            "stays": found.stays,
+            "stays": found.unmoved,
             "warnings": self.warnings(),
             "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
         })

@@ -174,8 +174,8 @@ fn summary(amounts: &str, traffic: &TrafficGraph) -> String {
     format!("{amounts} {origin}; {percent:.1} % unassigned")
 }
 
-fn name(peer: &TrafficEndpoint) -> Option<String> {
-    (*peer != TrafficEndpoint::Unknown).then(|| peer.to_string())
+fn name(endpoint: &TrafficEndpoint) -> Option<String> {
+    (*endpoint != TrafficEndpoint::Unknown).then(|| endpoint.to_string())
 }
 
 fn document(namespace: &str, traffic: &TrafficGraph, locations: &WorkloadLocations) -> Value {

@@ -24,13 +24,13 @@ pub(super) fn format_bytes(amount: f64) -> String {
 }
 
 /// Returns the row for the replicas of a caller or callee on one node.
-fn row(peer: &TrafficEndpoint, node: &str, locations: &WorkloadLocations) -> ArcRow {
+fn row(endpoint: &TrafficEndpoint, node: &str, locations: &WorkloadLocations) -> ArcRow {
     ArcRow {
         zone: locations.zone(node).unwrap_or_default().to_owned(),
         node: node.to_owned(),
-        name: match locations.nodes(peer).get(node) {
-            Some(count @ 2..) => format!("{peer} ×{count}"),
-            _ => peer.to_string(),
+        name: match locations.nodes(endpoint).get(node) {
+            Some(count @ 2..) => format!("{endpoint} ×{count}"),
+            _ => endpoint.to_string(),
         },
     }
 }

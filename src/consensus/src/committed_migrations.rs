@@ -54,15 +54,17 @@ impl CommittedMigrations {
 
     /// Applies a committed migration and returns `true` if it took effect. Every manager ignores a
     /// stale migration.
-    pub(crate) fn apply(&mut self, moved: &NamedMigration) -> bool {
-        let to = moved.to.clone();
-        match self.0.get_mut(&moved.service) {
-            Some(placed) if placed.now != moved.from => return false,
+    pub(crate) fn apply(&mut self, migration: &NamedMigration) -> bool {
+        let to = migration.to.clone();
+        match self.0.get_mut(&migration.service) {
+            Some(placed) if placed.now != migration.from => return false,
             Some(placed) => placed.now = to,
             None => {
-                let first = moved.from.clone();
-                self.0
-                    .insert(moved.service.clone(), ServiceLocation { first, now: to });
+                let first = migration.from.clone();
+                self.0.insert(
+                    migration.service.clone(),
+                    ServiceLocation { first, now: to },
+                );
             }
         }
         true
@@ -138,16 +140,16 @@ mod tests {
 
     #[test]
     fn services_are_matched_by_name() {
-        let mut agreed = CommittedMigrations::default();
+        let mut committed = CommittedMigrations::default();
         for (from, to, counts) in [("x", "y", true), ("x", "z", false), ("y", "z", true)] {
             assert_eq!(
-                agreed.apply(&moved("b", from, to)),
+                committed.apply(&moved("b", from, to)),
                 counts,
                 "{from} to {to}"
             );
         }
-        let (agreed, _) =
-            CommittedMigrations::read(&agreed.write(&MigrationLedger::default())).unwrap();
+        let (committed, _) =
+            CommittedMigrations::read(&committed.write(&MigrationLedger::default())).unwrap();
         for (services, names, expected) in [
             (vec![("a", 0), ("b", 0)], ["x", "y", "z"], Ok((1, 2))),
             (
@@ -167,15 +169,15 @@ mod tests {
                 Err("`b` was migrated to domain z, which no longer has a manager"),
             ),
         ] {
-            let found = match agreed.fit("b", &domains(&services, &names)).unwrap() {
+            let found = match committed.fit("b", &domains(&services, &names)).unwrap() {
                 ServiceLookupResult::At(service, home) => Ok((service, home)),
                 ServiceLookupResult::Not(message) => Err(message),
             };
             assert_eq!(found, expected.map_err(str::to_owned));
         }
         // This service never migrated.
-        assert_eq!(agreed.fit("a", &domains(&[("a", 0)], &["x"])), None);
-        let message = agreed.contradiction("b", &domains(&[("b", 1)], &["x", "y", "z"]));
+        assert_eq!(committed.fit("a", &domains(&[("a", 0)], &["x"])), None);
+        let message = committed.contradiction("b", &domains(&[("b", 1)], &["x", "y", "z"]));
         let expected = "`b` stays in z, where it was migrated from x, although the application \
             now declares it in y";
         assert_eq!(message.as_deref(), Some(expected));

@@ -127,9 +127,9 @@ impl DomainLimits {
     }
 
     /// Returns the load of each domain.
-    fn loads(&self, homes: &ServiceLocations) -> Vec<Amounts> {
+    fn loads(&self, locations: &ServiceLocations) -> Vec<Amounts> {
         let mut loads = vec![[0; 3]; self.bounds.len()];
-        for (service, home) in homes.real.iter().enumerate() {
+        for (service, home) in locations.real.iter().enumerate() {
             if let Some(load) = loads.get_mut(*home) {
                 *load = sum(*load, self.demand(service));
             }
@@ -139,8 +139,8 @@ impl DomainLimits {
 
     /// Returns a function that tells whether a migration leaves its source enough services, and fits
     /// into its target. A domain that is beyond its limits can thus only get closer to them.
-    pub fn admission(&self, homes: &ServiceLocations) -> impl Fn(Migration) -> bool + use<'_> {
-        let loads = self.loads(homes);
+    pub fn admission(&self, locations: &ServiceLocations) -> impl Fn(Migration) -> bool + use<'_> {
+        let loads = self.loads(locations);
         move |Migration { service, from, to }| {
             self.is_empty()
                 || loads[from][0] > self.bounds[from].least
@@ -149,8 +149,8 @@ impl DomainLimits {
     }
 
     /// Returns the domains that are beyond their limits.
-    pub fn breached(&self, homes: &ServiceLocations) -> Vec<DomainIndex> {
-        let all = self.bounds.iter().zip(self.loads(homes)).enumerate();
+    pub fn breached(&self, locations: &ServiceLocations) -> Vec<DomainIndex> {
+        let all = self.bounds.iter().zip(self.loads(locations)).enumerate();
         all.filter(|(_, (bounds, load))| load[0] < bounds.least || !bounds.holds(*load))
             .map(|(domain, _)| domain)
             .collect()

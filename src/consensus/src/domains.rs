@@ -58,10 +58,10 @@ pub struct Migration {
 
 /// An error in a domains file.
 #[derive(Debug, thiserror::Error)]
-#[error("{file}{}", OneLine(format_args!("{}: {}", .spot, .message)))]
+#[error("{file}{}", OneLine(format_args!("{}: {}", .location, .message)))]
 pub struct DomainsError {
     file: String,
-    spot: YamlLocation,
+    location: YamlLocation,
     message: String,
 }
 
@@ -113,11 +113,11 @@ struct AssumedLocationDocument {
 pub(crate) type LocatedError = (YamlLocation, String);
 
 impl DomainsError {
-    pub(crate) fn new(file: &str, (spot, message): LocatedError) -> Self {
+    pub(crate) fn new(file: &str, (location, message): LocatedError) -> Self {
         let file = file.to_owned();
         Self {
             file,
-            spot,
+            location,
             message,
         }
     }
@@ -126,7 +126,7 @@ impl DomainsError {
 impl DomainsFileDocument {
     pub(crate) fn parse(file: &str, bytes: &[u8]) -> Result<Self, DomainsError> {
         let document: Self = yaml::parse(bytes)
-            .map_err(|complaint| DomainsError::new(file, (complaint.spot, complaint.words)))?;
+            .map_err(|error| DomainsError::new(file, (error.spot, error.words)))?;
         let version = &document.api_version;
         if version.value != VERSION {
             let message = format!(
@@ -195,10 +195,10 @@ impl DomainModel {
             links[second].push((first, affinity.strength));
         }
         domains.homes = ServiceLocations::accurate(&domains.links, real);
-        for belief in &document.beliefs {
-            let of = index_of(&belief.of)?;
-            let believed = domains.find(&belief.domain)?;
-            for at in &belief.by {
+        for estimate in &document.beliefs {
+            let of = index_of(&estimate.of)?;
+            let believed = domains.find(&estimate.domain)?;
+            for at in &estimate.by {
                 let by = index_of(at)?;
                 let Some(link) = domains.links[by].iter().position(|(other, _)| *other == of)
                 else {
@@ -238,11 +238,11 @@ impl DomainModel {
 
     /// Returns the total affinity between services in different domains, which migrations aim to
     /// reduce.
-    pub fn cut(&self, homes: &ServiceLocations) -> u64 {
+    pub fn cut(&self, locations: &ServiceLocations) -> u64 {
         let mut cut = 0;
         for (service, links) in self.links.iter().enumerate() {
             for (other, strength) in links {
-                if service < *other && homes.real[service] != homes.real[*other] {
+                if service < *other && locations.real[service] != locations.real[*other] {
                     cut += u64::from(*strength);
                 }
             }
@@ -319,17 +319,17 @@ beliefs: [{by: [a], of: c, domain: x}]
         let domains = parse(TEXT).unwrap();
         assert_eq!(domains.fixed, [false, true, false]);
         assert_eq!(domains.cut(&domains.homes), 5);
-        let mut homes = domains.homes.clone();
+        let mut locations = domains.homes.clone();
         // Service `a` has a wrong belief about the domain of `c`.
-        assert_eq!(homes.believed, [vec![0, 0], vec![0], vec![0]]);
+        assert_eq!(locations.believed, [vec![0, 0], vec![0], vec![0]]);
         let migration = Migration {
             service: 0,
             from: 0,
             to: 1,
         };
-        homes.apply(&domains.links, migration);
-        assert_eq!(domains.cut(&homes), 3);
-        assert_eq!(homes.believed, [vec![0, 0], vec![1], vec![1]]);
+        locations.apply(&domains.links, migration);
+        assert_eq!(domains.cut(&locations), 3);
+        assert_eq!(locations.believed, [vec![0, 0], vec![1], vec![1]]);
     }
 
     #[test]

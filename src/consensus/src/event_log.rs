@@ -123,13 +123,13 @@ impl NamedEvent {
                 },
                 term: *term,
             },
-            Self::Proposed(moved) => ManagerEvent::Proposed(moved.migration(domains)?),
+            Self::Proposed(named) => ManagerEvent::Proposed(named.migration(domains)?),
             Self::Voted { by, yes } => ManagerEvent::Voted {
                 by: domains.domain(by)?,
                 yes: *yes,
             },
-            Self::Rejected(moved) => ManagerEvent::Rejected(moved.migration(domains)?),
-            Self::Committed(moved) => ManagerEvent::Committed(moved.migration(domains)?),
+            Self::Rejected(named) => ManagerEvent::Rejected(named.migration(domains)?),
+            Self::Committed(named) => ManagerEvent::Committed(named.migration(domains)?),
             Self::Idle => ManagerEvent::Idle,
             Self::Joined { domain } => ManagerEvent::Joined {
                 domain: domains.domain(domain)?,
@@ -179,8 +179,8 @@ mod tests {
                 r#"{"event":"joined","domain":"y"}"#,
             ),
         ] {
-            let happened = NamedEvent::new(&domains, event);
-            assert_eq!(serde_json::to_string(&happened).unwrap(), text);
+            let events = NamedEvent::new(&domains, event);
+            assert_eq!(serde_json::to_string(&events).unwrap(), text);
             let read: NamedEvent = longhaul_core::json::from_str(text).unwrap();
             assert_eq!(read.event(&domains), Some(event));
         }

@@ -42,7 +42,7 @@ enum Event {
 
 #[derive(Default)]
 struct SimulatedMember {
-    consensus: Option<RaftNode>,
+    raft: Option<RaftNode>,
     /// Number of times the member has crashed. Events scheduled before its last crash are ignored.
     incarnation: u64,
     disk: Vec<StateRecord>,
@@ -186,16 +186,16 @@ impl RaftSimulation {
         let member = match event {
             Event::Wake(member, incarnation) => {
                 let peer = &mut self.peers[member];
-                let Some(consensus) = peer
-                    .consensus
+                let Some(raft) = peer
+                    .raft
                     .as_mut()
                     .filter(|_| peer.incarnation == incarnation)
                 else {
                     return Ok(());
                 };
                 let own = scaled(now, 1.0 / peer.drift);
-                consensus.wake(own, &mut outputs);
-                let wake = scaled(consensus.wake_at(), peer.drift);
+                raft.wake(own, &mut outputs);
+                let wake = scaled(raft.wake_at(), peer.drift);
                 self.queue.at(
                     wake.max(now + Span::from_micros(1)),
                     Event::Wake(member, incarnation),
@@ -204,16 +204,16 @@ impl RaftSimulation {
             }
             Event::Deliver(packet) => {
                 let member = usize::try_from(packet.to).unwrap_or(1) - 1;
-                let Some(consensus) = &mut self.peers[member].consensus else {
+                let Some(raft) = &mut self.peers[member].raft else {
                     return Ok(());
                 };
-                consensus.hear(packet, &mut outputs);
+                raft.hear(packet, &mut outputs);
                 member
             }
             Event::Kept(member, incarnation, number, mut record) => {
                 let peer = &mut self.peers[member];
-                let Some(consensus) = peer
-                    .consensus
+                let Some(raft) = peer
+                    .raft
                     .as_mut()
                     .filter(|_| peer.incarnation == incarnation)
                 else {
@@ -227,12 +227,12 @@ impl RaftSimulation {
                     record.entries.clear();
                 }
                 record.join(&mut peer.disk);
-                consensus.kept(number, &mut outputs);
+                raft.kept(number, &mut outputs);
                 member
             }
             Event::Crash(member) => {
                 let peer = &mut self.peers[member];
-                (peer.consensus, peer.incarnation) = (None, peer.incarnation + 1);
+                (peer.raft, peer.incarnation) = (None, peer.incarnation + 1);
                 peer.waiting.clear();
                 return Ok(());
             }
@@ -240,9 +240,8 @@ impl RaftSimulation {
             Event::Propose => {
                 let members = self.peers.iter_mut().enumerate();
                 let mut running =
-                    members.filter_map(|(index, peer)| Some((index, peer.consensus.as_mut()?)));
-                let Some((member, leader)) = running.find(|(_, consensus)| consensus.leads())
-                else {
+                    members.filter_map(|(index, peer)| Some((index, peer.raft.as_mut()?)));
+                let Some((member, leader)) = running.find(|(_, raft)| raft.leads()) else {
                     return Ok(());
                 };
                 self.proposed += 1;
@@ -270,7 +269,7 @@ impl RaftSimulation {
     fn start(&mut self, now: Moment, member: usize) -> Result<(), Violation> {
         let members: Vec<RaftMemberId> = (1..=self.peers.len() as u64).collect();
         let peer = &mut self.peers[member];
-        if peer.consensus.is_some() {
+        if peer.raft.is_some() {
             return Ok(());
         }
         match (self.bug, peer.disk.last_mut()) {
@@ -284,7 +283,7 @@ impl RaftSimulation {
         let started = RaftNode::start(members[member], &members, &peer.disk, rng, own)
             .map_err(|error| error.to_string())?;
         let snapshot = started.snapshot().clone();
-        peer.consensus = Some(started);
+        peer.raft = Some(started);
         (peer.applied, peer.sum) = (0, 0);
         if snapshot.index > 0 {
             self.restore(member, &snapshot)?;
@@ -312,8 +311,8 @@ impl RaftSimulation {
                     let written = peer.written;
                     if self.bug == InjectedBug::EarlyAnswers {
                         let mut outputs = Vec::new();
-                        if let Some(consensus) = &mut self.peers[member].consensus {
-                            consensus.kept(number, &mut outputs);
+                        if let Some(raft) = &mut self.peers[member].raft {
+                            raft.kept(number, &mut outputs);
                         }
                         self.handle_outputs(now, member, outputs)?;
                     }
@@ -327,8 +326,8 @@ impl RaftSimulation {
                 }
                 RaftOutput::Leader(leader) => {
                     let own = member as u64 + 1;
-                    let consensus = self.peers[member].consensus.as_ref();
-                    let term = consensus.map_or(0, RaftNode::term);
+                    let raft = self.peers[member].raft.as_ref();
+                    let term = raft.map_or(0, RaftNode::term);
                     if leader == Some(own) && *self.leaders.entry(term).or_insert(own) != own {
                         return Err(format!("two leaders in term {term}"));
                     }
@@ -341,14 +340,14 @@ impl RaftSimulation {
     /// Takes a snapshot if enough entries were applied since the last one.
     fn compact(&mut self, now: Moment, member: usize) -> Result<(), Violation> {
         let peer = &mut self.peers[member];
-        let Some(consensus) = &mut peer.consensus else {
+        let Some(raft) = &mut peer.raft else {
             return Ok(());
         };
-        if consensus.applied() < consensus.snapshot().index.saturating_add(self.snapshots) {
+        if raft.applied() < raft.snapshot().index.saturating_add(self.snapshots) {
             return Ok(());
         }
         let mut outputs = Vec::new();
-        consensus.compact(peer.sum.to_le_bytes().to_vec(), &mut outputs);
+        raft.compact(peer.sum.to_le_bytes().to_vec(), &mut outputs);
         self.handle_outputs(now, member, outputs)
     }
 

@@ -175,22 +175,22 @@ pub(crate) fn sender(bytes: &[u8]) -> Option<(DomainIndex, SocketAddr)> {
 impl GossipMembership {
     /// Starts gossiping with the `configured` addresses as seeds.
     pub(crate) fn start(
-        own: &LocalIdentity,
+        identity: &LocalIdentity,
         configured: &[Option<SocketAddr>],
         rng: ChaCha8Rng,
         now: Moment,
     ) -> Self {
         let peer = GossipIdentity {
-            domain: u16::try_from(own.domain).unwrap_or(u16::MAX),
-            address: own.address,
-            life: own.life,
+            domain: u16::try_from(identity.domain).unwrap_or(u16::MAX),
+            address: identity.address,
+            life: identity.life,
         };
         let codec = DomainCheckingCodec {
             domains: configured.len(),
         };
         Self {
             foca: Foca::new(peer, config(), rng, codec),
-            own: own.domain,
+            own: identity.domain,
             configured: configured.to_vec(),
             discovered: BTreeMap::new(),
             present: BTreeMap::new(),

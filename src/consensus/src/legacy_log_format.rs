@@ -38,7 +38,7 @@ pub(crate) fn moved(
 /// Rewrites a log entry's payload to use indices instead of names, for version 1 managers. They
 /// ignore unknown indices.
 pub(crate) fn numbered(domains: &DomainModel, data: &[u8]) -> Vec<u8> {
-    let Some(moved) = NamedMigration::read(data) else {
+    let Some(named) = NamedMigration::read(data) else {
         return Vec::new();
     };
     let nothing = Migration {
@@ -46,7 +46,7 @@ pub(crate) fn numbered(domains: &DomainModel, data: &[u8]) -> Vec<u8> {
         from: 0,
         to: 0,
     };
-    postcard::to_allocvec(&moved.migration(domains).unwrap_or(nothing)).unwrap_or_default()
+    postcard::to_allocvec(&named.migration(domains).unwrap_or(nothing)).unwrap_or_default()
 }
 
 /// Rewrites the log entries in a version 1 record to use names, and returns their migrations.
@@ -80,9 +80,9 @@ pub fn name_entries(
                 entry.index
             )));
         }
-        let moved = moved(domains, migration);
-        entry.data = moved.write();
-        all.push(moved);
+        let named = moved(domains, migration);
+        entry.data = named.write();
+        all.push(named);
     }
     Ok(all)
 }

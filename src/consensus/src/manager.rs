@@ -131,28 +131,28 @@ pub enum ManagerEvent {
 #[derive(Debug)]
 pub struct DomainManager {
     settings: ManagerSettings,
-    consensus: RaftNode,
+    raft: RaftNode,
     members: GossipMembership,
     codec: VersionedCodec,
     /// With `ledger`, the replicated state, which only committed entries and snapshots change.
-    agreed: CommittedMigrations,
+    committed: CommittedMigrations,
     ledger: MigrationLedger,
     /// State for carrying out migrations. `None` if migrations are only recorded, not carried out.
-    execution: Option<StepExecutor>,
-    homes: ServiceLocations,
+    executor: Option<StepExecutor>,
+    locations: ServiceLocations,
     limits: DomainLimits,
     vetoed: BTreeSet<Migration>,
-    task: LeaderActivity,
+    leader_activity: LeaderActivity,
     rounds: u64,
     /// Number of leadership transfers attempted since the leader last changed.
     transfer_attempts: usize,
-    distances: Vec<RoundTripSamples>,
+    round_trips: Vec<RoundTripSamples>,
     next_probe: Moment,
     /// For the designated first leader, the time of its next campaign and the time at which it
     /// stops trying.
-    attempt: Option<(Moment, Moment)>,
+    first_campaign: Option<(Moment, Moment)>,
     leader: Option<DomainIndex>,
-    refused: u64,
+    invalid_packets: u64,
     /// Warnings already emitted, kept to suppress duplicates.
     warned: BTreeSet<String>,
     /// Warnings raised during startup, held back until the manager first produces output.
@@ -188,12 +188,12 @@ impl DomainManager {
         now: Moment,
     ) -> Result<Self, StartError> {
         let gossip = ChaCha8Rng::from_rng(&mut rng);
-        let own = LocalIdentity {
+        let identity = LocalIdentity {
             domain: settings.own,
             address: settings.address,
             life: settings.life,
         };
-        let members = GossipMembership::start(&own, &settings.told, gossip, now);
+        let members = GossipMembership::start(&identity, &settings.told, gossip, now);
         let domains = settings.domains.names.len();
         let voters: Vec<RaftMemberId> = (0..domains).map(member).collect();
         let is_first = settings.order.first() == Some(&settings.own);
@@ -203,30 +203,31 @@ impl DomainManager {
         } else {
             now
         };
-        let consensus = RaftNode::start(member(settings.own), &voters, kept, rng, begin)?;
+        let raft = RaftNode::start(member(settings.own), &voters, kept, rng, begin)?;
         let mut manager = Self {
             codec: VersionedCodec::new(domains),
-            agreed: CommittedMigrations::default(),
+            committed: CommittedMigrations::default(),
             ledger: MigrationLedger::default(),
-            execution: None,
-            consensus,
+            executor: None,
+            raft,
             members,
-            homes: settings.domains.homes.clone(),
+            locations: settings.domains.homes.clone(),
             limits: DomainLimits::default(),
             vetoed: BTreeSet::new(),
-            task: LeaderActivity::None,
+            leader_activity: LeaderActivity::None,
             rounds: 0,
             transfer_attempts: 0,
-            distances: vec![RoundTripSamples::default(); domains],
+            round_trips: vec![RoundTripSamples::default(); domains],
             next_probe: now,
-            attempt: (is_new && is_first).then_some((now + FIRST_ATTEMPT_DELAY, now + HEAD_START)),
+            first_campaign: (is_new && is_first)
+                .then_some((now + FIRST_ATTEMPT_DELAY, now + HEAD_START)),
             leader: None,
-            refused: 0,
+            invalid_packets: 0,
             warned: BTreeSet::new(),
             startup_warnings: Vec::new(),
             settings,
         };
-        let snapshot = manager.consensus.snapshot().clone();
+        let snapshot = manager.raft.snapshot().clone();
         let mut startup_warnings = Vec::new();
         if snapshot.index > 0 && !manager.restore(&snapshot, &mut startup_warnings) {
             return Err(CorruptionError("the snapshot cannot be read".to_owned()).into());
@@ -237,21 +238,25 @@ impl DomainManager {
 
     /// Returns the time at which [`ManagerInput::Time`] must next be passed to the manager.
     pub fn wake_at(&self) -> Moment {
-        let task = match &self.task {
+        let activity = match &self.leader_activity {
             LeaderActivity::Wait(at) => Some(*at),
-            LeaderActivity::Vote(round) => Some(round.until),
+            LeaderActivity::Vote(round) => Some(round.deadline),
             LeaderActivity::None | LeaderActivity::Commit(_) => None,
         };
-        let others = [Some(self.next_probe), task, self.attempt.map(|(at, _)| at)];
-        others.into_iter().flatten().fold(
-            self.consensus.wake_at().min(self.members.wake_at()),
-            Moment::min,
-        )
+        let others = [
+            Some(self.next_probe),
+            activity,
+            self.first_campaign.map(|(at, _)| at),
+        ];
+        others
+            .into_iter()
+            .flatten()
+            .fold(self.raft.wake_at().min(self.members.wake_at()), Moment::min)
     }
 
     /// Returns the domain in which each service runs, as far as this manager knows.
     pub fn homes(&self) -> &ServiceLocations {
-        &self.homes
+        &self.locations
     }
 
     /// Returns the current leader, as far as this manager knows.
@@ -288,7 +293,7 @@ impl DomainManager {
 
     /// Returns the number of invalid packets that were dropped.
     pub fn refused(&self) -> u64 {
-        self.refused + self.consensus.refused()
+        self.invalid_packets + self.raft.refused()
     }
 
     /// Processes an input and appends the resulting outputs to `out`.
@@ -297,7 +302,7 @@ impl DomainManager {
         out.append(&mut self.startup_warnings);
         match input {
             ManagerInput::Time => self.tick(now, &mut raft_outputs, out),
-            ManagerInput::Kept(number) => self.consensus.kept(number, &mut raft_outputs),
+            ManagerInput::Kept(number) => self.raft.kept(number, &mut raft_outputs),
             ManagerInput::Packet(from, bytes) => {
                 self.receive(now, from, &bytes, &mut raft_outputs, out);
             }
@@ -317,7 +322,7 @@ impl DomainManager {
         raft_outputs: &mut Vec<RaftOutput>,
         out: &mut Vec<ManagerOutput>,
     ) {
-        self.consensus.wake(now, raft_outputs);
+        self.raft.wake(now, raft_outputs);
         if self.members.wake_at() <= now {
             let mut gossip_outputs = Vec::new();
             self.members.tick(now, &mut gossip_outputs);
@@ -327,10 +332,10 @@ impl DomainManager {
             self.next_probe = now + PROBE_INTERVAL;
             self.send_all(&ManagerPacket::Ping(now.as_nanos()), out);
         }
-        if let Some((_, until)) = self.attempt.filter(|(at, _)| *at <= now) {
-            self.attempt =
+        if let Some((_, until)) = self.first_campaign.filter(|(at, _)| *at <= now) {
+            self.first_campaign =
                 Some((now + self.attempt_interval(), until)).filter(|(next, until)| next < until);
-            self.consensus.campaign(raft_outputs);
+            self.raft.campaign(raft_outputs);
         }
     }
 
@@ -343,7 +348,7 @@ impl DomainManager {
         out: &mut Vec<ManagerOutput>,
     ) {
         let is_other = bytes.len() <= MAX_PACKET_BYTES
-            && from < self.distances.len()
+            && from < self.round_trips.len()
             && from != self.settings.own;
         let packet = if is_other {
             self.codec.decode(from, bytes, &self.settings.domains)
@@ -355,8 +360,8 @@ impl DomainManager {
             Ok(packet)
                 if !matches!(packet, ManagerPacket::Gossip(_)) && self.address(from).is_none() => {}
             Ok(ManagerPacket::Raft(packet)) => self.receive_raft(from, packet, raft_outputs),
-            Ok(ManagerPacket::Part(part)) => {
-                if let Some(packet) = self.codec.add_part(from, part) {
+            Ok(ManagerPacket::Part(chunk)) => {
+                if let Some(packet) = self.codec.add_part(from, chunk) {
                     self.receive_raft(from, packet, raft_outputs);
                 }
             }
@@ -375,16 +380,17 @@ impl DomainManager {
             }) => self.handle_outcome(from, (id, stage), is_success),
             Ok(ManagerPacket::Gossip(gossip)) => {
                 let mut gossip_outputs = Vec::new();
-                self.refused += u64::from(!self.members.receive(now, &gossip, &mut gossip_outputs));
+                self.invalid_packets +=
+                    u64::from(!self.members.receive(now, &gossip, &mut gossip_outputs));
                 self.handle_gossip(gossip_outputs, out);
             }
             Ok(ManagerPacket::Ping(at)) => self.send(from, &ManagerPacket::Pong(at), out),
             Ok(ManagerPacket::Pong(at)) if at <= now.as_nanos() => {
-                self.distances[from].add(Rtt::from_nanos(now.as_nanos() - at));
+                self.round_trips[from].add(Rtt::from_nanos(now.as_nanos() - at));
                 self.adapt_to_distances(out);
             }
             Err(DatagramError::Later(version)) => {
-                self.refused += 1;
+                self.invalid_packets += 1;
                 let name = &self.settings.domains.names[from];
                 self.warn(
                     format!(
@@ -395,7 +401,7 @@ impl DomainManager {
                     out,
                 );
             }
-            _ => self.refused += 1,
+            _ => self.invalid_packets += 1,
         }
     }
 
@@ -411,9 +417,9 @@ impl DomainManager {
                 .iter()
                 .all(|entry| CommittedMigrations::read(&entry.data).is_some());
         if packet.from == member(from) && is_valid {
-            self.consensus.hear(packet, raft_outputs);
+            self.raft.hear(packet, raft_outputs);
         } else {
-            self.refused += 1;
+            self.invalid_packets += 1;
         }
     }
 
@@ -437,18 +443,18 @@ impl DomainManager {
                 }
                 RaftOutput::Leader(leader) => {
                     let domain = leader.map(domain);
-                    self.attempt = self.attempt.filter(|_| domain.is_none());
+                    self.first_campaign = self.first_campaign.filter(|_| domain.is_none());
                     (self.transfer_attempts, self.leader) = (0, domain);
-                    self.task = LeaderActivity::None;
+                    self.leader_activity = LeaderActivity::None;
                     out.push(ManagerOutput::Event(ManagerEvent::Leader {
                         domain,
-                        term: self.consensus.term(),
+                        term: self.raft.term(),
                     }));
                 }
             }
         }
-        if matches!(self.task, LeaderActivity::None) && self.consensus.leads() {
-            self.task = LeaderActivity::Wait(now + self.settings.every);
+        if matches!(self.leader_activity, LeaderActivity::None) && self.raft.leads() {
+            self.leader_activity = LeaderActivity::Wait(now + self.settings.every);
         }
     }
 
@@ -459,7 +465,7 @@ impl DomainManager {
     }
 
     fn send_all(&mut self, packet: &ManagerPacket, out: &mut Vec<ManagerOutput>) {
-        let others = (0..self.distances.len()).filter(|domain| *domain != self.settings.own);
+        let others = (0..self.round_trips.len()).filter(|domain| *domain != self.settings.own);
         for other in others.collect::<Vec<_>>() {
             self.send(other, packet, out);
         }

@@ -181,8 +181,8 @@ impl MigrationLedger {
     }
 
     pub(crate) fn is_barred(&self, service: &str, to: &str, unix_seconds: u64) -> bool {
-        self.barred.iter().any(|(moved, until)| {
-            moved.service == service && moved.to == to && *until > unix_seconds
+        self.barred.iter().any(|(migration, until)| {
+            migration.service == service && migration.to == to && *until > unix_seconds
         })
     }
 }

@@ -95,7 +95,7 @@ pub enum StartError {
 /// Outgoing packets that are held back until a record has been persisted.
 struct PendingPackets {
     number: u64,
-    is_kept: bool,
+    is_persisted: bool,
     packets: Vec<RaftPacket>,
 }
 
@@ -108,28 +108,29 @@ struct PendingPackets {
 /// The members are fixed, and pre-vote and the leader's quorum check are enabled.
 pub struct RaftNode {
     node: RawNode<RaftLogStorage>,
-    own: RaftMemberId,
+    own_id: RaftMemberId,
     members: Vec<RaftMemberId>,
     rng: ChaCha8Rng,
     /// The election timeout in ticks, and the term, role and leader for which it was drawn.
     election_timeout: (usize, (u64, StateRole, RaftMemberId)),
     next_tick: Moment,
-    /// Number of ticks so far. Only one in every `stretch` ticks is passed to the `raft` crate.
+    /// Number of ticks so far. Only one in every `timeout_scale` ticks is passed to the `raft`
+    /// crate.
     ticks: u64,
-    stretch: u64,
+    timeout_scale: u64,
     /// One element for each unreleased `Ready` of the `raft` crate, oldest first.
     pending: VecDeque<PendingPackets>,
     /// The leader that was last reported to the caller.
     leader: Option<RaftMemberId>,
     /// Number of invalid packets that were dropped.
-    refused: u64,
+    invalid_packets: u64,
 }
 
 impl std::fmt::Debug for RaftNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let raft = &self.node.raft;
         f.debug_struct("Consensus")
-            .field("own", &self.own)
+            .field("own", &self.own_id)
             .field("term", &raft.term)
             .finish_non_exhaustive()
     }
@@ -138,7 +139,7 @@ impl std::fmt::Debug for RaftNode {
 impl RaftNode {
     /// Starts a member from its persisted records. Committed entries are reported again.
     pub fn start(
-        own: RaftMemberId,
+        own_id: RaftMemberId,
         members: &[RaftMemberId],
         kept: &[StateRecord],
         rng: ChaCha8Rng,
@@ -147,7 +148,7 @@ impl RaftNode {
         let log = RaftLogStorage::new(members, PersistentState::new(kept, members.len())?);
         let applied = log.latest_snapshot().index;
         let config = Config {
-            id: own,
+            id: own_id,
             applied,
             election_tick: ELECTION_TICKS,
             min_election_tick: ELECTION_TICKS,
@@ -164,21 +165,21 @@ impl RaftNode {
             ..Config::default()
         };
         let node = RawNode::new(&config, log, &Logger::root(Discard, o!()))?;
-        let mut consensus = Self {
+        let mut raft = Self {
             node,
-            own,
+            own_id,
             members: members.to_vec(),
             rng,
             election_timeout: (ELECTION_TICKS, (u64::MAX, StateRole::Follower, 0)),
             next_tick: now + TICK,
             ticks: 0,
-            stretch: 1,
+            timeout_scale: 1,
             pending: VecDeque::new(),
             leader: None,
-            refused: 0,
+            invalid_packets: 0,
         };
-        consensus.set_election_timeout();
-        Ok(consensus)
+        raft.set_election_timeout();
+        Ok(raft)
     }
 
     /// Returns when [`wake`](Self::wake) must be called next.
@@ -190,7 +191,7 @@ impl RaftNode {
         while self.next_tick <= now {
             self.next_tick += TICK;
             self.ticks += 1;
-            if self.ticks.is_multiple_of(self.stretch) {
+            if self.ticks.is_multiple_of(self.timeout_scale) {
                 self.node.tick();
                 self.set_election_timeout();
             } else if self.ticks.is_multiple_of(HEARTBEAT_TICKS as u64) {
@@ -199,7 +200,7 @@ impl RaftNode {
             }
             if self
                 .ticks
-                .is_multiple_of(SNAPSHOT_RETRY_TICKS as u64 * self.stretch)
+                .is_multiple_of(SNAPSHOT_RETRY_TICKS as u64 * self.timeout_scale)
             {
                 self.repeat_snapshots();
             }
@@ -209,7 +210,7 @@ impl RaftNode {
 
     /// Scales all timeouts by `factor` from now on.
     pub fn stretch(&mut self, factor: u64) {
-        self.stretch = factor.max(1);
+        self.timeout_scale = factor.max(1);
     }
 
     /// Returns the latest snapshot. Its index is 0 if there is none.
@@ -261,7 +262,7 @@ impl RaftNode {
         {
             self.set_election_timeout();
         } else {
-            self.refused += 1;
+            self.invalid_packets += 1;
         }
         self.process_ready(outputs);
     }
@@ -273,7 +274,7 @@ impl RaftNode {
             .iter_mut()
             .find(|pending| pending.number == number)
         {
-            pending.is_kept = true;
+            pending.is_persisted = true;
         }
         self.release(outputs);
         self.process_ready(outputs);
@@ -317,14 +318,15 @@ impl RaftNode {
 
     /// Returns the number of invalid packets that were dropped.
     pub fn refused(&self) -> u64 {
-        self.refused
+        self.invalid_packets
     }
 
     /// Returns `true` if a correctly working member could have sent the packet. This check is
     /// needed because the `raft` crate panics on packets that contradict committed entries.
     fn is_plausible(&self, packet: &RaftPacket) -> bool {
-        let is_known =
-            packet.to == self.own && packet.from != self.own && self.members.contains(&packet.from);
+        let is_known = packet.to == self.own_id
+            && packet.from != self.own_id
+            && self.members.contains(&packet.from);
         if packet.is_snapshot() {
             return is_known
                 && matches!(packet.entries.as_slice(), [snapshot] if snapshot.index > 0);
@@ -348,7 +350,7 @@ impl RaftNode {
         let raft = &mut self.node.raft;
         let era = (raft.term, raft.state, raft.leader_id);
         if self.election_timeout.1 != era {
-            let [own, leader] = [self.own, raft.leader_id].map(|member| {
+            let [own, leader] = [self.own_id, raft.leader_id].map(|member| {
                 self.members
                     .iter()
                     .position(|other| *other == member)
@@ -406,7 +408,7 @@ impl RaftNode {
             }
             self.pending.push_back(PendingPackets {
                 number,
-                is_kept: !ready.must_sync(),
+                is_persisted: !ready.must_sync(),
                 packets: later.filter_map(RaftPacket::from_message).collect(),
             });
             self.node.advance_append_async(ready);
@@ -433,7 +435,10 @@ impl RaftNode {
 
     /// Sends, in order, the held-back packets whose records have been persisted.
     fn release(&mut self, outputs: &mut Vec<RaftOutput>) {
-        while self.pending.front().is_some_and(|pending| pending.is_kept)
+        while self
+            .pending
+            .front()
+            .is_some_and(|pending| pending.is_persisted)
             && let Some(pending) = self.pending.pop_front()
         {
             outputs.extend(pending.packets.into_iter().map(RaftOutput::Send));

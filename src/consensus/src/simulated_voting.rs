@@ -25,19 +25,24 @@ pub fn migrations(
     domains: &DomainModel,
     order: &[DomainIndex],
     rotation: LeaderRotation,
-    distances: RoundTripFn,
+    round_trips: RoundTripFn,
     rules: &VotingRules,
 ) -> Vec<Migration> {
-    let mut homes = domains.homes.clone();
+    let mut locations = domains.homes.clone();
     let mut found = Vec::new();
     let mut vetoed = BTreeSet::new();
     let mut turn = 0;
     let mut idle = 0;
     while idle < order.len() && found.len() < MAX_MIGRATIONS {
         let leader = order[turn % order.len()];
-        let proposal = propose(domains, &homes, leader, distances, rules, &|migration| {
-            vetoed.contains(&migration)
-        });
+        let proposal = propose(
+            domains,
+            &locations,
+            leader,
+            round_trips,
+            rules,
+            &|migration| vetoed.contains(&migration),
+        );
         let Some(MigrationProposal { migration, .. }) = proposal else {
             turn += 1;
             idle += 1;
@@ -45,11 +50,11 @@ pub fn migrations(
         };
         idle = 0;
         let others = (0..domains.names.len()).filter(|domain| *domain != leader);
-        let agreeing =
-            others.filter(|domain| agrees(domains, &homes, *domain, migration, distances, rules));
+        let agreeing = others
+            .filter(|domain| agrees(domains, &locations, *domain, migration, round_trips, rules));
         let is_accepted = agreeing.count() >= rules.needed(domains.names.len());
         if is_accepted {
-            homes.apply(&domains.links, migration);
+            locations.apply(&domains.links, migration);
             found.push(migration);
             vetoed.clear();
         } else {
@@ -94,11 +99,11 @@ mod tests {
             ..VotingRules::default()
         };
         let order = order.map(|domain| domain - 1);
-        let mut homes = domains.homes.clone();
-        let mut cuts = vec![domains.cut(&homes)];
+        let mut locations = domains.homes.clone();
+        let mut cuts = vec![domains.cut(&locations)];
         for migration in migrations(domains, &order, rotation, &distance, &rules) {
-            homes.apply(&domains.links, migration);
-            cuts.push(domains.cut(&homes));
+            locations.apply(&domains.links, migration);
+            cuts.push(domains.cut(&locations));
         }
         cuts
     }

@@ -87,14 +87,14 @@ fn score(gain: f64, distance: Rtt, rules: &VotingRules) -> f64 {
 /// believe their peers to be. Returns `None` if no score exceeds the threshold.
 pub fn propose(
     domains: &DomainModel,
-    homes: &ServiceLocations,
+    locations: &ServiceLocations,
     own: DomainIndex,
-    distances: RoundTripFn,
+    round_trips: RoundTripFn,
     rules: &VotingRules,
     vetoed: &dyn Fn(Migration) -> bool,
 ) -> Option<MigrationProposal> {
     let local: Vec<ServiceIndex> = (0..domains.services.len())
-        .filter(|service| homes.real[*service] == own)
+        .filter(|service| locations.real[*service] == own)
         .collect();
     if local.len() <= rules.least {
         return None;
@@ -102,7 +102,10 @@ pub fn propose(
     let movable = local.into_iter().filter(|service| !domains.fixed[*service]);
     let proposals = movable.filter_map(|service| {
         let mut affinities = vec![0u64; domains.names.len()];
-        for ((_, strength), domain) in domains.links[service].iter().zip(&homes.believed[service]) {
+        for ((_, strength), domain) in domains.links[service]
+            .iter()
+            .zip(&locations.believed[service])
+        {
             affinities[*domain] += u64::from(*strength);
         }
         let inner = affinities[own];
@@ -116,7 +119,7 @@ pub fn propose(
                 from: own,
                 to,
             };
-            let score = score((affinity - inner) as f64, distances(own, to), rules);
+            let score = score((affinity - inner) as f64, round_trips(own, to), rules);
             (!vetoed(migration)).then_some((*affinity, MigrationProposal { migration, score }))
         });
         // Pick the domain with the highest affinity, the first on ties.
@@ -130,21 +133,21 @@ pub fn propose(
 /// Returns `true` if domain `own` votes for another domain's migration.
 pub fn agrees(
     domains: &DomainModel,
-    homes: &ServiceLocations,
+    locations: &ServiceLocations,
     own: DomainIndex,
     migration: Migration,
-    distances: RoundTripFn,
+    round_trips: RoundTripFn,
     rules: &VotingRules,
 ) -> bool {
     let links = domains.links[migration.service]
         .iter()
-        .filter(|(other, _)| homes.real[*other] == own);
+        .filter(|(other, _)| locations.real[*other] == own);
     let interest: u64 = links.map(|(_, strength)| u64::from(*strength)).sum();
     if interest == 0 || own == migration.to {
         return true;
     }
-    let farther = distances(own, migration.to).as_millis_f64()
-        - distances(own, migration.from).as_millis_f64();
+    let farther = round_trips(own, migration.to).as_millis_f64()
+        - round_trips(own, migration.from).as_millis_f64();
     burden(interest as f64, farther, rules) < rules.vote_threshold
 }
 

@@ -230,21 +230,22 @@ pub(crate) struct SnapshotAssembler {
 
 impl SnapshotAssembler {
     /// Adds a snapshot part, and returns the reassembled packet once all parts have arrived.
-    pub(crate) fn add(&mut self, part: SnapshotChunk) -> Option<RaftPacket> {
-        let mut packet = part.packet;
-        let is_valid = packet.is_snapshot() && part.number < part.count && part.count <= MAX_PARTS;
+    pub(crate) fn add(&mut self, chunk: SnapshotChunk) -> Option<RaftPacket> {
+        let mut packet = chunk.packet;
+        let is_valid =
+            packet.is_snapshot() && chunk.number < chunk.count && chunk.count <= MAX_PARTS;
         let [bare] = packet.entries.as_mut_slice() else {
             return None;
         };
         if !is_valid || !bare.data.is_empty() {
             return None;
         }
-        let count = part.count as usize;
+        let count = chunk.count as usize;
         if self.snapshot != *bare || self.data.len() != count {
             self.snapshot = bare.clone();
             self.data = vec![None; count];
         }
-        self.data[part.number as usize] = Some(part.data);
+        self.data[chunk.number as usize] = Some(chunk.data);
         if self.data.iter().any(Option::is_none) {
             return None;
         }
@@ -348,9 +349,9 @@ mod tests {
         let sent = write(&ManagerPacket::Raft(snapshot.clone()), LATEST, &domains);
         assert!(sent.len() > 40 && sent.iter().all(|datagram| datagram.len() < 1_300));
         assert!(write(&ManagerPacket::Raft(snapshot.clone()), FIRST, &domains).is_empty());
-        let mut parts = SnapshotAssembler::default();
+        let mut assemblers = SnapshotAssembler::default();
         let mut add = |bytes: &Vec<u8>| match read(bytes, &domains) {
-            Ok((ManagerPacket::Part(part), _)) => parts.add(part),
+            Ok((ManagerPacket::Part(chunk), _)) => assemblers.add(chunk),
             other => panic!("{other:?}"),
         };
         assert!(sent.iter().step_by(2).all(|bytes| add(bytes).is_none()));

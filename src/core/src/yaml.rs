@@ -89,7 +89,7 @@ pub const MAX_DEPTH: usize = 64;
 /// Deserializes a YAML file, stopping at the first error.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, YamlError> {
     let (result, _) = error_collection::read(bytes, &[], false);
-    result.map_err(|error| error_messages::first_complaint(&error, bytes))
+    result.map_err(|error| error_messages::first_error(&error, bytes))
 }
 
 fn options() -> serde_saphyr::Options {

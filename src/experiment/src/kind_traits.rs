@@ -68,7 +68,7 @@ pub trait ExperimentKind: Sync {
     }
 
     /// Builds the scenario from a plan. Fails if any topology does not support it.
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError>;
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError>;
 
     /// Deserializes the scenario parameters that a run directory stores for its report.
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters>;

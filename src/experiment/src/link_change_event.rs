@@ -69,8 +69,8 @@ impl LinkChangeEvent {
 
     /// Returns the events in which routes take notice of a failure or repair, each with its time
     /// after this event.
-    pub fn convergence(&self, part: &ScenarioInput) -> Vec<(Span, Self)> {
-        let networks = part
+    pub fn convergence(&self, input: &ScenarioInput) -> Vec<(Span, Self)> {
+        let networks = input
             .topologies
             .iter()
             .filter_map(|topology| topology.impaired.as_ref());
@@ -142,7 +142,7 @@ impl LinkChangeEvent {
     /// Fails if the testbed cannot emulate these paths at the given time scale.
     pub fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
         for (_, intent) in self.changed.iter().flat_map(|changed| changed.iter()) {
-            let services = intent.services.iter().map(|(_, impairment)| impairment);
+            let services = intent.ports.iter().map(|(_, impairment)| impairment);
             for impairment in services.chain([&intent.all]) {
                 let scaled = scale.path_on_testbed(impairment.clone());
                 let what = match scaled.clone().checked() {

@@ -73,13 +73,13 @@ impl MetricUnit {
         self,
         name: &'static str,
         what: &'static str,
-        better: MetricDirection,
+        direction: MetricDirection,
     ) -> MetricSpec {
         MetricSpec {
             name: Cow::Borrowed(name),
             what: Cow::Borrowed(what),
             unit: self,
-            better,
+            better: direction,
         }
     }
 }

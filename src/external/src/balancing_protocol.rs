@@ -177,7 +177,7 @@ impl CompletionStats {
 pub fn done<'a>(
     at: Moment,
     node: &str,
-    done: impl Iterator<Item = (&'a str, CompletionStats)> + Clone,
+    completions: impl Iterator<Item = (&'a str, CompletionStats)> + Clone,
 ) -> String {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
@@ -197,12 +197,15 @@ pub fn done<'a>(
     line(&Question {
         at_ms: at.into(),
         node,
-        done: OrderedJsonObject(done.map(|(name, done)| {
+        done: OrderedJsonObject(completions.map(|(name, completions)| {
             let entry = Entry {
-                n: done.n,
-                late: done.late,
-                failed: done.failed,
-                mean_ms: Span::from_nanos(done.nanos.checked_div(done.n).unwrap_or(0)).into(),
+                n: completions.n,
+                late: completions.late,
+                failed: completions.failed,
+                mean_ms: Span::from_nanos(
+                    completions.nanos.checked_div(completions.n).unwrap_or(0),
+                )
+                .into(),
             };
             (name, entry)
         })),

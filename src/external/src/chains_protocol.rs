@@ -52,7 +52,7 @@ pub struct InstanceProperties<'a> {
 }
 
 /// Formats the hello message.
-pub fn hello(parameters: &Value, seed: u64, site: &TrialConfig) -> String {
+pub fn hello(parameters: &Value, seed: u64, config: &TrialConfig) -> String {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
     struct Handshake<'a, I: Serialize> {
@@ -70,10 +70,10 @@ pub fn hello(parameters: &Value, seed: u64, site: &TrialConfig) -> String {
         kind: KIND,
         parameters,
         seed,
-        regions: &site.regions,
-        services: site.services,
-        work_ms: site.work.into(),
-        instances: OrderedJsonObject(site.instances.iter().copied()),
+        regions: &config.regions,
+        services: config.services,
+        work_ms: config.work.into(),
+        instances: OrderedJsonObject(config.instances.iter().copied()),
     })
 }
 

@@ -69,20 +69,20 @@ type AvailableInstances = BTreeMap<String, Vec<String>>;
 impl ConversationReplay {
     /// Parses a recorded conversation.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut lines: Vec<ReplayMessage> = Vec::new();
+        let mut messages: Vec<ReplayMessage> = Vec::new();
         for (index, line) in text.lines().enumerate() {
             let number = index + 1;
             if let Some(json) = line.strip_prefix(SENT_PREFIX) {
                 let message = serde_json::from_str(json)
                     .map_err(|error| format!("line {number}: {}", excerpt(&error.to_string())))?;
-                lines.push(ReplayMessage {
+                messages.push(ReplayMessage {
                     number,
                     text: json.to_owned(),
                     message,
                     recorded: None,
                 });
             } else if let Some(answer) = line.strip_prefix(RECEIVED_PREFIX) {
-                let asked = lines.last_mut();
+                let asked = messages.last_mut();
                 asked
                     .ok_or_else(|| format!("line {number}: this answer has no preceding question"))?
                     .recorded = Some(answer.to_owned());
@@ -94,8 +94,8 @@ impl ConversationReplay {
                 ));
             }
         }
-        match lines.first() {
-            Some(first) if first.message.get("hello").is_some() => Ok(Self(lines)),
+        match messages.first() {
+            Some(first) if first.message.get("hello").is_some() => Ok(Self(messages)),
             _ => Err("the conversation must begin with the `hello` message".to_owned()),
         }
     }
@@ -105,7 +105,7 @@ impl ConversationReplay {
         let kind = self
             .0
             .first()
-            .and_then(|line| line.message["kind"].as_str());
+            .and_then(|message| message.message["kind"].as_str());
         kind.unwrap_or_default()
     }
 
@@ -115,7 +115,7 @@ impl ConversationReplay {
         let hello = self
             .0
             .first()
-            .and_then(|line| line.message["nodes"].as_object());
+            .and_then(|message| message.message["nodes"].as_object());
         let names = hello.into_iter().flat_map(|nodes| nodes.keys());
         names.map(String::as_str).collect()
     }
@@ -123,71 +123,75 @@ impl ConversationReplay {
     /// Returns the conversation restricted to one node.
     #[must_use]
     pub fn only(&self, node: &str) -> Self {
-        let mut lines: Vec<ReplayMessage> = self
+        let mut messages: Vec<ReplayMessage> = self
             .0
             .iter()
-            .filter(|line| {
-                line.message["node"]
+            .filter(|message| {
+                message.message["node"]
                     .as_str()
                     .is_none_or(|name| name == node)
             })
             .cloned()
             .collect();
-        if let Some(hello) = lines.first_mut() {
+        if let Some(hello) = messages.first_mut() {
             if let Some(nodes) = hello.message["nodes"].as_object_mut() {
                 nodes.retain(|name, _| name == node);
             }
             hello.text = hello.message.to_string();
         }
-        Self(lines)
+        Self(messages)
     }
 
     /// Replays the conversation with a program, stopping at its first invalid answer.
-    pub fn play(&self, partner: &mut dyn PolicyConnection) -> Result<ReplaySummary, ReplayError> {
-        let mut rehearsed = ReplaySummary::default();
-        let mut present = AvailableInstances::new();
+    pub fn play(
+        &self,
+        connection: &mut dyn PolicyConnection,
+    ) -> Result<ReplaySummary, ReplayError> {
+        let mut replayed = ReplaySummary::default();
+        let mut available = AvailableInstances::new();
         let mut picked: BTreeMap<u64, String> = BTreeMap::new();
-        for line in &self.0 {
+        for message in &self.0 {
             let at_line = |cause| ReplayError {
-                line: line.number,
+                line: message.number,
                 cause,
             };
-            track_instances(&line.message, &mut present);
-            if !is_wanted(&line.message, rehearsed.asks) {
+            track_instances(&message.message, &mut available);
+            if !is_wanted(&message.message, replayed.asks) {
                 continue;
             }
-            if !is_question(&line.message) {
-                partner.tell(&with_current_pick(line, &mut picked));
+            if !is_question(&message.message) {
+                connection.tell(&with_current_pick(message, &mut picked));
                 continue;
             }
-            let reply = partner.ask(&line.text).map_err(at_line)?;
-            self.check(&line.message, &reply, &present, &mut rehearsed)
+            let reply = connection.ask(&message.text).map_err(at_line)?;
+            self.check(&message.message, &reply, &available, &mut replayed)
                 .map_err(at_line)?;
-            if line.message.get("hello").is_some() {
-                self.check_subscription(rehearsed.asks).map_err(at_line)?;
+            if message.message.get("hello").is_some() {
+                self.check_subscription(replayed.asks).map_err(at_line)?;
             }
             let answer = without_time(&reply);
-            if let (Some(request), Some(instance)) =
-                (line.message["pick"].as_u64(), answer["instance"].as_str())
-            {
+            if let (Some(request), Some(instance)) = (
+                message.message["pick"].as_u64(),
+                answer["instance"].as_str(),
+            ) {
                 picked.insert(request, instance.to_owned());
             }
-            let recorded = line.recorded.as_deref().map(without_time);
+            let recorded = message.recorded.as_deref().map(without_time);
             let differs = recorded.is_some_and(|recorded| recorded != answer);
-            rehearsed.questions += 1;
-            rehearsed.differing += usize::from(differs);
-            if let Some(node) = line.message["node"].as_str() {
-                let answers = rehearsed.answers.entry(node.to_owned());
+            replayed.questions += 1;
+            replayed.differing += usize::from(differs);
+            if let Some(node) = message.message["node"].as_str() {
+                let answers = replayed.answers.entry(node.to_owned());
                 answers.or_default().push(answer);
             }
         }
-        Ok(rehearsed)
+        Ok(replayed)
     }
 
     /// Checks that the conversation has a question of the subscribed kind, unless it has no
     /// questions at all.
     fn check_subscription(&self, asks: Option<SubscribedQueryKind>) -> Result<(), ReplyError> {
-        let messages = self.0.iter().skip(1).map(|line| &line.message);
+        let messages = self.0.iter().skip(1).map(|message| &message.message);
         let mut questions = messages.filter(|message| is_question(message)).peekable();
         let (Some(subscription), Some(first)) = (asks, questions.peek().copied()) else {
             return Ok(());
@@ -208,11 +212,11 @@ impl ConversationReplay {
         &self,
         message: &Value,
         reply: &str,
-        present: &AvailableInstances,
-        rehearsed: &mut ReplaySummary,
+        available: &AvailableInstances,
+        replayed: &mut ReplaySummary,
     ) -> Result<(), ReplyError> {
         if message.get("hello").is_some() {
-            rehearsed.asks = match self.kind() {
+            replayed.asks = match self.kind() {
                 balancing_protocol::KIND => Some(SubscribedQueryKind::Balancing(
                     balancing_protocol::ready(reply)?,
                 )),
@@ -229,7 +233,9 @@ impl ConversationReplay {
         if self.kind() == chains_protocol::KIND {
             return chains_protocol::check(&self.0[0].message, message, reply);
         }
-        let instances = message["node"].as_str().and_then(|node| present.get(node));
+        let instances = message["node"]
+            .as_str()
+            .and_then(|node| available.get(node));
         let instances = instances.into_iter().flatten().map(String::as_str);
         if message.get("done").is_some() {
             return balancing_protocol::weights(reply, instances).map(|_| ());
@@ -288,12 +294,12 @@ fn is_wanted(message: &Value, asks: Option<SubscribedQueryKind>) -> bool {
     !is_end && others.all(|(field, _)| message.get(field).is_none())
 }
 
-/// Applies a message's added and removed instances to `present`.
-fn track_instances(message: &Value, present: &mut AvailableInstances) {
+/// Applies a message's added and removed instances to `available`.
+fn track_instances(message: &Value, available: &mut AvailableInstances) {
     let Some(node) = message["node"].as_str() else {
         return;
     };
-    let instances = present.entry(node.to_owned()).or_default();
+    let instances = available.entry(node.to_owned()).or_default();
     let added = message["add"].as_object().into_iter().flatten();
     instances.extend(added.map(|(name, _)| name.clone()));
     let removed = message["remove"].as_array().into_iter().flatten();
@@ -303,13 +309,14 @@ fn track_instances(message: &Value, present: &mut AvailableInstances) {
 
 /// Returns the line's text. If it reports a completed request, the recorded instance is replaced by
 /// the one that the program picked in this replay.
-fn with_current_pick(line: &ReplayMessage, picked: &mut BTreeMap<u64, String>) -> String {
-    let request = line.message["end"].as_u64();
+fn with_current_pick(message: &ReplayMessage, picked: &mut BTreeMap<u64, String>) -> String {
+    let request = message.message["end"].as_u64();
     let Some(instance) = request.and_then(|request| picked.remove(&request)) else {
-        return line.text.clone();
+        return message.text.clone();
     };
-    let recorded = &line.message["instance"];
-    line.text
+    let recorded = &message.message["instance"];
+    message
+        .text
         .replace(&instance_field(recorded), &instance_field(&instance.into()))
 }
 

@@ -90,14 +90,14 @@ mod tests {
             .map(|line| format!("line {line}\n"))
             .collect::<Vec<_>>()
             .concat();
-        let failure = ProgramError {
+        let error = ProgramError {
             program: "python3 mine.py".to_owned(),
             cause: ReplyError::Silent(Span::from_secs(10)),
             question: Some("{\"atMs\":0}".to_owned()),
             answer: None,
             errors,
         };
-        let text = failure.to_string();
+        let text = error.to_string();
         let expected = "`python3 mine.py` gave no answer within 10s; a program that buffers its output must flush it after each \
                         answer\n  question: {\"atMs\":0}\n  last lines of its standard error:\n    line 3\n";
         assert!(text.starts_with(expected), "{text}");

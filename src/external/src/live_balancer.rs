@@ -57,33 +57,33 @@ pub struct LiveBalancer {
     node: String,
     /// Quality target in plan time.
     qos: Qos,
-    pace: TimeScaling,
+    time_scaling: TimeScaling,
     /// The program's mode, or `Picks` if it could not be started.
-    asks: QueryKind,
+    query_kind: QueryKind,
     connection: Option<ProgramConnection>,
     /// The error message if the connection to the program could not be set up.
     start_error: Option<String>,
     /// Channel for replies to weight queries.
-    answers: (Sender<TimedReply>, Receiver<TimedReply>),
-    known: BTreeMap<InstanceId, BalancerInstance>,
+    weight_replies: (Sender<TimedReply>, Receiver<TimedReply>),
+    instances: BTreeMap<InstanceId, BalancerInstance>,
     /// Names of recently removed instances. They are kept because a reply to an earlier query may
     /// name one, and a busy machine can delay that reply arbitrarily.
     removed: VecDeque<String>,
     shares: Shares,
     /// The instances that the pending weight query covers, with their names at that time.
-    asked_about: Vec<(InstanceId, String)>,
+    queried_instances: Vec<(InstanceId, String)>,
     /// True if a weight query is still unanswered.
-    is_open: bool,
+    awaits_weights: bool,
     /// Instance changes that have not been sent to the program yet.
-    pending: PendingInstanceChanges,
+    unsent_changes: PendingInstanceChanges,
     /// True if a removal has flushed earlier changes, so that the next request must query weights.
-    is_due: bool,
+    needs_weight_query: bool,
     /// Number of queries, including those that were not sent because the program was behind.
-    questions: u64,
+    query_count: u64,
     /// Number of queries without a timely reply, and of invalid picks.
-    late: u64,
+    late_count: u64,
     /// The timeout for a reply, in real time.
-    limit: Duration,
+    reply_timeout: Duration,
 }
 
 /// The number of removed instances whose names are remembered.
@@ -94,7 +94,7 @@ struct BalancerInstance {
     name: String,
     rtt: Option<Rtt>,
     /// The requests that have ended since the last weight query.
-    done: CompletionStats,
+    completions: CompletionStats,
 }
 
 #[derive(Default)]
@@ -108,8 +108,8 @@ impl LiveBalancer {
     /// Starts the program. If it fails, requests go to the nearest instance and
     /// [`Balancer::questions`] reports why.
     pub fn start(config: &LiveBalancerConfig, qos: Qos, seed: u64, rng: ChaCha8Rng) -> Self {
-        let pace = config.pace;
-        let qos = pace.qos(qos);
+        let time_scaling = config.pace;
+        let qos = time_scaling.qos(qos);
         let nodes = [(config.node.as_str(), seed)];
         let hello = lines::hello(&parameters(&config.parameters), &qos, nodes.into_iter());
         let (connection, asks, start_error) = match ProgramConnection::start(config, hello) {
@@ -120,21 +120,21 @@ impl LiveBalancer {
         Self {
             node: config.node.clone(),
             qos,
-            pace,
-            asks: asks.unwrap_or(QueryKind::Picks),
+            time_scaling,
+            query_kind: asks.unwrap_or(QueryKind::Picks),
             connection,
             start_error,
-            answers: channel(),
-            known: BTreeMap::new(),
+            weight_replies: channel(),
+            instances: BTreeMap::new(),
             removed: VecDeque::new(),
             shares: Shares::new(rng),
-            asked_about: Vec::new(),
-            is_open: false,
-            pending: PendingInstanceChanges::default(),
-            is_due: false,
-            questions: 0,
-            late: 0,
-            limit: pace.to_real(limit).as_duration(),
+            queried_instances: Vec::new(),
+            awaits_weights: false,
+            unsent_changes: PendingInstanceChanges::default(),
+            needs_weight_query: false,
+            query_count: 0,
+            late_count: 0,
+            reply_timeout: time_scaling.to_real(limit).as_duration(),
         }
     }
 
@@ -146,7 +146,7 @@ impl LiveBalancer {
 
     /// Sends pending changes to the program. Returns `true` if they require a new weight query.
     fn flush_changes(&mut self, now: Moment) -> bool {
-        let mut pending = std::mem::take(&mut self.pending);
+        let mut pending = std::mem::take(&mut self.unsent_changes);
         let is_changed = !pending.add.is_empty() || !pending.remove.is_empty();
         if !is_changed && pending.measured.is_empty() {
             return false;
@@ -161,8 +161,11 @@ impl LiveBalancer {
             self.notify(lines::changes(now, &self.node, &left));
             pending.remove.clear();
         }
-        let add = pending.add.iter().filter_map(|id| self.known.get(id));
-        let measured = pending.measured.iter().filter_map(|id| self.known.get(id));
+        let add = pending.add.iter().filter_map(|id| self.instances.get(id));
+        let measured = pending
+            .measured
+            .iter()
+            .filter_map(|id| self.instances.get(id));
         let changes = InstanceChanges {
             add: add
                 .map(|instance| (instance.name.as_str(), instance.rtt))
@@ -173,36 +176,36 @@ impl LiveBalancer {
                 .collect(),
         };
         self.notify(lines::changes(now, &self.node, &changes));
-        is_changed && self.asks != QueryKind::Picks
+        is_changed && self.query_kind != QueryKind::Picks
     }
 
     /// Sends a weight query. If the previous one is still unanswered, counts a late reply instead.
     fn ask_weights(&mut self, now: Moment) {
         self.take_weights();
-        if self.known.is_empty() {
+        if self.instances.is_empty() {
             return;
         }
-        self.questions += 1;
-        if self.is_open {
-            self.late += 1;
+        self.query_count += 1;
+        if self.awaits_weights {
+            self.late_count += 1;
             return;
         }
         let done = self
-            .known
+            .instances
             .values()
-            .map(|instance| (instance.name.as_str(), instance.done));
+            .map(|instance| (instance.name.as_str(), instance.completions));
         let question = lines::done(now, &self.node, done.filter(|(_, done)| !done.is_empty()));
-        for instance in self.known.values_mut() {
-            instance.done = CompletionStats::default();
+        for instance in self.instances.values_mut() {
+            instance.completions = CompletionStats::default();
         }
-        self.asked_about = self
+        self.queried_instances = self
             .shares
             .instances()
             .iter()
-            .filter_map(|id| Some((*id, self.known.get(id)?.name.clone())))
+            .filter_map(|id| Some((*id, self.instances.get(id)?.name.clone())))
             .collect();
-        self.is_open = true;
-        let answers = self.answers.0.clone();
+        self.awaits_weights = true;
+        let answers = self.weight_replies.0.clone();
         if let Some(connection) = &self.connection {
             // Sending fails if the balancer was dropped meanwhile.
             connection.ask(
@@ -214,16 +217,17 @@ impl LiveBalancer {
 
     /// Applies the weights from replies that arrived before the timeout.
     fn take_weights(&mut self) {
-        while let Ok((reply_line, took)) = self.answers.1.try_recv() {
-            self.is_open = false;
-            if took > self.limit {
-                self.late += 1;
+        while let Ok((reply_line, took)) = self.weight_replies.1.try_recv() {
+            self.awaits_weights = false;
+            if took > self.reply_timeout {
+                self.late_count += 1;
                 continue;
             }
-            let names = self.asked_about.iter().map(|(_, name)| name.as_str());
+            let names = self.queried_instances.iter().map(|(_, name)| name.as_str());
             match lines::weights(&reply_line, names) {
                 Ok(answer) => {
-                    let ids: Vec<InstanceId> = self.asked_about.iter().map(|(id, _)| *id).collect();
+                    let ids: Vec<InstanceId> =
+                        self.queried_instances.iter().map(|(id, _)| *id).collect();
                     self.shares.set_for(&ids, &answer.decided);
                 }
                 Err(error) => self.fail(&error, &reply_line),
@@ -240,12 +244,12 @@ impl LiveBalancer {
     /// Returns `true` if the program is queried for each request. In that case, callers that must
     /// not block can use [`ask`](Self::ask) and [`choose`](Self::choose).
     pub fn asks_for_picks(&self) -> bool {
-        self.asks == QueryKind::Picks
+        self.query_kind == QueryKind::Picks
     }
 
     /// Returns the timeout for a reply, in real time.
     pub fn limit(&self) -> Duration {
-        self.limit
+        self.reply_timeout
     }
 
     /// Asks the program which instance should serve a request, without blocking. `reply` receives
@@ -256,14 +260,15 @@ impl LiveBalancer {
         request: RequestId,
         reply: impl FnOnce(String) + Send + 'static,
     ) {
-        let now = self.pace.moment(now);
+        let now = self.time_scaling.moment(now);
         let _ = self.flush_changes(now);
-        if self.known.is_empty() {
+        if self.instances.is_empty() {
             return;
         }
-        self.questions += 1;
+        self.query_count += 1;
         let connection = self.connection.as_ref();
-        if let Some(connection) = connection.filter(|connection| !connection.is_behind(self.limit))
+        if let Some(connection) =
+            connection.filter(|connection| !connection.is_behind(self.reply_timeout))
         {
             let question = lines::pick(now, &self.node, request.0);
             connection.ask(question, Box::new(move |reply_line, _| reply(reply_line)));
@@ -275,26 +280,32 @@ impl LiveBalancer {
     pub fn choose(&mut self, reply_line: Option<&str>) -> Option<InstanceId> {
         let nearest = self.nearest()?;
         let Some(reply_line) = reply_line else {
-            self.late += 1;
+            self.late_count += 1;
             return Some(nearest);
         };
         let names = self
-            .known
+            .instances
             .values()
             .map(|instance| &*instance.name)
             .chain(self.removed.iter().map(String::as_str));
         match lines::picked(reply_line, names) {
-            Ok(answer) => Some(*self.known.keys().nth(answer.decided).unwrap_or(&nearest)),
+            Ok(answer) => Some(
+                *self
+                    .instances
+                    .keys()
+                    .nth(answer.decided)
+                    .unwrap_or(&nearest),
+            ),
             Err(error) => {
                 self.fail(&error, reply_line);
-                self.late += 1;
+                self.late_count += 1;
                 Some(nearest)
             }
         }
     }
 
     fn nearest(&self) -> Option<InstanceId> {
-        self.known
+        self.instances
             .iter()
             .min_by_key(|(_, instance)| instance.rtt.map_or(u64::MAX, Rtt::as_nanos))
             .map(|(id, _)| *id)
@@ -303,46 +314,46 @@ impl LiveBalancer {
 
 impl Balancer for LiveBalancer {
     fn name(&mut self, instance: InstanceId, name: &str) {
-        name.clone_into(&mut self.known.entry(instance).or_default().name);
+        name.clone_into(&mut self.instances.entry(instance).or_default().name);
     }
 
     fn add(&mut self, _: Moment, instance: InstanceId, rtt: Option<Rtt>) {
-        self.known.entry(instance).or_default().rtt = rtt.map(|rtt| self.pace.rtt(rtt));
+        self.instances.entry(instance).or_default().rtt = rtt.map(|rtt| self.time_scaling.rtt(rtt));
         self.shares.add(instance);
-        self.pending.add.push(instance);
+        self.unsent_changes.add.push(instance);
     }
 
     fn remove(&mut self, now: Moment, instance: InstanceId) {
         // Flush first, in case the program has not been notified of this instance yet. The next
         // request sends the weight query.
-        let is_due = self.flush_changes(self.pace.moment(now));
-        self.is_due |= is_due;
+        let is_due = self.flush_changes(self.time_scaling.moment(now));
+        self.needs_weight_query |= is_due;
         self.shares.remove(instance);
-        if let Some(known) = self.known.remove(&instance) {
+        if let Some(known) = self.instances.remove(&instance) {
             self.removed.truncate(MAX_REMOVED - 1);
             self.removed.push_front(known.name.clone());
-            self.pending.remove.push(known.name);
+            self.unsent_changes.remove.push(known.name);
         }
     }
 
     fn measured(&mut self, _: Moment, instance: InstanceId, rtt: Rtt) {
-        if let Some(known) = self.known.get_mut(&instance) {
-            known.rtt = Some(self.pace.rtt(rtt));
-            if !self.pending.measured.contains(&instance) {
-                self.pending.measured.push(instance);
+        if let Some(known) = self.instances.get_mut(&instance) {
+            known.rtt = Some(self.time_scaling.rtt(rtt));
+            if !self.unsent_changes.measured.contains(&instance) {
+                self.unsent_changes.measured.push(instance);
             }
         }
     }
 
     fn interval(&self) -> Option<Span> {
-        match self.asks {
-            QueryKind::Weights { every } => Some(self.pace.to_real(every)),
+        match self.query_kind {
+            QueryKind::Weights { every } => Some(self.time_scaling.to_real(every)),
             QueryKind::Picks => None,
         }
     }
 
     fn maintain(&mut self, now: Moment) {
-        let now = self.pace.moment(now);
+        let now = self.time_scaling.moment(now);
         let _ = self.flush_changes(now);
         self.ask_weights(now);
     }
@@ -351,12 +362,12 @@ impl Balancer for LiveBalancer {
         if self.asks_for_picks() {
             let (sender, answer) = channel();
             self.ask(now, request, move |line| drop(sender.send(line)));
-            let line = answer.recv_timeout(self.limit).ok();
+            let line = answer.recv_timeout(self.reply_timeout).ok();
             return self.choose(line.as_deref());
         }
-        let now = self.pace.moment(now);
+        let now = self.time_scaling.moment(now);
         let has_changes = self.flush_changes(now);
-        if std::mem::take(&mut self.is_due) || has_changes {
+        if std::mem::take(&mut self.needs_weight_query) || has_changes {
             self.ask_weights(now);
         }
         self.take_weights();
@@ -364,16 +375,16 @@ impl Balancer for LiveBalancer {
     }
 
     fn complete(&mut self, now: Moment, completion: &Completion) {
-        let completion = self.pace.completion(completion);
-        let Some(known) = self.known.get_mut(&completion.instance) else {
+        let completion = self.time_scaling.completion(completion);
+        let Some(known) = self.instances.get_mut(&completion.instance) else {
             return;
         };
-        if self.asks == QueryKind::Picks {
-            let now = self.pace.moment(now);
+        if self.query_kind == QueryKind::Picks {
+            let now = self.time_scaling.moment(now);
             let line = lines::end(now, &self.node, &known.name, &completion);
             self.notify(line);
         } else {
-            known.done.count(&completion, &self.qos);
+            known.completions.count(&completion, &self.qos);
         }
     }
 
@@ -391,8 +402,8 @@ impl Balancer for LiveBalancer {
         let connection = self.connection.as_ref().filter(|_| failure.is_some());
         Some(Questions {
             conversation: connection.map(ProgramConnection::conversation),
-            asked: self.questions,
-            late: self.late,
+            asked: self.query_count,
+            late: self.late_count,
             failure: failure.or_else(|| self.start_error.clone()),
         })
     }

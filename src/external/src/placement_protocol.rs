@@ -113,7 +113,7 @@ fn amounts<'a>(
 }
 
 /// Formats a query for a placement.
-pub fn question(problem: &Problem, situation: &QueryContext) -> String {
+pub fn question(problem: &Problem, context: &QueryContext) -> String {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
     struct Question<'a, N: Serialize, S: Serialize> {
@@ -153,7 +153,7 @@ pub fn question(problem: &Problem, situation: &QueryContext) -> String {
     let calls = problem.edges().iter().map(|edge| CallMessage {
         from: service_name(problem, edge.from),
         to: service_name(problem, edge.to),
-        n: situation.calls.get(&(edge.from, edge.to)).copied(),
+        n: context.calls.get(&(edge.from, edge.to)).copied(),
         request_bytes: edge.request,
         response_bytes: edge.response,
     });
@@ -165,8 +165,8 @@ pub fn question(problem: &Problem, situation: &QueryContext) -> String {
             .collect()
     });
     line(&Question {
-        at_ms: situation.at.into(),
-        why: situation.why,
+        at_ms: context.at.into(),
+        why: context.why,
         max_moves: problem.objective().max_moves,
         nodes: OrderedJsonObject(nodes),
         one_way_ms: delays.collect(),
@@ -240,8 +240,8 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<PolicyDecision<Placement
 /// A [`Placer`] backed by an external program. If the program fails, no service moves and
 /// [`check`](Self::check) returns the error.
 pub struct ProgramPlacer<'a> {
-    partner: &'a mut dyn PolicyConnection,
-    pub situation: QueryContext,
+    connection: &'a mut dyn PolicyConnection,
+    pub context: QueryContext,
     /// Time from the most recent query until its placement takes effect.
     took: Span,
     error: Option<ReplyError>,
@@ -252,15 +252,15 @@ pub struct ProgramPlacer<'a> {
 impl<'a> ProgramPlacer<'a> {
     /// Performs the handshake with a program.
     pub fn start(
-        partner: &'a mut dyn PolicyConnection,
+        connection: &'a mut dyn PolicyConnection,
         parameters: &Value,
         seed: u64,
         keeps_capacity: bool,
     ) -> Result<Self, ReplyError> {
-        ready(&partner.ask(&hello(parameters, seed))?)?;
+        ready(&connection.ask(&hello(parameters, seed))?)?;
         Ok(Self {
-            partner,
-            situation: QueryContext::default(),
+            connection,
+            context: QueryContext::default(),
             took: Span::ZERO,
             error: None,
             keeps_capacity,
@@ -281,7 +281,7 @@ impl<'a> ProgramPlacer<'a> {
     }
 
     fn ask(&mut self, problem: &Problem) -> Result<Placement, ReplyError> {
-        let reply = self.partner.ask(&question(problem, &self.situation))?;
+        let reply = self.connection.ask(&question(problem, &self.context))?;
         let answer = placed(&reply, problem)?;
         if self.keeps_capacity {
             check_capacity(problem, &answer.decided)?;

@@ -73,17 +73,17 @@ pub(crate) const UNSOLICITED_OUTPUT: &str = "it printed a line although no quest
 pub struct PolicyProcess {
     name: String,
     child: Child,
-    mark: ProcessTag,
+    tag: ProcessTag,
     /// The program's standard input, or `None` once it is closed.
     input: Option<ChildStdin>,
     output: ChildStdout,
-    errors: Option<ChildStderr>,
+    stderr: Option<ChildStderr>,
     unsent: Vec<u8>,
     /// Output that has not been returned as a line yet.
     received: Vec<u8>,
     stderr_tail: Vec<u8>,
     timeout: Duration,
-    conversation: Transcript,
+    transcript: Transcript,
 }
 
 impl PolicyProcess {
@@ -114,8 +114,8 @@ impl PolicyProcess {
         } else {
             program.into()
         };
-        let mark = ProcessTag::new();
-        let mut child = build_command(&path, &folder, &mark)
+        let tag = ProcessTag::new();
+        let mut child = build_command(&path, &folder, &tag)
             .args(arguments)
             .spawn()
             .map_err(|error| match error.kind() {
@@ -133,27 +133,27 @@ impl PolicyProcess {
         Ok(Self {
             name: command.join(" "),
             child,
-            mark,
+            tag,
             input: Some(input),
             output,
-            errors: Some(errors),
+            stderr: Some(errors),
             unsent: Vec::new(),
             received: Vec::new(),
             stderr_tail: Vec::new(),
             timeout,
-            conversation: Transcript::default(),
+            transcript: Transcript::default(),
         })
     }
 
     /// Returns the transcript in the format that `longhaul policy try --replay` reads.
     pub fn conversation(&self) -> &[u8] {
-        self.conversation.text()
+        self.transcript.text()
     }
 
     /// Stops recording the transcript, except for the last question and answer. Use this for
     /// long-running programs.
     pub fn forget_conversation(&mut self) {
-        self.conversation.forget();
+        self.transcript.forget();
     }
 
     pub(crate) const fn set_timeout(&mut self, timeout: Duration) {
@@ -170,7 +170,7 @@ impl PolicyProcess {
     /// error.
     pub fn failure(&mut self, cause: ReplyError) -> ProgramError {
         self.drain(DRAIN_TIMEOUT);
-        let (question, answer) = self.conversation.last();
+        let (question, answer) = self.transcript.last();
         ProgramError {
             program: self.name.clone(),
             cause,
@@ -212,9 +212,9 @@ impl PolicyProcess {
     /// Reads available output without blocking. Returns `false` once standard output is closed.
     fn read(&mut self) -> bool {
         let mut buffer = [0; 16_384];
-        if let Some(errors) = &mut self.errors {
+        if let Some(errors) = &mut self.stderr {
             match errors.read(&mut buffer) {
-                Ok(0) => self.errors = None,
+                Ok(0) => self.stderr = None,
                 Ok(read) => append_tail(&mut self.stderr_tail, &buffer[..read]),
                 Err(_) => {}
             }
@@ -230,7 +230,7 @@ impl PolicyProcess {
     /// Waits up to `max_wait` until a pipe is ready or `waker` is readable.
     fn wait(&self, max_wait: Duration, waker: Option<BorrowedFd>) {
         let mut pipes = vec![PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
-        if let Some(errors) = &self.errors {
+        if let Some(errors) = &self.stderr {
             pipes.push(PollFd::new(errors.as_fd(), PollFlags::POLLIN));
         }
         pipes.extend(waker.map(|waker| PollFd::new(waker, PollFlags::POLLIN)));
@@ -314,7 +314,7 @@ impl PolicyProcess {
         let deadline = Instant::now() + timeout;
         let mut is_open = true;
         let mut has_output = !self.received.is_empty();
-        while is_open || self.errors.is_some() {
+        while is_open || self.stderr.is_some() {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 break;
@@ -334,7 +334,7 @@ impl PolicyProcess {
 
 impl PolicyConnection for PolicyProcess {
     fn tell(&mut self, line: &str) {
-        self.conversation.sent(line);
+        self.transcript.sent(line);
         self.unsent.extend_from_slice(line.as_bytes());
         self.unsent.push(b'\n');
         if self.unsent.len() > FLUSH_THRESHOLD {
@@ -346,13 +346,13 @@ impl PolicyConnection for PolicyProcess {
     fn ask(&mut self, line: &str) -> Result<String, ReplyError> {
         self.read();
         // A program may reply to the hello message before reading it.
-        if self.conversation.has_begun() && self.received.contains(&b'\n') {
+        if self.transcript.has_begun() && self.received.contains(&b'\n') {
             return Err(ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned()));
         }
         self.tell(line);
         self.write();
         let answer = self.line()?;
-        self.conversation.received(&answer);
+        self.transcript.received(&answer);
         if self.received.is_empty() {
             Ok(answer)
         } else {
@@ -365,20 +365,20 @@ impl PolicyConnection for PolicyProcess {
 
 impl Drop for PolicyProcess {
     fn drop(&mut self) {
-        self.mark.end_all(&self.child);
+        self.tag.end_all(&self.child);
         let _ = self.child.wait();
     }
 }
 
 /// Builds the command with its pipes and environment.
 #[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
-fn build_command(path: &OsStr, folder: &Path, mark: &ProcessTag) -> Command {
+fn build_command(path: &OsStr, folder: &Path, tag: &ProcessTag) -> Command {
     let mut command = Command::new(path);
     command
         .current_dir(folder)
         .env("PYTHONUNBUFFERED", "1")
         .env("PYTHONHASHSEED", "0")
-        .env(kill_descendants::VARIABLE, mark.text())
+        .env(kill_descendants::VARIABLE, tag.text())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

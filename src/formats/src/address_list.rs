@@ -62,16 +62,14 @@ impl AddressList {
         let columns = rows.peek().and_then(HeaderRow::from_row);
         if let Some(found) = columns
             .as_ref()
-            .and_then(|columns| columns.find(ColumnMeaning::Address))
+            .and_then(|header| header.find(ColumnMeaning::Address))
             && let Some(header) = rows.next()
         {
             address = found.place;
             name = usize::from(address == 0);
             columns
                 .iter()
-                .try_for_each(|columns| {
-                    columns.check(&[ColumnMeaning::Name, ColumnMeaning::Address])
-                })
+                .try_for_each(|header| header.check(&[ColumnMeaning::Name, ColumnMeaning::Address]))
                 .map_err(|(index, problem)| sheet.cell_error(header.line, index, problem))?;
         }
         let mut list = Self::default();

@@ -20,7 +20,7 @@ pub(crate) enum ImportScope {
 #[non_exhaustive]
 pub struct ImportedNetwork {
     pub matrix: DelayMatrix,
-    pub quantities: NonDelayImpairments,
+    pub impairments: NonDelayImpairments,
 }
 
 /// The quantities of a file other than delays, in the node order of its matrix.
@@ -45,7 +45,7 @@ impl From<DelayMatrix> for ImportedNetwork {
     fn from(matrix: DelayMatrix) -> Self {
         Self {
             matrix,
-            quantities: NonDelayImpairments::default(),
+            impairments: NonDelayImpairments::default(),
         }
     }
 }

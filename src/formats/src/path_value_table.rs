@@ -135,13 +135,13 @@ impl<T: Quantity> Grid<T> {
     }
 }
 
-/// Returns the unit that a table's comment lines or titles declare for `field`.
+/// Returns the unit that a table's comment lines or titles declare for `meaning`.
 fn declared_unit(
     sheet: &Sheet<'_>,
-    field: ColumnMeaning,
+    meaning: ColumnMeaning,
 ) -> Result<Option<DeclaredUnit>, ReadError> {
     sheet.notes().iter().try_fold(None, |unit, note| {
-        apply_note(note, field, unit)
+        apply_note(note, meaning, unit)
             .map_err(|problem| sheet.read_error(Place::Line(note.line), problem))
     })
 }
@@ -150,41 +150,41 @@ fn declared_unit(
 /// title only sets it if it is `None`.
 fn apply_note(
     note: &SheetNote,
-    field: ColumnMeaning,
+    meaning: ColumnMeaning,
     unit: Option<DeclaredUnit>,
 ) -> Result<Option<DeclaredUnit>, SheetErrorKind> {
     if let Some((DirectiveKey::Unit, value)) = note.stated() {
         return stated_unit(value)
-            .filter(|unit| field.takes(*unit) == Some(true))
+            .filter(|unit| meaning.takes(*unit) == Some(true))
             .map(Some)
             .ok_or_else(|| SheetErrorKind::OddUnit {
                 unit: excerpt(value),
                 column: excerpt(&note.text),
-                known: field.units(),
+                known: meaning.units(),
             });
     }
-    note.check_subject(field)?;
+    note.check_subject(meaning)?;
     if unit.is_some() {
         return Ok(unit);
     }
-    note.title().unit_for(field)
+    note.title().unit_for(meaning)
 }
 
-/// Returns the unit that the table's top-left cell declares for `field`.
+/// Returns the unit that the table's top-left cell declares for `meaning`.
 fn unit_in_corner(
     corner: &str,
-    field: ColumnMeaning,
+    meaning: ColumnMeaning,
 ) -> Result<Option<DeclaredUnit>, SheetErrorKind> {
     let column = ColumnHeader::from_header(corner, 0);
-    column.check_subject(field)?;
+    column.check_subject(meaning)?;
     // An unknown quantity such as `delivery ratio (%)` may be the complement of a loss.
     if column.field.is_none() && column.unit.is_some() {
         return Err(SheetErrorKind::OtherQuantity {
             column: column.text,
-            wanted: field.plural(),
+            wanted: meaning.plural(),
         });
     }
-    column.unit_for(field)
+    column.unit_for(meaning)
 }
 
 struct GridReader<'a> {

@@ -123,7 +123,7 @@ impl RegionTable {
             return Err(ReadError::new(file, Place::File, JsonTable));
         }
         let (sheet, mut notes) = arrange(Sheet::from_text(file, text)?);
-        let mut meaning = ValueDeclarations::from_notes(&sheet)?;
+        let mut declarations = ValueDeclarations::from_notes(&sheet)?;
         let mut rows = sheet.rows().peekable();
         let Some(first) = rows.peek().cloned() else {
             return Err(sheet.read_error(Place::File, Problem::Empty));
@@ -131,12 +131,12 @@ impl RegionTable {
         let layout = NameLayout::detect(&sheet, delay_cell::looks_like_number)
             .map_err(|problem| sheet.read_error(Place::Line(first.line), problem))?;
         if layout.corner() == 1 {
-            meaning.apply_corner(&sheet, &first)?;
+            declarations.apply_corner(&sheet, &first)?;
         }
-        if !meaning.has_kind() && options.split_rtt.is_none() {
+        if !declarations.has_kind() && options.split_rtt.is_none() {
             return Err(sheet.read_error(Place::File, TableProblem::KindNeeded));
         }
-        let scale = meaning.resolve(&sheet, options)?;
+        let format = declarations.resolve(&sheet, options)?;
         let names = if layout == NameLayout::Unnamed {
             (1..=first.len()).map(NodeName::numbered).collect()
         } else {
@@ -153,7 +153,7 @@ impl RegionTable {
         let mut reader = RegionTableReader {
             sheet: &sheet,
             numbers: sheet.numbers(),
-            scale,
+            format,
             skipped: layout.skipped_columns(),
             first: first.line,
             indices: names.iter().cloned().zip(0..).collect(),
@@ -166,7 +166,7 @@ impl RegionTable {
         }
         reader.clear_half_of_zeros();
         let agree = |there, back| there == back || there == GAP || back == GAP;
-        reader.cells = meaning
+        reader.cells = declarations
             .orientation
             .transpose_to_senders(reader.cells, reader.names.len(), options.rows, agree)
             .map_err(|problem| sheet.read_error(Place::File, problem))?;
@@ -176,8 +176,8 @@ impl RegionTable {
         notes.extend(interpretation_notes::filled_paths(&reader.names, &filled));
         Ok(Self {
             names: reader.names,
-            metadata: meaning.metadata,
-            kind: scale.kind,
+            metadata: declarations.metadata,
+            kind: format.kind,
             cells: reader.cells,
             filled: filled.len(),
             notes,
@@ -216,7 +216,7 @@ impl RegionTable {
 struct RegionTableReader<'a> {
     sheet: &'a Sheet<'a>,
     numbers: NumberFormatDetector,
-    scale: ValueFormat,
+    format: ValueFormat,
     /// Number of cells before the values in each row.
     skipped: usize,
     first: u64,
@@ -251,7 +251,7 @@ impl RegionTableReader<'_> {
         }
         let cells = row.cells().skip(self.skipped).enumerate();
         for (to, text) in cells.filter(|(_, text)| !is_missing_value(text)) {
-            let ns = delay_cell::read(text, self.numbers, self.scale.kind, self.scale.unit);
+            let ns = delay_cell::read(text, self.numbers, self.format.kind, self.format.unit);
             self.cells[from * n + to] = ns.map_err(|problem| {
                 let place = Place::Path {
                     line,

@@ -97,7 +97,7 @@ pub(super) struct Routes {
     pub(super) effects: Vec<Option<LinkEffects>>,
     /// A pair that has several minimum-hop routes with different delays.
     pub(super) ambiguous: Option<(NodeIndex, NodeIndex)>,
-    pub(super) sharing: LinkLoads,
+    pub(super) link_loads: LinkLoads,
 }
 
 impl Routes {
@@ -155,7 +155,7 @@ pub(super) fn between(
     let mut found = Routes {
         effects: Vec::with_capacity(hosts * hosts),
         ambiguous: None,
-        sharing: LinkLoads::default(),
+        link_loads: LinkLoads::default(),
     };
     for from in 0..hosts {
         let mut routes = vec![None; nodes];
@@ -164,7 +164,7 @@ pub(super) fn between(
             Some(metric) => add_shortest_routes(&mut routes, from, &graph, links, metric),
             None => add_direct_routes(&mut routes, from, &graph, links),
         }
-        found.sharing.add(&routes, hosts);
+        found.link_loads.add(&routes, hosts);
         for (to, route) in routes.iter().enumerate().take(hosts) {
             found.effects.push(route.map(|route| route.effects));
             if found.ambiguous.is_none()

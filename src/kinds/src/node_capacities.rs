@@ -215,11 +215,11 @@ fn resource(name: &str, unit: u64) -> Resource {
 /// Reads a plan's capacities and checks that they cover all nodes.
 pub(crate) fn capacities(
     at: &Located<NodesDocument>,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<NodeCapacities, PlanBuildError> {
     match &at.value {
-        NodesDocument::File(path) => from_file(path, at.spot, part),
-        NodesDocument::Fields(fields) => Ok(from_fields(fields, at.spot, part.topologies)?),
+        NodesDocument::File(path) => from_file(path, at.spot, input),
+        NodesDocument::Fields(fields) => Ok(from_fields(fields, at.spot, input.topologies)?),
     }
 }
 
@@ -254,11 +254,11 @@ pub(crate) fn slack(at: &Located<NodesDocument>) -> Result<Option<f64>, LocatedP
 
 fn from_file(
     path: &std::path::Path,
-    spot: YamlLocation,
-    part: &ScenarioInput,
+    location: YamlLocation,
+    input: &ScenarioInput,
 ) -> Result<NodeCapacities, PlanBuildError> {
     let name = path.display().to_string();
-    let bytes = part.read(path)?;
+    let bytes = input.read(path)?;
     let (resources, hosts) = hosts(Source {
         name: &name,
         bytes: &bytes,
@@ -269,7 +269,7 @@ fn from_file(
             .position(|known| known.name == resource)
             .ok_or_else(|| {
                 let known = format!(" in {name}, but the services request it");
-                unknown(spot, "node resource", resource, known)
+                unknown(location, "node resource", resource, known)
             })
     });
     let cpu = cpu?;
@@ -286,15 +286,15 @@ fn from_file(
         })
         .collect();
     for (node, _) in &own {
-        known(node, spot, part.topologies)?;
+        known(node, location, input.topologies)?;
     }
-    complete(&own, spot, part.topologies)?;
+    complete(&own, location, input.topologies)?;
     Ok(NodeCapacities { each: None, own })
 }
 
 fn from_fields(
     fields: &OrderedMap<Located<NumberOrCapacity>>,
-    spot: YamlLocation,
+    yaml_location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<NodeCapacities, LocatedPlanError> {
     let mut each = NodeCapacityDocument {
@@ -327,7 +327,7 @@ fn from_fields(
                 known(&node, name.spot, topologies)?;
                 sizes.push((node, *size, *location));
             }
-            _ => return Err((spot, PlanErrorKind::Nodes)),
+            _ => return Err((yaml_location, PlanErrorKind::Nodes)),
         }
     }
     let all = size(each, each);
@@ -339,7 +339,7 @@ fn from_fields(
         })
         .collect::<Result<Vec<_>, LocatedPlanError>>()?;
     if all.is_none() {
-        complete(&own, spot, topologies)?;
+        complete(&own, yaml_location, topologies)?;
     }
     Ok(NodeCapacities { each: all, own })
 }
@@ -357,7 +357,7 @@ fn size(own: NodeCapacityDocument, each: NodeCapacityDocument) -> Option<NodeCap
 /// Fails if any topology lacks this node.
 pub(crate) fn known(
     node: &NodeName,
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<(), LocatedPlanError> {
     match topologies
@@ -367,7 +367,7 @@ pub(crate) fn known(
         None => Ok(()),
         Some(topology) => {
             let known = crate::shared_plan_fields::node_hint(topology, node.as_str());
-            Err(unknown(spot, "node", node.as_str(), known))
+            Err(unknown(location, "node", node.as_str(), known))
         }
     }
 }
@@ -375,7 +375,7 @@ pub(crate) fn known(
 /// Fails if no capacity is given for some node.
 fn complete(
     own: &[(NodeName, NodeCapacity)],
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<(), LocatedPlanError> {
     let mut nodes = topologies
@@ -383,6 +383,6 @@ fn complete(
         .flat_map(|topology| topology.matrix.names());
     match nodes.find(|node| own.iter().all(|(name, _)| name != *node)) {
         None => Ok(()),
-        Some(node) => Err((spot, PlanErrorKind::NoCapacity(node.clone()))),
+        Some(node) => Err((location, PlanErrorKind::NoCapacity(node.clone()))),
     }
 }

@@ -154,10 +154,10 @@ pub(crate) fn profile_in_words(profile: &RateProfile) -> String {
 pub(crate) fn trace(
     at: &Located<PathBuf>,
     kinds: &[Arc<str>],
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<(String, RequestTrace), PlanBuildError> {
     let file = at.value.display().to_string();
-    let bytes = part.read(&at.value)?;
+    let bytes = input.read(&at.value)?;
     let text = decode(&bytes).map_err(|problem| {
         let message = format!("{file}: {problem}");
         (at.spot, PlanErrorKind::Form(message))
@@ -215,13 +215,13 @@ pub(crate) fn word<T: Copy>(
 /// Returns an error for an unknown name. `known` is appended to the message, and lists the valid
 /// names or says where to find them.
 pub(crate) fn unknown(
-    spot: YamlLocation,
+    location: YamlLocation,
     what: &'static str,
     name: &str,
     known: String,
 ) -> LocatedPlanError {
     let name = name.to_owned();
-    (spot, PlanErrorKind::Unknown { what, name, known })
+    (location, PlanErrorKind::Unknown { what, name, known })
 }
 
 /// Checks that a duration is within bounds. `wanted` describes the bounds in the error message.
@@ -241,16 +241,16 @@ pub(crate) fn bounded(
 
 /// Reads the delay matrix of an event and checks that its nodes match every topology.
 pub(crate) fn event_matrix(
-    part: &ScenarioInput,
+    input: &ScenarioInput,
     path: &Path,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<ReplacementMatrix, PlanBuildError> {
     let name = path.display().to_string();
-    let matrix = parse(&name, &part.read(path)?, ReadOptions::default())?;
-    for topology in part.topologies {
+    let matrix = parse(&name, &input.read(path)?, ReadOptions::default())?;
+    for topology in input.topologies {
         if topology.matrix.names() != matrix.names() {
             let known = format!(" with the same nodes as topology {}", topology.name);
-            return Err(unknown(spot, "matrix", &name, known).into());
+            return Err(unknown(location, "matrix", &name, known).into());
         }
     }
     let file = path
@@ -276,8 +276,8 @@ impl ReplacementMatrix {
 }
 
 /// Fails if any topology has jitter or loss.
-pub(crate) fn delays_only(part: &ScenarioInput) -> Result<(), PlanBuildError> {
-    if part
+pub(crate) fn delays_only(input: &ScenarioInput) -> Result<(), PlanBuildError> {
+    if input
         .topologies
         .iter()
         .all(|topology| !topology.has_impairments())
@@ -288,7 +288,7 @@ pub(crate) fn delays_only(part: &ScenarioInput) -> Result<(), PlanBuildError> {
         field: "jitter or loss",
         to: "balancing",
     };
-    Err((part.spot("topologies"), problem).into())
+    Err((input.spot("topologies"), problem).into())
 }
 
 /// Completes the message that there is no node `name` with the topology and the nodes that it has.

@@ -11,17 +11,17 @@ const MIN_INTERVAL_TRIALS: usize = 5;
 
 /// One value per trial, keyed by topology and repetition and grouped by strategy.
 pub(crate) struct StrategyCurves<'a, T> {
-    given: &'a FigureInput<'a>,
+    input: &'a FigureInput<'a>,
     trials: Vec<Vec<((usize, u32), T)>>,
     /// Text that describes which trials are averaged.
     sample: String,
 }
 
 impl<'a, T> StrategyCurves<'a, T> {
-    pub(crate) fn read(given: &'a FigureInput, read: impl Fn(&TrialTables) -> T) -> Self {
-        let strategies = given.strategies();
+    pub(crate) fn read(input: &'a FigureInput, read: impl Fn(&TrialTables) -> T) -> Self {
+        let strategies = input.strategies();
         let trials = strategies.map(|(strategy, _)| {
-            given
+            input
                 .trials_for(strategy)
                 .map(|trial| {
                     let record = &trial.record;
@@ -30,16 +30,16 @@ impl<'a, T> StrategyCurves<'a, T> {
                 .collect()
         });
         Self {
-            given,
+            input,
             trials: trials.collect(),
-            sample: given.over.to_owned(),
+            sample: input.over.to_owned(),
         }
     }
 
     /// Keeps only the first topology if the topologies differ in size. Otherwise, the confidence
     /// band of a value that grows with the number of nodes would fill the plot.
     pub(crate) fn of_one_size(mut self) -> Self {
-        let topologies = &self.given.point.topologies;
+        let topologies = &self.input.point.topologies;
         if topologies
             .iter()
             .any(|topology| topology.nodes != topologies[0].nodes)
@@ -48,7 +48,7 @@ impl<'a, T> StrategyCurves<'a, T> {
                 trials.retain(|((topology, _), _)| *topology == 0);
             }
             // Reads "5 repetitions on TOPOLOGY".
-            let mut parts = self.given.subtitle();
+            let mut parts = self.input.subtitle();
             parts.reverse();
             self.sample = parts.join(" on ");
         }
@@ -68,7 +68,7 @@ impl<'a, T> StrategyCurves<'a, T> {
         value: impl Fn(&T, usize) -> f64,
     ) -> Vec<Line> {
         let mut lines = Vec::new();
-        for ((category, name), trials) in self.given.strategies().zip(&self.trials) {
+        for ((category, name), trials) in self.input.strategies().zip(&self.trials) {
             lines.push(Line {
                 name: name.to_owned(),
                 category,
@@ -77,13 +77,13 @@ impl<'a, T> StrategyCurves<'a, T> {
                     .enumerate()
                     .map(|(index, x)| {
                         let values = trials.iter().map(|(key, data)| (*key, value(data, index)));
-                        let cells = TrialValues::new(values);
-                        let mean = mean_point(*x, &cells, (0.0, max));
+                        let values = TrialValues::new(values);
+                        let mean = mean_point(*x, &values, (0.0, max));
                         // In an outage, only some trials may have a value.
-                        if cells.trials() > 0
-                            && (self.has_few_trials() || cells.trials() < MIN_INTERVAL_TRIALS)
+                        if values.trials() > 0
+                            && (self.has_few_trials() || values.trials() < MIN_INTERVAL_TRIALS)
                         {
-                            LinePoint::upright(*x, mean.at.1, extent(cells.values()))
+                            LinePoint::upright(*x, mean.at.1, extent(values.values()))
                         } else {
                             mean
                         }

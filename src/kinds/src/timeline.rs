@@ -16,12 +16,12 @@ const MAX_OCCURRENCES: u64 = longhaul_experiment::plan::MAX_REPETITIONS as u64;
 
 /// Returns a plan's events up to `end`, sorted by time and with their effects on paths resolved.
 pub(crate) fn timeline<E, C: PlanEvent>(
-    part: &ScenarioInput,
+    input: &ScenarioInput,
     entries: &[Located<TimelineEntryDocument<E>>],
     end: Span,
     mut change: impl FnMut(&E, YamlLocation) -> Result<C, PlanBuildError>,
 ) -> Result<Vec<(Moment, C)>, PlanBuildError> {
-    let recorded = part.recorded.iter().filter(|change| change.value.0 <= end);
+    let recorded = input.recorded.iter().filter(|change| change.value.0 <= end);
     let mut events: Vec<_> = recorded
         .map(
             |Located {
@@ -39,18 +39,19 @@ pub(crate) fn timeline<E, C: PlanEvent>(
     }
     check_all(errors)?;
     let mut convergence = Vec::new();
-    for (at, spot, change) in &mut events {
+    for (at, location, change) in &mut events {
         if let EventPathEffect::Link(link) = change.on_paths() {
-            let later = link.convergence(part).into_iter();
-            convergence.extend(later.map(|(after, link)| (*at + after, *spot, C::from_link(link))));
+            let later = link.convergence(input).into_iter();
+            convergence
+                .extend(later.map(|(after, link)| (*at + after, *location, C::from_link(link))));
         }
     }
     events.extend(convergence.into_iter().filter(|(at, ..)| *at <= end));
     events.sort_by_key(|(at, ..)| *at);
-    let mut paths = PathTracker::new(part);
+    let mut paths = PathTracker::new(input);
     let followed = events
         .iter_mut()
-        .map(|(_, spot, change)| failure_of(paths.follow(change.on_paths(), *spot)));
+        .map(|(_, location, change)| failure_of(paths.follow(change.on_paths(), *location)));
     check_all(followed)?;
     let events = events
         .into_iter()
@@ -138,9 +139,9 @@ fn moments<E>(
     };
     let last = until.as_ref().map_or(end, |until| until.value.0.min(end));
     if last < first {
-        let spot = until.as_ref().map_or(every.spot, |until| until.spot);
+        let location = until.as_ref().map_or(every.spot, |until| until.spot);
         return Err(out_of_range(
-            spot,
+            location,
             "until",
             &last,
             "no earlier than the event's first occurrence",

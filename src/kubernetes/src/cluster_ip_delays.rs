@@ -38,27 +38,30 @@ pub(crate) fn frontends(
     let mut found = BTreeMap::new();
     for service in services {
         let name = service.metadata.name.as_str();
-        let frontend = ClusterIpService {
+        let cluster_ip_service = ClusterIpService {
             name: name.to_owned(),
             addresses: service.addresses().collect(),
             ..ClusterIpService::default()
         };
-        if !frontend.addresses.is_empty() {
-            found.insert((service.metadata.namespace.as_str(), name), frontend);
+        if !cluster_ip_service.addresses.is_empty() {
+            found.insert(
+                (service.metadata.namespace.as_str(), name),
+                cluster_ip_service,
+            );
         }
     }
     for slice in slices {
         let service = slice.service().unwrap_or_default();
-        let Some(frontend) = found.get_mut(&(slice.metadata.namespace.as_str(), service)) else {
+        let Some(service) = found.get_mut(&(slice.metadata.namespace.as_str(), service)) else {
             continue;
         };
-        frontend.has_other_protocols |= slice.ports().any(|port| !port.is_tcp());
+        service.has_other_protocols |= slice.ports().any(|port| !port.is_tcp());
         for address in slice.addresses() {
             let ports = slice
                 .ports()
                 .filter(|port| port.is_tcp())
                 .filter_map(|port| port.port);
-            frontend.backends.entry(address).or_default().extend(ports);
+            service.backends.entry(address).or_default().extend(ports);
         }
     }
     found.into_values().collect()
@@ -66,7 +69,7 @@ pub(crate) fn frontends(
 
 /// A Service and the selected pods among its backends.
 struct ServiceBackends<'a> {
-    frontend: &'a ClusterIpService,
+    service: &'a ClusterIpService,
     ports: BTreeMap<NodeIndex, BTreeSet<u16>>,
     /// True if all backends are selected pods, and each client has the same impairments to all of
     /// them.
@@ -78,24 +81,24 @@ struct ServiceBackends<'a> {
 pub(crate) fn route(
     network: &mut NetworkImpairments,
     pods: &[RegionPod],
-    frontends: &[ClusterIpService],
+    cluster_ip_services: &[ClusterIpService],
 ) -> Vec<String> {
     let count = pods.len();
-    let services = classify(network, pods, frontends);
+    let services = classify(network, pods, cluster_ip_services);
     let plain = network.paths.clone();
     let mut partial = BTreeSet::new();
     for ServiceBackends {
-        frontend,
+        service,
         ports,
         are_equally_far,
     } in &services
     {
         let owner = ports.keys().next().copied().filter(|_| *are_equally_far);
         if let Some(owner) = owner {
-            let addresses = frontend.addresses.iter().copied().map(IpNet::from);
+            let addresses = service.addresses.iter().copied().map(IpNet::from);
             network.networks.entry(owner).or_default().extend(addresses);
-        } else if frontend.has_other_protocols {
-            partial.insert(&frontend.name);
+        } else if service.has_other_protocols {
+            partial.insert(&service.name);
         }
         // The owner has no path to its own addresses.
         for client in owner.map_or(0..count, |owner| owner..owner + 1) {
@@ -103,7 +106,7 @@ pub(crate) fn route(
                 let [request, reply] = [client * count + server, server * count + client];
                 if plain[request].has_rules_for_services() || plain[reply].has_rules_for_services()
                 {
-                    partial.insert(&frontend.name);
+                    partial.insert(&service.name);
                 } else if !plain[request].all.is_nothing() {
                     let (direct, whole) = split(&plain[request].all, plain[reply].all.clone());
                     for port in ports {
@@ -139,17 +142,17 @@ pub(crate) fn route(
 fn classify<'a>(
     network: &NetworkImpairments,
     pods: &[RegionPod],
-    frontends: &'a [ClusterIpService],
+    cluster_ip_services: &'a [ClusterIpService],
 ) -> Vec<ServiceBackends<'a>> {
     let by_address: BTreeMap<&IpAddr, NodeIndex> = (0..)
         .zip(pods)
         .flat_map(|(index, pod)| pod.addresses.iter().map(move |address| (address, index)))
         .collect();
     let mut services = Vec::new();
-    for frontend in frontends {
+    for service in cluster_ip_services {
         let mut ports: BTreeMap<NodeIndex, BTreeSet<u16>> = BTreeMap::new();
         let mut has_unselected = false;
-        for (address, own) in &frontend.backends {
+        for (address, own) in &service.backends {
             match by_address.get(address) {
                 Some(pod) => ports.entry(*pod).or_default().extend(own),
                 None => has_unselected = true,
@@ -166,7 +169,7 @@ fn classify<'a>(
             });
         if !ports.is_empty() {
             services.push(ServiceBackends {
-                frontend,
+                service,
                 ports,
                 are_equally_far,
             });
@@ -204,28 +207,28 @@ fn set_port(path: &mut PathImpairments, port: u16, side: PortSide, impairment: I
     let Some(ports) = PortRange::one_sided(port, side) else {
         return;
     };
-    let service = ProtocolPorts::Port(TransportProtocol::Tcp, ports);
-    path.services.retain(|(known, _)| *known != service);
-    path.services.push((service, impairment));
-    path.services.sort_unstable_by_key(|(service, _)| *service);
+    let ports = ProtocolPorts::Port(TransportProtocol::Tcp, ports);
+    path.ports.retain(|(known, _)| *known != ports);
+    path.ports.push((ports, impairment));
+    path.ports.sort_unstable_by_key(|(service, _)| *service);
 }
 
 /// Returns a note for each Service whose cluster IP can still lead a pod across a `cut` path, given
 /// the pods' `rows`.
 pub(crate) fn leaks(
     pods: &[RegionPod],
-    frontends: &[ClusterIpService],
+    services: &[ClusterIpService],
     rows: &[Row],
     cut: &[PathOverride],
 ) -> Vec<String> {
-    let leaking = frontends.iter().filter(|frontend| {
+    let leaking = services.iter().filter(|service| {
         cut.iter().any(|path| {
             let is_backend = pods[path.to]
                 .addresses
                 .iter()
-                .any(|address| frontend.backends.contains_key(address));
+                .any(|address| service.backends.contains_key(address));
             is_backend
-                && frontend.addresses.iter().any(|address| {
+                && service.addresses.iter().any(|address| {
                     rows[path.from].pings_to(*address).loss != LossModel::from(Probability::ONE)
                 })
         })
@@ -242,7 +245,7 @@ pub(crate) fn leaks(
 
 /// Returns the source ports whose replies carry the whole round-trip delay on `path`.
 fn reply_ports(path: &PathImpairments) -> Vec<u16> {
-    path.services
+    path.ports
         .iter()
         .filter_map(|(service, _)| match service {
             ProtocolPorts::Port(TransportProtocol::Tcp, ports)
@@ -303,17 +306,17 @@ mod tests {
             .collect();
         let slice = json!({"metadata": metadata, "endpoints": endpoints, "ports": [{"port": 80, "protocol": protocol}]});
         let mut network = ValidatedPodDelays::read(&object()).unwrap().network(&pods);
-        let frontends = frontends(
+        let services = frontends(
             &[from_value(service).unwrap()],
             &[from_value(slice).unwrap()],
         );
-        let notes = route(&mut network, &pods, &frontends);
+        let notes = route(&mut network, &pods, &services);
         (network, notes)
     }
 
     fn rules(network: &NetworkImpairments, from: usize, to: usize) -> Vec<String> {
         network.paths[from * 4 + to]
-            .services
+            .ports
             .iter()
             .map(|(service, impairment)| format!("{service} {}", impairment.delay.as_millis_f64()))
             .collect()

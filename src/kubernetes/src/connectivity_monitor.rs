@@ -144,25 +144,25 @@ mod tests {
         seconds: u64,
         answers: impl Fn(u64, bool) -> bool,
     ) -> (Vec<u64>, ConnectivityMonitor) {
-        let mut contact = ConnectivityMonitor::new(Duration::ZERO);
+        let mut connectivity = ConnectivityMonitor::new(Duration::ZERO);
         let mut off = Vec::new();
         for second in 0..seconds {
             let now = Duration::from_secs(second);
-            let is_delayed = contact.allows_delays(now);
+            let is_delayed = connectivity.allows_delays(now);
             if !is_delayed {
                 off.push(second);
             }
             if answers(second, is_delayed) {
-                contact.heard(now);
+                connectivity.heard(now);
             }
         }
-        (off, contact)
+        (off, connectivity)
     }
 
     #[test]
     fn delays_that_block_the_api_server_stay_off() {
-        let (off, contact) = simulate(1_000, |_, is_delayed| !is_delayed);
-        assert!(contact.is_cut_off());
+        let (off, connectivity) = simulate(1_000, |_, is_delayed| !is_delayed);
+        assert!(connectivity.is_cut_off());
         assert_eq!(
             off[..4],
             [30, 38, 46, 47],
@@ -174,9 +174,9 @@ mod tests {
     #[test]
     fn delays_stay_on_during_api_server_outage() {
         for away in [1, 29, 30, 31, 33, 34, 36, 60, 90, 329, 331, 333, 3_600] {
-            let (off, contact) = simulate(away + 100, |second, _| second >= away);
+            let (off, connectivity) = simulate(away + 100, |second, _| second >= away);
             assert!(
-                contact.is_fine() && !contact.is_cut_off(),
+                connectivity.is_fine() && !connectivity.is_cut_off(),
                 "away for {away} s"
             );
             let longest = off
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn blocking_delays_are_detected_after_server_outage() {
-        let (_, contact) = simulate(1_000, |second, is_delayed| second > 60 && !is_delayed);
-        assert!(contact.is_cut_off());
+        let (_, connectivity) = simulate(1_000, |second, is_delayed| second > 60 && !is_delayed);
+        assert!(connectivity.is_cut_off());
     }
 }

@@ -65,11 +65,11 @@ pub fn instant(text: &str) -> Option<SystemTime> {
 }
 
 /// Sets the `expires` or `duration` field of an object's spec.
-pub(crate) fn set_end(object: &mut Value, lifetime: DelayExpiry) {
+pub(crate) fn set_end(object: &mut Value, expiry: DelayExpiry) {
     let Some(spec) = object["spec"].as_object_mut() else {
         return;
     };
-    let (field, value) = match lifetime {
+    let (field, value) = match expiry {
         DelayExpiry::Until(end) => (
             "expires",
             humantime::format_rfc3339_seconds(end).to_string(),

@@ -47,7 +47,7 @@ pub(crate) fn peers(row: &Row) -> Vec<PingTarget> {
             selector.service == ProtocolPorts::All
                 && selector.prefix.prefix_len() == selector.prefix.max_prefix_len()
         });
-    let mut peers: Vec<PingTarget> = hosts
+    let mut targets: Vec<PingTarget> = hosts
         .map(|selector| selector.prefix.addr())
         .map(|address| PingTarget {
             address,
@@ -55,29 +55,29 @@ pub(crate) fn peers(row: &Row) -> Vec<PingTarget> {
         })
         .filter(|peer| peer.delay >= MIN_DELAY)
         .collect();
-    peers.sort_by_key(|peer| (std::cmp::Reverse(peer.delay), peer.address));
+    targets.sort_by_key(|peer| (std::cmp::Reverse(peer.delay), peer.address));
     // Pinging one node over both address families would prove nothing more.
-    let is_ipv4 = peers.first().is_some_and(|peer| peer.address.is_ipv4());
-    peers.retain(|peer| peer.address.is_ipv4() == is_ipv4);
-    peers.truncate(MAX_PEERS);
-    peers
+    let is_ipv4 = targets.first().is_some_and(|peer| peer.address.is_ipv4());
+    targets.retain(|peer| peer.address.is_ipv4() == is_ipv4);
+    targets.truncate(MAX_PEERS);
+    targets
 }
 
-/// Decides whether the delays are in effect, given the median round trips to `peers` and the number
-/// of packets that the backend handled during the pings.
+/// Decides whether the delays are in effect, given the median round trips to `targets` and the
+/// number of packets that the backend handled during the pings.
 pub(crate) fn judge(
-    peers: &[PingTarget],
+    targets: &[PingTarget],
     round_trips: &[Option<Rtt>],
     packets: u64,
 ) -> VerificationOutcome {
-    if peers.is_empty() {
+    if targets.is_empty() {
         return finding(
             "Unknown",
             "NothingToProve",
             format!("there is nothing to verify: no path is delayed by {MIN_DELAY} or more"),
         );
     }
-    let answers: Vec<(&PingTarget, Rtt)> = peers
+    let answers: Vec<(&PingTarget, Rtt)> = targets
         .iter()
         .zip(round_trips)
         .filter_map(|(peer, rtt)| Some((peer, (*rtt)?)))
@@ -100,7 +100,7 @@ pub(crate) fn judge(
             "NoAnswer",
             format!(
                 "cannot verify the delays: none of the {} peers answered pings",
-                peers.len()
+                targets.len()
             ),
         );
     }
@@ -117,7 +117,7 @@ pub(crate) fn judge(
         format!(
             "pings to {} of {} nodes were delayed",
             answers.len(),
-            peers.len()
+            targets.len()
         ),
     )
 }
@@ -157,13 +157,13 @@ mod tests {
 
     #[test]
     fn verification_needs_delayed_pings_and_backend_packets() {
-        let peers = [(2, 8), (3, 20)].map(|(last, ms)| PingTarget {
+        let targets = [(2, 8), (3, 20)].map(|(last, ms)| PingTarget {
             address: [10, 0, 0, last].into(),
             delay: Delay::from_millis(ms),
         });
         let reason = |round_trips: [Option<u64>; 2], packets| {
             let found = judge(
-                &peers,
+                &targets,
                 &round_trips.map(|ms| ms.map(Rtt::from_millis)),
                 packets,
             );

@@ -42,12 +42,15 @@ pub struct PathRtt {
 
 /// Combines the measurements of all nodes at time `now`. A path that was measured only in the
 /// reverse direction uses that round trip.
-pub fn latencies(rows: &[LatenciesObject], now: SystemTime) -> ClusterLatencies {
-    let recent: Vec<&LatenciesObject> = rows.iter().filter(|row| is_fresh(row, now)).collect();
+pub fn latencies(objects: &[LatenciesObject], now: SystemTime) -> ClusterLatencies {
+    let recent: Vec<&LatenciesObject> = objects
+        .iter()
+        .filter(|object| is_fresh(object, now))
+        .collect();
     let mut fresh = recent.clone();
-    fresh.retain(|row| !is_lost(row, &recent));
-    let rounds: Vec<PathRtt> = fresh.iter().flat_map(|row| rounds_of(row)).collect();
-    let medians: BTreeMap<(&str, &str), Rtt> = rounds
+    fresh.retain(|object| !is_lost(object, &recent));
+    let rtts: Vec<PathRtt> = fresh.iter().flat_map(|object| rounds_of(object)).collect();
+    let medians: BTreeMap<(&str, &str), Rtt> = rtts
         .iter()
         .filter_map(|round| Some(((round.from.as_str(), round.to.as_str()), round.p50?)))
         .collect();
@@ -59,13 +62,16 @@ pub fn latencies(rows: &[LatenciesObject], now: SystemTime) -> ClusterLatencies 
     };
     let names: BTreeSet<&str> = fresh.iter().map(|row| row.metadata.name.as_str()).collect();
     // In a larger cluster only some paths are measured at a time.
-    let is_full_mesh = rows.len() <= MAX_FULL_MESH_NODES;
+    let is_full_mesh = objects.len() <= MAX_FULL_MESH_NODES;
     let names = if is_full_mesh {
         without_gaps(&names, median)
     } else {
         names
     };
-    let mut missing: Vec<String> = rows.iter().map(|row| row.metadata.name.clone()).collect();
+    let mut missing: Vec<String> = objects
+        .iter()
+        .map(|row| row.metadata.name.clone())
+        .collect();
     missing.retain(|name| !names.contains(name.as_str()));
     let since = fresh
         .iter()
@@ -79,43 +85,44 @@ pub fn latencies(rows: &[LatenciesObject], now: SystemTime) -> ClusterLatencies 
     ClusterLatencies {
         matrix,
         missing,
-        rounds,
+        rounds: rtts,
         since,
     }
 }
 
-fn measured_at(row: &LatenciesObject) -> Option<SystemTime> {
-    humantime::parse_rfc3339(row.status.as_ref()?.measured_at.as_ref()?).ok()
+fn measured_at(object: &LatenciesObject) -> Option<SystemTime> {
+    humantime::parse_rfc3339(object.status.as_ref()?.measured_at.as_ref()?).ok()
 }
 
 /// Returns `true` if a node has become unreachable: no peer gets answers from it, and some peer
 /// measured after the node's own last result.
-fn is_lost(row: &LatenciesObject, all: &[&LatenciesObject]) -> bool {
-    let own = measured_at(row);
+fn is_lost(object: &LatenciesObject, all: &[&LatenciesObject]) -> bool {
+    let own = measured_at(object);
     let paths: Vec<_> = all
         .iter()
         .filter_map(|other| {
             let paths = &other.status.as_ref()?.paths;
-            let path = paths.iter().find(|path| path.to == row.metadata.name)?;
+            let path = paths.iter().find(|path| path.to == object.metadata.name)?;
             Some((measured_at(other), path.p50))
         })
         .collect();
     paths.iter().all(|(_, p50)| p50.is_none()) && paths.iter().any(|(at, _)| *at > own)
 }
 
-fn is_fresh(row: &LatenciesObject, now: SystemTime) -> bool {
-    let measured = measured_at(row);
+fn is_fresh(object: &LatenciesObject, now: SystemTime) -> bool {
+    let measured = measured_at(object);
     // An unchanged status is only rewritten every half hour.
     let max_age =
-        (row.spec.interval.as_duration() * STALE_INTERVALS).max(Duration::from_secs(45 * 60));
+        (object.spec.interval.as_duration() * STALE_INTERVALS).max(Duration::from_secs(45 * 60));
     measured.is_some_and(|measured| {
         now.duration_since(measured).is_ok_and(|age| age <= max_age) || measured > now
     })
 }
 
-fn rounds_of(row: &LatenciesObject) -> Vec<PathRtt> {
-    let from = &row.metadata.name;
-    row.status
+fn rounds_of(object: &LatenciesObject) -> Vec<PathRtt> {
+    let from = &object.metadata.name;
+    object
+        .status
         .iter()
         .flat_map(|status| &status.paths)
         .map(|path| PathRtt {
@@ -267,8 +274,8 @@ mod tests {
                 &[],
             ),
         ] {
-            let rows: Vec<LatenciesObject> = rows.iter().map(row).collect();
-            let found = latencies(&rows, humantime::parse_rfc3339(NOW).unwrap());
+            let objects: Vec<LatenciesObject> = rows.iter().map(row).collect();
+            let found = latencies(&objects, humantime::parse_rfc3339(NOW).unwrap());
             let delays = delays_ms.map(|all| all.iter().copied().map(Delay::from_millis).collect());
             let matrix = found.matrix.map(|matrix| matrix.delays().to_vec());
             assert_eq!(matrix, delays, "{what}");

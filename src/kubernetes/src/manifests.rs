@@ -241,8 +241,8 @@ fn is_digest(digest: &str) -> bool {
 /// Kubernetes release.
 const SINCE: &str = " # since ";
 
-/// Removes the lines that `release` does not support.
-pub(crate) fn for_release(text: &str, release: KubernetesVersion) -> String {
+/// Removes the lines that `version` does not support.
+pub(crate) fn for_release(text: &str, version: KubernetesVersion) -> String {
     let mut unknown = None;
     let mut lines = Vec::new();
     for line in text.lines() {
@@ -252,7 +252,7 @@ pub(crate) fn for_release(text: &str, release: KubernetesVersion) -> String {
         let (known, since) = line.split_once(SINCE).unwrap_or((line, ""));
         unknown = since
             .parse::<KubernetesVersion>()
-            .is_ok_and(|since| since > release)
+            .is_ok_and(|since| since > version)
             .then(|| indentation(line));
         if unknown.is_none() {
             lines.extend([known, "\n"]);

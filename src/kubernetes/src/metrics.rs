@@ -30,7 +30,7 @@ type GaugeFamily = Family<Vec<(&'static str, String)>, Gauge<f64, AtomicU64>>;
 /// The cluster state from which metrics are generated.
 pub(crate) struct MetricsInput<'a> {
     /// The `NodeLatencies` objects of all nodes.
-    pub rows: &'a [LatenciesObject],
+    pub objects: &'a [LatenciesObject],
     pub latencies: &'a ClusterLatencies,
     /// Zones of the nodes.
     pub zones: &'a NodeLabels,
@@ -45,32 +45,32 @@ pub(crate) struct MetricsInput<'a> {
 }
 
 /// Renders the metrics in the Prometheus text format.
-pub(crate) fn metrics(observed: &MetricsInput<'_>) -> Result<String, fmt::Error> {
+pub(crate) fn metrics(input: &MetricsInput<'_>) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("longhaul");
-    nodes(&mut registry, observed);
-    latencies(&mut registry, observed);
-    delays(&mut registry, observed.delays, observed.now);
-    pod_delays(&mut registry, observed.pod_delays, observed.now);
+    nodes(&mut registry, input);
+    latencies(&mut registry, input);
+    delays(&mut registry, input.delays, input.now);
+    pod_delays(&mut registry, input.pod_delays, input.now);
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(text)
 }
 
 fn series(registry: &mut Registry, name: &str, help: &str) -> GaugeFamily {
-    let series = GaugeFamily::default();
-    registry.register(name, help, series.clone());
-    series
+    let family = GaugeFamily::default();
+    registry.register(name, help, family.clone());
+    family
 }
 
 fn seconds(registry: &mut Registry, name: &str, help: &str) -> GaugeFamily {
-    let series = GaugeFamily::default();
-    registry.register_with_unit(name, help, Unit::Seconds, series.clone());
-    series
+    let family = GaugeFamily::default();
+    registry.register_with_unit(name, help, Unit::Seconds, family.clone());
+    family
 }
 
-fn set<const N: usize>(series: &GaugeFamily, labels: [(&'static str, &str); N], value: f64) {
+fn set<const N: usize>(family: &GaugeFamily, labels: [(&'static str, &str); N], value: f64) {
     let labels = labels.map(|(name, value)| (name, value.to_owned()));
-    series.get_or_create(&labels.into()).set(value);
+    family.get_or_create(&labels.into()).set(value);
 }
 
 /// Converts an RFC 3339 timestamp to seconds since the Unix epoch.
@@ -79,16 +79,16 @@ fn timestamp(rfc3339: &str) -> Option<f64> {
     Some(since.as_secs_f64())
 }
 
-fn nodes(registry: &mut Registry, observed: &MetricsInput<'_>) {
+fn nodes(registry: &mut Registry, input: &MetricsInput<'_>) {
     let help = "1 if the node has no recent, complete latency measurement";
     let missing = series(registry, "node_missing", help);
     let help = "Start time of the node's latest measurement";
     let measured = seconds(registry, "measured_timestamp", help);
     let help = "Unanswered probes in the node's latest measurement";
     let lost = series(registry, "lost_probes", help);
-    for row in observed.rows {
+    for row in input.objects {
         let name = &row.metadata.name;
-        let is_missing = observed.latencies.missing.contains(name);
+        let is_missing = input.latencies.missing.contains(name);
         set(&missing, [("node", name)], f64::from(is_missing));
         let Some(status) = &row.status else { continue };
         if let Some(at) = status.measured_at.as_deref().and_then(timestamp) {
@@ -99,10 +99,10 @@ fn nodes(registry: &mut Registry, observed: &MetricsInput<'_>) {
     }
 }
 
-fn latencies(registry: &mut Registry, observed: &MetricsInput<'_>) {
+fn latencies(registry: &mut Registry, input: &MetricsInput<'_>) {
     let help = "Median one-way delay between zones";
     let zones = seconds(registry, "zone_delay", help);
-    if let Some(matrix) = between(&observed.latencies.rounds, observed.zones) {
+    if let Some(matrix) = between(&input.latencies.rounds, input.zones) {
         for (from, to) in matrix.paths() {
             let [from_zone, to_zone] = [from, to].map(|zone| matrix.names()[zone].as_str());
             let delay = matrix.delay(from, to).as_millis_f64() / 1e3;
@@ -115,7 +115,7 @@ fn latencies(registry: &mut Registry, observed: &MetricsInput<'_>) {
         "Median round-trip time from a node to the other nodes",
     );
     let mut by_node: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    for round in &observed.latencies.rounds {
+    for round in &input.latencies.rounds {
         let rtt = round.p50.map(|rtt| rtt.as_millis_f64() / 1e3);
         by_node.entry(&round.from).or_default().extend(rtt);
     }
@@ -125,9 +125,9 @@ fn latencies(registry: &mut Registry, observed: &MetricsInput<'_>) {
             set(&medians, [("node", node)], *median);
         }
     }
-    if observed.with_pairs && observed.rows.len() <= MAX_NODES_FOR_PAIRS {
+    if input.with_pairs && input.objects.len() <= MAX_NODES_FOR_PAIRS {
         let pairs = seconds(registry, "rtt", "Median round-trip time between two nodes");
-        for round in &observed.latencies.rounds {
+        for round in &input.latencies.rounds {
             if let Some(rtt) = round.p50 {
                 let labels = [("from", round.from.as_str()), ("to", &round.to)];
                 set(&pairs, labels, rtt.as_millis_f64() / 1e3);
@@ -207,11 +207,11 @@ fn pod_delays(registry: &mut Registry, all: &[Value], now: SystemTime) {
             ("object_namespace", metadata.namespace.as_str()),
             ("object", metadata.name.as_str()),
         ];
-        for (kind, series) in &conditions {
+        for (kind, family) in &conditions {
             let is_true = status
                 .condition(kind)
                 .is_some_and(|condition| condition.status == "True");
-            set(series, labels, f64::from(is_true));
+            set(family, labels, f64::from(is_true));
         }
         set(&pods, labels, status.delayed as f64);
         if let Some(end) = task.and_then(|task| task.end?.duration_since(UNIX_EPOCH).ok()) {
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn metrics_per_node_pair_are_opt_in() {
         let now = humantime::parse_rfc3339("2026-12-22T10:05:00Z").unwrap();
-        let rows = [("n\"1", "n2"), ("n2", "n\"1")].map(|(name, to)| {
+        let objects = [("n\"1", "n2"), ("n2", "n\"1")].map(|(name, to)| {
             let paths = json!([{"to": to, "p50": "8ms", "p99": "9ms", "lost": 1}]);
             let row = json!({
                 "metadata": {"name": name},
@@ -253,8 +253,8 @@ mod tests {
         let zones = [("n\"1", "a"), ("n2", "b")];
         let text = |with_pairs| {
             metrics(&MetricsInput {
-                rows: &rows,
-                latencies: &latencies(&rows, now),
+                objects: &objects,
+                latencies: &latencies(&objects, now),
                 zones: &zones
                     .map(|(node, zone)| (node.to_owned(), zone.to_owned()))
                     .into(),

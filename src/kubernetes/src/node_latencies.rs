@@ -198,9 +198,9 @@ mod tests {
                 Some("status: `soon`"),
             ),
         ] {
-            let (row, faults) =
+            let (object, faults) =
                 read_row(&json!({"metadata": {"name": "a"}, "spec": spec, "status": status}));
-            assert_eq!(row.is_some(), is_row, "{spec}");
+            assert_eq!(object.is_some(), is_row, "{spec}");
             assert_eq!(faults.len(), usize::from(fault.is_some()), "{faults:?}");
             assert!(
                 fault.is_none_or(|fault| faults[0].starts_with(fault)),

@@ -153,7 +153,7 @@ impl ValidatedPodDelays {
     pub(crate) fn rows(
         &self,
         pods: &[RegionPod],
-        frontends: &[ClusterIpService],
+        services: &[ClusterIpService],
         is_wanted: impl Fn(&RegionPod) -> bool,
     ) -> Vec<(RegionPod, Row)> {
         let scope = self.scope(pods);
@@ -161,7 +161,7 @@ impl ValidatedPodDelays {
         let mut ruled =
             (!self.rules.is_empty()).then(|| self.rules.on_network(&scope, base.clone()));
         for network in ruled.iter_mut().chain([&mut base]) {
-            route(network, pods, frontends);
+            route(network, pods, services);
         }
         let wanted = pods.iter().enumerate().filter(|(_, pod)| is_wanted(pod));
         let rows = wanted.map(|(from, pod)| {

@@ -49,7 +49,7 @@ pub(crate) struct ProxyFiles {
     pub instances: Value,
     /// The load-balancing settings in effect for each Service, keyed by `NAME.NAMESPACE`.
     pub settings: BTreeMap<String, Value>,
-    pub faults: Vec<LabelProblem>,
+    pub problems: Vec<LabelProblem>,
 }
 
 /// A mistake in the labels of a `Service`.
@@ -124,7 +124,7 @@ fn with_port(address: &str, port: impl std::fmt::Display) -> String {
 /// configuration, and `last` holds the settings that were previously in effect.
 pub(crate) fn files(
     slices: &[EndpointSlice],
-    setup: &NodeContext<'_>,
+    context: &NodeContext<'_>,
     last: &BTreeMap<String, Value>,
     check: impl Fn(&Value) -> Result<(), String>,
 ) -> ProxyFiles {
@@ -138,40 +138,40 @@ pub(crate) fn files(
             services.entry(name).or_default().push(slice);
         }
     }
-    let probes = probes(proxies, setup);
+    let probes = probes(proxies, context);
     let mut settings = BTreeMap::new();
     let mut instances = Vec::new();
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for (name, slices) in services {
         // Kubernetes gives all slices of a service the same labels.
         let labels = slices[0].metadata.labels.clone().unwrap_or_default();
         let read = qos_labels::read(&name, &labels, last.get(&name), |service| {
-            check(&config(setup, std::slice::from_ref(service)))
+            check(&config(context, std::slice::from_ref(service)))
         });
-        faults.extend(read.faults.into_iter().map(|note| fault(slices[0], note)));
+        problems.extend(read.faults.into_iter().map(|note| fault(slices[0], note)));
         if let Some(read) = read.settings {
-            instances.extend(instances_of(&name, &slices, setup, &probes));
+            instances.extend(instances_of(&name, &slices, context, &probes));
             settings.insert(name, read);
         }
     }
     let services: Vec<Value> = settings.values().cloned().collect();
     ProxyFiles {
-        config: (!services.is_empty()).then(|| config(setup, &services)),
+        config: (!services.is_empty()).then(|| config(context, &services)),
         instances: json!({ "apiVersion": "longhaul/v1", "instances": instances }),
         settings,
-        faults,
+        problems,
     }
 }
 
-fn config(setup: &NodeContext<'_>, services: &[Value]) -> Value {
+fn config(context: &NodeContext<'_>, services: &[Value]) -> Value {
     json!({
         "apiVersion": "longhaul/v1",
-        "listen": SocketAddr::new(setup.any, PORT).to_string(),
+        "listen": SocketAddr::new(context.any, PORT).to_string(),
         "admin": "127.0.0.1:9090",
-        "instances": setup.instances_file,
+        "instances": context.instances_file,
         // Keeps serving until all nodes have switched to the replacement proxy.
         "timeouts": { "lameDuck": "5s" },
-        "probes": { "listen": SocketAddr::new(setup.any, PROBE_PORT).to_string(), "interval": "1s" },
+        "probes": { "listen": SocketAddr::new(context.any, PROBE_PORT).to_string(), "interval": "1s" },
         "services": services,
     })
 }
@@ -180,9 +180,9 @@ fn config(setup: &NodeContext<'_>, services: &[Value]) -> Value {
 /// proxies; the ready one is used.
 fn probes<'a>(
     mut proxies: Vec<&'a Endpoint>,
-    setup: &NodeContext<'_>,
+    context: &NodeContext<'_>,
 ) -> BTreeMap<&'a String, String> {
-    proxies.sort_by_key(|endpoint| (!is_ready(endpoint), is_ipv6(endpoint) != setup.has_ipv6));
+    proxies.sort_by_key(|endpoint| (!is_ready(endpoint), is_ipv6(endpoint) != context.has_ipv6));
     let mut probes = BTreeMap::new();
     for endpoint in proxies {
         if let (Some(node), Some(address)) = (&endpoint.node_name, endpoint.addresses.first()) {
@@ -200,7 +200,7 @@ fn probes<'a>(
 fn instances_of(
     name: &str,
     slices: &[&EndpointSlice],
-    setup: &NodeContext<'_>,
+    context: &NodeContext<'_>,
     probes: &BTreeMap<&String, String>,
 ) -> Vec<Value> {
     let mut endpoints = Vec::new();
@@ -214,7 +214,7 @@ fn instances_of(
     } else {
         endpoints.retain(|(_, endpoint)| is_draining(endpoint));
     }
-    endpoints.sort_by_key(|(_, endpoint)| is_ipv6(endpoint) != setup.has_ipv6);
+    endpoints.sort_by_key(|(_, endpoint)| is_ipv6(endpoint) != context.has_ipv6);
     let mut instances = BTreeMap::new();
     for (port, endpoint) in endpoints {
         let Some(address) = endpoint.addresses.first() else {
@@ -295,12 +295,12 @@ mod tests {
             within.collect::<Vec<_>>(),
             ["detect.default 50ms", "other.default 80ms"]
         );
-        let [fault] = &generated.faults[..] else {
-            panic!("{:?}", generated.faults)
+        let [problem] = &generated.problems[..] else {
+            panic!("{:?}", generated.problems)
         };
         assert!(
-            fault.service == "other" && fault.note.contains("`best`"),
-            "{fault:?}"
+            problem.service == "other" && problem.note.contains("`best`"),
+            "{problem:?}"
         );
         let instances =
             parse_instances("instances.json", &generated.instances.to_string()).unwrap();
@@ -346,8 +346,8 @@ mod tests {
             // If there is only one address family, it is used regardless of the proxy's family.
             ([new.clone(), new], false, &["[fd00::1]:80"]),
         ] {
-            let setup = NodeContext { has_ipv6, ..SETUP };
-            let generated = files(&slices, &setup, &BTreeMap::new(), check);
+            let context = NodeContext { has_ipv6, ..SETUP };
+            let generated = files(&slices, &context, &BTreeMap::new(), check);
             assert_eq!(addresses(&generated), expected);
         }
         for (conditions, expected) in [

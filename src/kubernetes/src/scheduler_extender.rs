@@ -280,14 +280,14 @@ mod tests {
     #[test]
     fn every_plugin_picks_nearest_node() {
         for plugin in PLUGINS {
-            let mut decider = NodePicker::new(plugin, 1).unwrap();
+            let mut picker = NodePicker::new(plugin, 1).unwrap();
             for (group, nodes, expected) in [
                 (&["c"][..], &["a", "b"][..], Some("b")),
                 (&["a", "a", "c"], &["a", "b", "c"], Some("a")),
                 (&[], &["a", "b"], None),
                 (&["a"], &["x"], None),
             ] {
-                let chosen = decider.decide(&line(), &names(group), &names(nodes));
+                let chosen = picker.decide(&line(), &names(group), &names(nodes));
                 assert_eq!(chosen.as_deref(), expected, "{}", plugin.policy.name);
             }
         }

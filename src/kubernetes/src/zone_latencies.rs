@@ -27,9 +27,9 @@ const WEIGHTS: &str = "NetperfCosts";
 pub(crate) type NodeLabels = BTreeMap<String, String>;
 
 /// Returns the median one-way delay between each pair of distinct label values, such as zones.
-fn medians(rounds: &[PathRtt], labels: &NodeLabels) -> BTreeMap<(String, String), Delay> {
+fn medians(rtts: &[PathRtt], labels: &NodeLabels) -> BTreeMap<(String, String), Delay> {
     let mut all: BTreeMap<(&String, &String), Vec<Rtt>> = BTreeMap::new();
-    for round in rounds {
+    for round in rtts {
         if let (Some(from), Some(to), Some(rtt)) =
             (labels.get(&round.from), labels.get(&round.to), round.p50)
             && from != to
@@ -51,8 +51,8 @@ fn medians(rounds: &[PathRtt], labels: &NodeLabels) -> BTreeMap<(String, String)
 
 /// Returns the delay matrix between label values, such as zones. `None` unless there are at least
 /// two, and each pair was measured in at least one direction.
-pub(crate) fn between(rounds: &[PathRtt], labels: &NodeLabels) -> Option<DelayMatrix> {
-    let medians = medians(rounds, labels);
+pub(crate) fn between(rtts: &[PathRtt], labels: &NodeLabels) -> Option<DelayMatrix> {
+    let medians = medians(rtts, labels);
     let names: BTreeSet<&String> = labels.values().collect();
     if names.len() < 2 {
         return None;
@@ -76,23 +76,23 @@ pub(crate) fn between(rounds: &[PathRtt], labels: &NodeLabels) -> Option<DelayMa
 /// Builds the spec of a scheduler-plugins `NetworkTopology`. Costs are milliseconds times `scale`,
 /// at least 1. All lists are sorted, because the plug-in uses binary search.
 pub(crate) fn network_topology(
-    rounds: &[PathRtt],
+    rtts: &[PathRtt],
     regions: &NodeLabels,
     zones: &NodeLabels,
     scale: f64,
 ) -> Value {
     let lists = [
-        cost_list(rounds, REGION, regions, scale),
-        cost_list(rounds, ZONE, zones, scale),
+        cost_list(rtts, REGION, regions, scale),
+        cost_list(rtts, ZONE, zones, scale),
     ];
     json!({ "configmapName": CONFIG_MAP, "weights": [{ "name": WEIGHTS, "topologyList": lists }] })
 }
 
 /// Builds the `NetworkTopology` cost list between the values of the node label `key`, such as
 /// zones.
-fn cost_list(rounds: &[PathRtt], key: &str, labels: &NodeLabels, scale: f64) -> Value {
+fn cost_list(rtts: &[PathRtt], key: &str, labels: &NodeLabels, scale: f64) -> Value {
     let mut origins: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for ((from, to), delay) in medians(rounds, labels) {
+    for ((from, to), delay) in medians(rtts, labels) {
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         // A cast from `f64` saturates.
         let cost = (delay.as_millis_f64() * scale).round().max(1.0) as u64;
@@ -155,19 +155,19 @@ mod tests {
     #[test]
     fn delay_between_zones_is_median_of_their_paths() {
         let zones = labels(&[("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")]);
-        let rounds = [
+        let rtts = [
             round("a1", "b1", 8),
             round("a1", "b2", 20),
             round("a2", "b1", 10),
             round("a1", "a2", 1),
             round("a1", "x", 1),
         ];
-        let matrix = between(&rounds, &zones).unwrap();
+        let matrix = between(&rtts, &zones).unwrap();
         assert_eq!(matrix.names()[1].as_str(), "b");
         assert_eq!(matrix.delays(), [0, 5, 5, 0].map(Delay::from_millis));
-        assert_eq!(between(&rounds[3..], &zones), None, "nothing between them");
+        assert_eq!(between(&rtts[3..], &zones), None, "nothing between them");
         assert_eq!(
-            between(&rounds, &labels(&[("a1", "a"), ("b1", "a")])),
+            between(&rtts, &labels(&[("a1", "a"), ("b1", "a")])),
             None,
             "one place"
         );
@@ -176,12 +176,12 @@ mod tests {
     #[test]
     fn network_costs_are_sorted_integers() {
         let zones = labels(&[("a1", "a"), ("b1", "b"), ("c1", "c")]);
-        let rounds = [
+        let rtts = [
             round("c1", "a1", 152),
             round("a1", "c1", 150),
             round("a1", "b1", 0),
         ];
-        let spec = network_topology(&rounds, &NodeLabels::new(), &zones, 1.0);
+        let spec = network_topology(&rtts, &NodeLabels::new(), &zones, 1.0);
         assert_eq!(
             spec["weights"][0]["topologyList"][0]["originList"],
             json!([])
@@ -194,7 +194,7 @@ mod tests {
             spec["weights"][0]["topologyList"][1]["originList"],
             expected
         );
-        let spec = network_topology(&rounds, &NodeLabels::new(), &zones, 0.1);
+        let spec = network_topology(&rtts, &NodeLabels::new(), &zones, 0.1);
         assert_eq!(
             spec["weights"][0]["topologyList"][1]["originList"][1]["costList"][0]["networkCost"],
             8

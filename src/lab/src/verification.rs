@@ -116,8 +116,8 @@ pub struct PathReport {
 }
 
 impl PathReport {
-    fn new(names: &[NodeName], path: &PathResult, beyond: &ImpairmentCheck) -> Self {
-        let fault = fault_beyond_delay(path, beyond);
+    fn new(names: &[NodeName], path: &PathResult, check: &ImpairmentCheck) -> Self {
+        let fault = fault_beyond_delay(path, check);
         Self {
             from: names[path.from].to_string(),
             to: names[path.to].to_string(),
@@ -148,8 +148,8 @@ impl fmt::Display for PathReport {
     }
 }
 
-fn describe(cause: VerdictReason) -> &'static str {
-    match cause {
+fn describe(reason: VerdictReason) -> &'static str {
+    match reason {
         VerdictReason::Delay => "the median delay is outside the tolerance",
         VerdictReason::NotHeld => "packets that should be delayed or dropped got through",
         VerdictReason::Lost => "too many probes were lost",
@@ -161,23 +161,23 @@ fn describe(cause: VerdictReason) -> &'static str {
     }
 }
 
-fn fault_beyond_delay(path: &PathResult, beyond: &ImpairmentCheck) -> Option<&'static str> {
+fn fault_beyond_delay(path: &PathResult, check: &ImpairmentCheck) -> Option<&'static str> {
     let ends = (path.from, path.to);
-    if beyond
+    if check
         .large
         .iter()
         .any(|large| (large.from, large.to) == ends && !large.dropped.is_empty())
     {
         return Some("large packets are dropped");
     }
-    if beyond
+    if check
         .rates
         .iter()
         .any(|rate| (rate.from, rate.to) == ends && rate.is_wrong())
     {
         return Some("the measured rate is outside the tolerance");
     }
-    let found = beyond
+    let found = check
         .paths
         .iter()
         .find(|found| (found.from, found.to) == ends)?;
@@ -242,7 +242,7 @@ impl Verification {
     fn new(names: &[NodeName], outcome: &MeasurementOutcome) -> Self {
         let MeasurementOutcome {
             comparison,
-            beyond,
+            check,
             measurement,
             ..
         } = outcome;
@@ -253,7 +253,7 @@ impl Verification {
             .map(|(node, reason)| format!("missing: `{}`: {reason}", names[*node]))
             .collect();
         notes.extend(caveats(&measurement.measured, measurement.faults));
-        notes.extend(outcome.expectation.notes(comparison, beyond));
+        notes.extend(outcome.expected.notes(comparison, check));
         for link in &outcome.links {
             let name = format!("link {} ({} → {})", link.link, link.from, link.to);
             match (&link.found, &link.wait) {
@@ -271,7 +271,7 @@ impl Verification {
                 _ => {}
             }
         }
-        for UndersampledImpairment { what, probes } in beyond.not_judged() {
+        for UndersampledImpairment { what, probes } in check.not_judged() {
             notes.push(format!(
                 "not judged: {what}; raise `Builder::probes` to {probes}"
             ));
@@ -281,7 +281,7 @@ impl Verification {
             paths: comparison
                 .paths
                 .iter()
-                .map(|path| PathReport::new(names, path, beyond))
+                .map(|path| PathReport::new(names, path, check))
                 .collect(),
             notes,
         }
@@ -334,7 +334,7 @@ pub(crate) fn run(
     let _awake = lab::keep_awake().map_err(Error::testbed)?;
     let mut outcome =
         verify_applied(testbed, &verification, options, &|_| ()).map_err(Error::testbed)?;
-    outcome.expectation.confirm_lab(intended, &outcome.beyond);
+    outcome.expected.confirm_lab(intended, &outcome.check);
     let mut verification = Verification::new(intended.matrix().names(), &outcome);
     let tcp = lab::EffectiveTcpSettings::from_lab(&testbed.info().name);
     verification.notes.extend(

@@ -76,37 +76,37 @@ pub(crate) struct Bottleneck<T> {
     /// The length of a full-sized frame, in bytes.
     full_frame: usize,
     queue: Box<dyn QueueDiscipline<T>>,
-    server: Transmitter,
+    transmitter: Transmitter,
     /// The packet that is being sent. If this is `None`, the queue is empty.
     current: Option<(Transmission, T)>,
     /// The departure time of the previous packet.
-    free: MonotonicTime,
+    last_departure: MonotonicTime,
 }
 
 impl<T: QueueablePacket> Bottleneck<T> {
     pub(crate) fn new(
         now: MonotonicTime,
-        limit: BottleneckConfig,
+        bottleneck: BottleneckConfig,
         framing: LinkFraming,
         seed: u64,
     ) -> Self {
-        let mut server = Transmitter::new(limit.rate, framing.medium);
-        server.set(now, limit.rate, limit.deliveries, None);
+        let mut transmitter = Transmitter::new(bottleneck.rate, framing.link_layer);
+        transmitter.set(now, bottleneck.rate, bottleneck.deliveries, None);
         Self {
-            queue: queues::build(&limit.queue, framing.full_frame(), seed),
-            settings: limit.queue,
+            queue: queues::build(&bottleneck.queue, framing.full_frame(), seed),
+            settings: bottleneck.queue,
             seed,
             full_frame: framing.full_frame(),
-            server,
+            transmitter,
             current: None,
-            free: MonotonicTime::START,
+            last_departure: MonotonicTime::START,
         }
     }
 
     /// Changes the rate and the queue settings. Waiting packets are kept, even if they exceed the
     /// new limit.
-    pub(crate) fn set(&mut self, now: MonotonicTime, limit: BottleneckConfig) {
-        let old = std::mem::replace(&mut self.settings, limit.queue);
+    pub(crate) fn set(&mut self, now: MonotonicTime, bottleneck: BottleneckConfig) {
+        let old = std::mem::replace(&mut self.settings, bottleneck.queue);
         let new = &self.settings;
         if old.with_limit(new.limit()) != *new {
             let entries = self.queue.drain();
@@ -118,7 +118,8 @@ impl<T: QueueablePacket> Bottleneck<T> {
             }
         }
         let current = self.current.as_mut().map(|(transmission, _)| transmission);
-        self.server.set(now, limit.rate, limit.deliveries, current);
+        self.transmitter
+            .set(now, bottleneck.rate, bottleneck.deliveries, current);
     }
 
     /// Adds a packet that arrives at `now`.
@@ -136,7 +137,7 @@ impl<T: QueueablePacket> Bottleneck<T> {
             dropped.packets.push(packet);
             dropped.early += u64::from(!is_full);
         } else if self.current.is_none() {
-            self.begin_next(now.max(self.free), dropped);
+            self.begin_next(now.max(self.last_departure), dropped);
         }
     }
 
@@ -151,7 +152,8 @@ impl<T: QueueablePacket> Bottleneck<T> {
                 None => backlog.packets >= PACKETS_WITHOUT_RATE,
             },
             QueueLimit::Bytes(limit) => {
-                (self.server.bytes_left(transmission, now) + backlog.bytes + length) as u64 > limit
+                (self.transmitter.bytes_left(transmission, now) + backlog.bytes + length) as u64
+                    > limit
             }
             QueueLimit::Packets(limit) => backlog.packets >= limit as usize,
         }
@@ -163,7 +165,7 @@ impl<T: QueueablePacket> Bottleneck<T> {
             QueueConfig::TailDrop(QueueLimit::Time(longest)) => Some(longest),
             QueueConfig::TailDrop(QueueLimit::Bytes(bytes)) => usize::try_from(bytes)
                 .ok()
-                .and_then(|bytes| self.server.duration(bytes)),
+                .and_then(|bytes| self.transmitter.duration(bytes)),
             _ => None,
         };
         capacity
@@ -179,7 +181,7 @@ impl<T: QueueablePacket> Bottleneck<T> {
         dropped.early += (dropped.packets.len() - before) as u64;
         self.current = entry.map(|entry| {
             (
-                self.server
+                self.transmitter
                     .begin(entry.since, entry.since.max(now), entry.length),
                 entry.item,
             )
@@ -201,9 +203,9 @@ impl<T: QueueablePacket> Bottleneck<T> {
         let (transmission, item) = self
             .current
             .take_if(|(transmission, _)| transmission.end.is_some_and(|end| end <= until))?;
-        self.free = transmission.end?;
-        self.begin_next(self.free, dropped);
-        Some((self.free, item))
+        self.last_departure = transmission.end?;
+        self.begin_next(self.last_departure, dropped);
+        Some((self.last_departure, item))
     }
 
     /// Returns the time needed to send all packets at the last rate above 0, if there was one.
@@ -213,10 +215,10 @@ impl<T: QueueablePacket> Bottleneck<T> {
         };
         let waiting = self.queue.backlog().bytes;
         match transmission.end {
-            Some(end) => Some(end.plus(self.server.duration(waiting)?).since(now)),
+            Some(end) => Some(end.plus(self.transmitter.duration(waiting)?).since(now)),
             None => self
-                .server
-                .duration(waiting + self.server.bytes_left(transmission, now)),
+                .transmitter
+                .duration(waiting + self.transmitter.bytes_left(transmission, now)),
         }
     }
 

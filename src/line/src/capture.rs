@@ -57,7 +57,7 @@ struct ControlMessageBuffer([u8; 64]);
 impl ReceiveBuffers {
     pub(crate) fn new(pool: &mut BufferPool) -> io::Result<Self> {
         (0..BATCH)
-            .map(|_| pool.slot())
+            .map(|_| pool.buffer())
             .collect::<io::Result<_>>()
             .map(Self)
     }
@@ -65,8 +65,8 @@ impl ReceiveBuffers {
     /// Frees the memory that was allocated during a traffic burst.
     pub(crate) fn shrink(&mut self, pool: &mut BufferPool) {
         pool.clear();
-        for slot in &mut self.0 {
-            slot.release();
+        for buffer in &mut self.0 {
+            buffer.release();
         }
     }
 }
@@ -133,8 +133,8 @@ impl CaptureSockets {
     pub(crate) fn receive(
         &self,
         position: usize,
-        medium: LinkLayer,
-        ReceiveBuffers(slots): &mut ReceiveBuffers,
+        link_layer: LinkLayer,
+        ReceiveBuffers(buffers): &mut ReceiveBuffers,
         pool: &mut BufferPool,
         mut sink: impl FnMut(WallTimestamp, Packet),
     ) -> io::Result<ReceiveOutcome> {
@@ -146,7 +146,7 @@ impl CaptureSockets {
         // SAFETY: all-zero is a valid value of these plain structures.
         let mut headers: [libc::mmsghdr; BATCH] = unsafe { mem::zeroed() };
         for (index, header) in headers.iter_mut().enumerate() {
-            vectors[index].iov_base = slots[index].address().cast();
+            vectors[index].iov_base = buffers[index].address().cast();
             header.msg_hdr.msg_iov = &raw mut vectors[index];
             header.msg_hdr.msg_iovlen = 1;
             header.msg_hdr.msg_control = controls[index].as_mut_ptr().cast();
@@ -171,7 +171,7 @@ impl CaptureSockets {
             refused: 0,
             more: count == BATCH,
         };
-        for (header, slot) in headers[..count].iter().zip(slots) {
+        for (header, buffer) in headers[..count].iter().zip(buffers) {
             if header.msg_hdr.msg_flags & libc::MSG_TRUNC != 0 {
                 batch.refused += 1;
                 continue;
@@ -179,12 +179,12 @@ impl CaptureSockets {
             // SAFETY: the kernel has filled in this header, and its control buffer is still alive.
             let stamp = unsafe { stamp(&header.msg_hdr) };
             let end = header.msg_len as usize;
-            let start = if medium == LinkLayer::Bare {
-                offload_header::unframe(slot.bytes_mut(end))
+            let start = if link_layer == LinkLayer::Bare {
+                offload_header::unframe(buffer.bytes_mut(end))
             } else {
                 0
             };
-            sink(stamp, pool.take(slot, [start, end]));
+            sink(stamp, pool.take(buffer, [start, end]));
         }
         Ok(batch)
     }

@@ -112,7 +112,7 @@ impl CommandQueue {
 /// The control of one sender of a line. Dropping it sends the held packets at once.
 #[derive(Debug)]
 pub(crate) struct SenderHandle {
-    inbox: Arc<CommandQueue>,
+    commands: Arc<CommandQueue>,
     id: SenderId,
     pub(crate) shared: Arc<SenderStatus>,
     capture: Arc<CaptureSockets>,
@@ -120,12 +120,12 @@ pub(crate) struct SenderHandle {
 
 impl SenderHandle {
     pub(crate) fn attach(
-        inbox: &Arc<CommandQueue>,
+        commands: &Arc<CommandQueue>,
         sender: InterfaceSender,
         paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<Self, LineError> {
         let handle = Self {
-            inbox: Arc::clone(inbox),
+            commands: Arc::clone(commands),
             id: sender.id,
             shared: Arc::clone(&sender.shared),
             capture: Arc::clone(&sender.capture),
@@ -140,7 +140,7 @@ impl SenderHandle {
         &self,
         command: impl FnOnce(ReplySender<()>) -> DelayLineCommand,
     ) -> Result<(), LineError> {
-        self.inbox.ask(command).map_err(|error| {
+        self.commands.ask(command).map_err(|error| {
             let failure = self.shared.failure();
             failure.map_or(error, |reason| LineError::Stopped { reason })
         })

@@ -43,16 +43,17 @@ pub(crate) enum LineMode {
 /// Each iteration sleeps, executes at most one command, reads the capture sockets if necessary, and
 /// sends one batch of due packets. Between iterations:
 ///
-/// - `events` has one entry for each sender whose `listed` is set, under that time. Every change to
-///   a sender must therefore be followed by `update`.
-/// - `complete` is at most `emptied`. It is earlier if a socket had more packets than were read.
+/// - `events` has one entry for each sender whose `listed_at` is set, under that time. Every change
+///   to a sender must therefore be followed by `update`.
+/// - `complete_until` is at most `drained_at`. It is earlier if a socket had more packets than were
+///   read.
 ///
-/// `links` is advanced only up to `complete`, because an unread packet may have to enter a shared
-/// queue before those that are already known.
+/// `links` is advanced only up to `complete_until`, because an unread packet may have to enter a
+/// shared queue before those that are already known.
 #[derive(Debug)]
 pub(crate) struct EventLoop {
-    role: LineMode,
-    inbox: Arc<CommandQueue>,
+    mode: LineMode,
+    commands: Arc<CommandQueue>,
     senders: BTreeMap<SenderId, InterfaceSender>,
     links: SharedLinks<Packet>,
     /// The next event of each sender that has one.
@@ -63,24 +64,24 @@ pub(crate) struct EventLoop {
     sockets: Epoll,
     /// Room for an event of each socket.
     ready: Vec<EpollEvent>,
-    workspace: SharedSenderResources,
-    alarm: DeadlineTimer,
+    resources: SharedSenderResources,
+    timer: DeadlineTimer,
     /// Next wake-up conditions of the thread.
     plan: WaitPlan,
     /// Determines how early the timer is set for an exact wake-up. The thread spins for the rest.
-    lead: WakeupLatency,
+    wakeup_latency: WakeupLatency,
     niceness: i32,
     /// The shortest delay of any captured packet.
-    shortest: Option<Delay>,
+    shortest_delay: Option<Delay>,
     /// Time at which the capture sockets were last drained.
-    emptied: MonotonicTime,
+    drained_at: MonotonicTime,
     /// All packets captured up to this time are in their schedules.
-    complete: MonotonicTime,
+    complete_until: MonotonicTime,
     /// True if the last read returned at least `MIN_FLOW` packets, and none without a path.
-    flowing: bool,
-    trimmed: MonotonicTime,
+    is_flowing: bool,
+    trimmed_at: MonotonicTime,
     /// The reason why the only sender has ended.
-    ended: Option<String>,
+    end_reason: Option<String>,
 }
 
 /// Identifies a sender's capture socket in an `epoll` event.
@@ -108,9 +109,9 @@ impl Drop for QueueCloseGuard {
 
 impl EventLoop {
     /// Starts a thread without senders.
-    pub(crate) fn spawn(role: LineMode) -> Result<(Arc<CommandQueue>, JoinHandle<()>), LineError> {
-        let worker = Self::new(role).map_err(kernel_error("set up"))?;
-        let inbox = Arc::clone(&worker.inbox);
+    pub(crate) fn spawn(mode: LineMode) -> Result<(Arc<CommandQueue>, JoinHandle<()>), LineError> {
+        let worker = Self::new(mode).map_err(kernel_error("set up"))?;
+        let inbox = Arc::clone(&worker.commands);
         let thread = std::thread::Builder::new()
             .name(THREAD_NAME.to_owned())
             .spawn(move || worker.run())
@@ -118,43 +119,44 @@ impl EventLoop {
         Ok((inbox, thread))
     }
 
-    fn new(role: LineMode) -> io::Result<Self> {
+    fn new(mode: LineMode) -> io::Result<Self> {
         let mut pool = BufferPool::default();
         Ok(Self {
-            role,
-            inbox: Arc::new(CommandQueue::new()?),
+            mode,
+            commands: Arc::new(CommandQueue::new()?),
             senders: BTreeMap::new(),
             links: SharedLinks::new(random_seed()),
             events: BTreeSet::new(),
             active: Vec::new(),
             sockets: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
             ready: vec![EpollEvent::empty()],
-            workspace: SharedSenderResources {
-                slots: ReceiveBuffers::new(&mut pool)?,
+            resources: SharedSenderResources {
+                buffers: ReceiveBuffers::new(&mut pool)?,
                 pool,
                 converter: TimestampConverter::new(timestamp_conversion::read()),
                 arrivals: Vec::new(),
                 needs_shrink: false,
             },
-            alarm: DeadlineTimer::new()?,
+            timer: DeadlineTimer::new()?,
             plan: WaitPlan {
                 until: None,
                 exact: false,
                 empty_at: None,
             },
-            lead: WakeupLatency::new(),
+            wakeup_latency: WakeupLatency::new(),
             niceness: 0,
-            shortest: None,
-            emptied: MonotonicTime::START,
-            complete: MonotonicTime::START,
-            flowing: false,
-            trimmed: MonotonicTime::START,
-            ended: None,
+            shortest_delay: None,
+            drained_at: MonotonicTime::START,
+            complete_until: MonotonicTime::START,
+            is_flowing: false,
+            trimmed_at: MonotonicTime::START,
+            end_reason: None,
         })
     }
 
     fn run(mut self) {
-        let mut exit = QueueCloseGuard(Arc::clone(&self.inbox), "its thread panicked".to_owned());
+        let mut exit =
+            QueueCloseGuard(Arc::clone(&self.commands), "its thread panicked".to_owned());
         self.niceness = deadline_timer::raise_priority();
         exit.1 = loop {
             if let Err(error) = self.round() {
@@ -163,7 +165,7 @@ impl EventLoop {
                 }
                 break error.to_string();
             }
-            if let Some(reason) = self.ended.take() {
+            if let Some(reason) = self.end_reason.take() {
                 break reason;
             }
         };
@@ -182,16 +184,16 @@ impl EventLoop {
             empty_at => empty_at.is_some_and(|at| at <= timestamp_conversion::now()),
         };
         let more = should_poll && self.drain_capture()?;
-        let emission = self.emit_due(timestamp_conversion::now());
-        let round = IterationSummary {
+        let progress = self.emit_due(timestamp_conversion::now());
+        let iteration = IterationSummary {
             now: timestamp_conversion::now(),
-            emptied: self.emptied,
-            flowing: self.flowing,
+            emptied: self.drained_at,
+            flowing: self.is_flowing,
             more,
-            emission,
+            progress,
             next_due: self.next_due(),
         };
-        self.plan = wakeup::wait(round, wakeup::quantum(self.shortest));
+        self.plan = wakeup::wait(iteration, wakeup::quantum(self.shortest_delay));
         self.reclaim_memory();
         Ok(())
     }
@@ -201,19 +203,19 @@ impl EventLoop {
     fn sleep(&mut self) -> Result<[bool; 2], LineError> {
         let listening = self.plan.empty_at.is_none();
         let others = [
-            Some(self.inbox.wake().as_fd()),
+            Some(self.commands.wake().as_fd()),
             listening.then(|| self.sockets.0.as_fd()),
         ];
         let due = self.plan.until.filter(|_| self.plan.exact);
         let set = due.map_or(self.plan.until, |due| {
-            Some(self.lead.before(due, timestamp_conversion::now()))
+            Some(self.wakeup_latency.before(due, timestamp_conversion::now()))
         });
-        let woken = self.alarm.wait(set, others).map_err(io::Error::from);
+        let woken = self.timer.wait(set, others).map_err(io::Error::from);
         let woken = woken.map_err(kernel_error("wait for the timer of"))?;
         if let (Some(due), Some(set), [false, false]) = (due, set, woken) {
             let mut now = timestamp_conversion::now();
             if set < due {
-                self.lead.learn(now.since(set));
+                self.wakeup_latency.learn(now.since(set));
             }
             while now < due {
                 std::hint::spin_loop();
@@ -230,7 +232,7 @@ impl EventLoop {
 
     /// Moves captured packets into the schedules. Returns `true` if more are waiting.
     fn drain_capture(&mut self) -> Result<bool, LineError> {
-        self.workspace
+        self.resources
             .converter
             .update(timestamp_conversion::read());
         let started = timestamp_conversion::now();
@@ -239,8 +241,8 @@ impl EventLoop {
             Err(Errno::EINTR) => return Ok(true),
             Err(errno) => return Err(kernel_error("poll the sockets of")(errno.into())),
         };
-        self.emptied = started;
-        self.complete = started;
+        self.drained_at = started;
+        self.complete_until = started;
         let mut ready = std::mem::take(&mut self.ready);
         ready[..count].sort_unstable_by_key(EpollEvent::data);
         let mut more = false;
@@ -254,10 +256,10 @@ impl EventLoop {
                 continue;
             };
             let positions = events.iter().map(|event| sender_and_position(event).1);
-            match sender.receive(positions, started, &self.links, &mut self.workspace) {
+            match sender.receive(positions, started, &self.links, &mut self.resources) {
                 Ok(unfinished) => {
                     more |= unfinished.is_some();
-                    self.complete = self.complete.min(unfinished.unwrap_or(started));
+                    self.complete_until = self.complete_until.min(unfinished.unwrap_or(started));
                     captured += sender.schedule.counts.captured;
                     unmatched += sender.schedule.counts.unmatched;
                     self.update(id);
@@ -266,7 +268,7 @@ impl EventLoop {
             }
         }
         self.ready = ready;
-        self.flowing = captured >= MIN_FLOW && unmatched == 0;
+        self.is_flowing = captured >= MIN_FLOW && unmatched == 0;
         Ok(more)
     }
 
@@ -274,15 +276,15 @@ impl EventLoop {
     fn emit_due(&mut self, now: MonotonicTime) -> SendProgress {
         let mut batch = SentBatch::default();
         let mut active = std::mem::take(&mut self.active);
-        let pool = &mut self.workspace.pool;
-        let mut horizon = self.complete.min(now);
+        let pool = &mut self.resources.pool;
+        let mut horizon = self.complete_until.min(now);
         for (time, id) in self.events.iter().take_while(|(time, _)| *time <= now) {
             if batch.is_full() {
                 horizon = horizon.min(*time);
                 break;
             }
             if let Some(sender) = self.senders.get_mut(id) {
-                sender.release([now, self.emptied], &mut batch, &mut self.links, pool);
+                sender.release([now, self.drained_at], &mut batch, &mut self.links, pool);
                 let unreleased = sender
                     .schedule
                     .next_due()
@@ -293,17 +295,17 @@ impl EventLoop {
         }
         self.links.advance(horizon);
         while !batch.is_full()
-            && let Some((due, travel)) = self.links.pop_due(now)
+            && let Some((due, packet)) = self.links.pop_due(now)
         {
-            if let Some(sender) = self.senders.get_mut(&travel.sender) {
-                active.push(travel.sender);
-                sender.deliver(travel, [due, now], &mut batch, pool);
+            if let Some(sender) = self.senders.get_mut(&packet.sender) {
+                active.push(packet.sender);
+                sender.deliver(packet, [due, now], &mut batch, pool);
             }
         }
-        for (loss, travel) in self.links.dropped.drain(..) {
-            if let Some(sender) = self.senders.get_mut(&travel.sender) {
-                active.push(travel.sender);
-                sender.lose(travel, loss, pool);
+        for (reason, packet) in self.links.dropped.drain(..) {
+            if let Some(sender) = self.senders.get_mut(&packet.sender) {
+                active.push(packet.sender);
+                sender.lose(packet, reason, pool);
             }
         }
         active.dedup();
@@ -322,7 +324,7 @@ impl EventLoop {
         let Some(sender) = self.senders.get_mut(&id) else {
             return;
         };
-        match sender.flush(now, &mut self.workspace.pool) {
+        match sender.flush(now, &mut self.resources.pool) {
             Ok(()) => self.update(id),
             Err(error) => self.fail(id, &error),
         }
@@ -334,12 +336,12 @@ impl EventLoop {
         let Some(sender) = self.senders.get_mut(&id) else {
             return;
         };
-        sender.publish(self.emptied);
+        sender.publish(self.drained_at);
         if sender.is_retired && sender.held() == 0 {
             return self.remove(id, "it was shut down".to_owned());
         }
         let next = sender.next_event();
-        let previous = std::mem::replace(&mut sender.listed, next);
+        let previous = std::mem::replace(&mut sender.listed_at, next);
         if previous != next {
             if let Some(time) = previous {
                 self.events.remove(&(time, id));
@@ -352,16 +354,16 @@ impl EventLoop {
     fn reclaim_memory(&mut self) {
         let SharedSenderResources {
             pool,
-            slots,
+            buffers,
             needs_shrink,
             ..
-        } = &mut self.workspace;
-        if self.emptied.since(self.trimmed) > TRIM_INTERVAL {
-            self.trimmed = self.emptied;
+        } = &mut self.resources;
+        if self.drained_at.since(self.trimmed_at) > TRIM_INTERVAL {
+            self.trimmed_at = self.drained_at;
             pool.trim();
         }
         if *needs_shrink && self.plan.until.is_none() && self.links.len() == 0 {
-            slots.shrink(pool);
+            buffers.shrink(pool);
             for sender in self.senders.values_mut() {
                 sender.schedule.shrink();
             }

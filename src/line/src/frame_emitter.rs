@@ -56,7 +56,7 @@ pub(crate) struct FrameEmitter {
     /// For a downlink, the medium of the interface that its packets return to.
     pub(crate) returns_to: Option<LinkLayer>,
     queue: VecDeque<OutgoingFrame>,
-    medium: LinkLayer,
+    link_layer: LinkLayer,
     /// Socket addresses for IPv4 and IPv6, which specify the protocol of packets that have no
     /// link-layer header.
     protocols: [libc::sockaddr_ll; 2],
@@ -66,9 +66,9 @@ pub(crate) struct FrameEmitter {
     split_until: [MonotonicTime; SegmentKind::COUNT],
     /// The kind of the last segment that was rejected and split. It is kept until sending the
     /// resulting frames reveals why the segment was rejected.
-    refused: Option<SegmentKind>,
+    rejected_kind: Option<SegmentKind>,
     /// True if a frame of the current packet has been dropped.
-    broken: bool,
+    has_dropped_frame: bool,
 }
 
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl FrameEmitter {
         let address = socket::bound_to(fd.as_fd())
             .map_err(|source| LineError::kernel("send packets on", interface, source))?;
         let index = address.sll_ifindex;
-        let medium = if address.sll_hatype == libc::ARPHRD_ETHER {
+        let link_layer = if address.sll_hatype == libc::ARPHRD_ETHER {
             LinkLayer::Ethernet
         } else {
             LinkLayer::Bare
@@ -116,13 +116,13 @@ impl FrameEmitter {
             kernel_segments: false,
             returns_to: None,
             queue: VecDeque::new(),
-            medium,
+            link_layer,
             protocols: [libc::ETH_P_IP as u16, libc::ETH_P_IPV6 as u16]
                 .map(|protocol| socket::address(index, protocol)),
             refused_since: None,
             split_until: [MonotonicTime::START; SegmentKind::COUNT],
-            refused: None,
-            broken: false,
+            rejected_kind: None,
+            has_dropped_frame: false,
         })
     }
 
@@ -134,7 +134,7 @@ impl FrameEmitter {
         let mtu = socket::mtu(self.socket.as_fd(), &self.interface)
             .map_err(|source| LineError::kernel("read the MTU of", &self.interface, source))?;
         Ok(LinkFraming {
-            medium: self.medium,
+            link_layer: self.link_layer,
             mtu,
         })
     }
@@ -143,7 +143,7 @@ impl FrameEmitter {
     pub(crate) fn push(&mut self, mut packet: Packet, now: MonotonicTime, pool: &mut BufferPool) {
         if let Some(tagged) = self
             .returns_to
-            .and_then(|medium| ingress_framing::tagged(packet.bytes(), medium))
+            .and_then(|link_layer| ingress_framing::tagged(packet.bytes(), link_layer))
         {
             pool.recycle(mem::replace(&mut packet, Packet::Copied(tagged.into())));
         }
@@ -151,7 +151,7 @@ impl FrameEmitter {
         let by_egress = is_refused && self.kernel_segments && self.open_egress();
         if is_refused
             && !by_egress
-            && let Some(frames) = split(&packet, self.medium)
+            && let Some(frames) = split(&packet, self.link_layer)
         {
             self.queue.extend(frames);
             pool.recycle(packet);
@@ -205,7 +205,7 @@ impl FrameEmitter {
                     if refused && self.split_first(pool) {
                         continue;
                     }
-                    self.refused = None;
+                    self.rejected_kind = None;
                     if refused && now.since(*self.refused_since.get_or_insert(now)) < BUSY_TIMEOUT {
                         flush.again = Some(now.plus(RETRY));
                         break;
@@ -226,14 +226,14 @@ impl FrameEmitter {
         pool: &mut BufferPool,
     ) {
         self.refused_since = None;
-        if let Some(kind) = self.refused.take() {
+        if let Some(kind) = self.rejected_kind.take() {
             // The driver's queue has room, so the segment was rejected for its size.
             self.split_until[kind as usize] = now.plus(REPROBE_INTERVAL);
         }
         for OutgoingFrame { packet, last, .. } in self.queue.drain(..count) {
             if last {
-                flush.emitted += u64::from(!self.broken);
-                self.broken = false;
+                flush.emitted += u64::from(!self.has_dropped_frame);
+                self.has_dropped_frame = false;
             }
             pool.recycle(packet);
         }
@@ -245,11 +245,12 @@ impl FrameEmitter {
         let Some(first) = self.queue.front() else {
             return false;
         };
-        let (Some(kind), Some(frames)) = (large(&first.packet), split(&first.packet, self.medium))
+        let (Some(kind), Some(frames)) =
+            (large(&first.packet), split(&first.packet, self.link_layer))
         else {
             return false;
         };
-        self.refused = Some(kind);
+        self.rejected_kind = Some(kind);
         if let Some(first) = self.queue.pop_front() {
             pool.recycle(first.packet);
         }
@@ -274,8 +275,8 @@ impl FrameEmitter {
             self.interface
         ));
         if let Some(OutgoingFrame { packet, last, .. }) = self.queue.pop_front() {
-            flush.dropped += u64::from(!self.broken);
-            self.broken = !last;
+            flush.dropped += u64::from(!self.has_dropped_frame);
+            self.has_dropped_frame = !last;
             pool.recycle(packet);
         }
         Ok(())
@@ -304,7 +305,7 @@ impl FrameEmitter {
             };
             headers[index].msg_hdr.msg_iov = &raw mut vectors[index];
             headers[index].msg_hdr.msg_iovlen = 1;
-            if self.medium == LinkLayer::Bare {
+            if self.link_layer == LinkLayer::Bare {
                 let is_ipv6 = outgoing
                     .packet
                     .frame()
@@ -359,9 +360,9 @@ fn large(packet: &Packet) -> Option<SegmentKind> {
 
 fn split(
     packet: &Packet,
-    medium: LinkLayer,
+    link_layer: LinkLayer,
 ) -> Option<impl DoubleEndedIterator<Item = OutgoingFrame> + use<>> {
-    let frames = segmentation::split(packet.bytes(), medium)?;
+    let frames = segmentation::split(packet.bytes(), link_layer)?;
     let last = frames.len() - 1;
     Some(
         frames

@@ -65,20 +65,20 @@ pub(crate) struct Fragment {
 /// The framing of the link that a line serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LinkFraming {
-    pub(crate) medium: LinkLayer,
+    pub(crate) link_layer: LinkLayer,
     pub(crate) mtu: usize,
 }
 
 impl LinkFraming {
     #[cfg(test)]
     pub(crate) const ETHERNET: Self = Self {
-        medium: LinkLayer::Ethernet,
+        link_layer: LinkLayer::Ethernet,
         mtu: 1_500,
     };
 
     /// Returns the length of a full frame.
     pub(crate) fn full_frame(self) -> usize {
-        self.mtu + self.medium.header_length()
+        self.mtu + self.link_layer.header_length()
     }
 }
 
@@ -155,8 +155,8 @@ fn octets(address: IpAddr) -> [u8; 16] {
 
 /// Sets the ECN field of the IP packet in a frame to "congestion experienced". Returns `false`, and
 /// changes nothing, if its sender does not support ECN.
-pub(crate) fn mark_congestion(frame: &mut [u8], medium: LinkLayer) -> bool {
-    let packet = network(frame, medium).and_then(|start| frame.get_mut(start..));
+pub(crate) fn mark_congestion(frame: &mut [u8], link_layer: LinkLayer) -> bool {
+    let packet = network(frame, link_layer).and_then(|start| frame.get_mut(start..));
     let Some(header) = packet.and_then(<[u8]>::first_chunk_mut::<12>) else {
         return false;
     };
@@ -176,8 +176,8 @@ pub(crate) fn mark_congestion(frame: &mut [u8], medium: LinkLayer) -> bool {
 }
 
 /// Returns the flow of the IP packet in a frame, or `None` for non-IP or truncated frames.
-pub(crate) fn flow(frame: &[u8], medium: LinkLayer) -> Option<Flow> {
-    let packet = frame.get(network(frame, medium)?..)?;
+pub(crate) fn flow(frame: &[u8], link_layer: LinkLayer) -> Option<Flow> {
+    let packet = frame.get(network(frame, link_layer)?..)?;
     let first = packet.first()?;
     if first >> 4 == 4 {
         let destination = IpAddr::V4(Ipv4Addr::from(field::<4>(packet, 16)?));
@@ -224,8 +224,8 @@ fn ipv6_flow(packet: &[u8]) -> Option<Flow> {
 }
 
 /// Returns the offset of the IP header, behind at most one VLAN tag, or `None` if there is none.
-pub(crate) fn network(frame: &[u8], medium: LinkLayer) -> Option<usize> {
-    if medium == LinkLayer::Bare {
+pub(crate) fn network(frame: &[u8], link_layer: LinkLayer) -> Option<usize> {
+    if link_layer == LinkLayer::Bare {
         return matches!(frame.first()? >> 4, 4 | 6).then_some(0);
     }
     let (kind, start) = match ethertype(frame, ETHERTYPE_OFFSET)? {

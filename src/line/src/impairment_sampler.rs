@@ -72,17 +72,18 @@ impl RandomState {
 
     fn draw<R>(
         &mut self,
-        effect: RandomImpairment,
+        impairment: RandomImpairment,
         of: PacketCopy,
         draw: fn(&mut PathRandomState, &NetemOptions) -> R,
     ) -> R {
-        let generator = self.generators[effect as usize][of as usize].get_or_insert_with(|| {
-            let sequence = (effect as u64) << 1 | of as u64;
-            Box::new(PathRandomState::seeded(
-                &self.netem,
-                self.seed ^ sequence << 60,
-            ))
-        });
+        let generator =
+            self.generators[impairment as usize][of as usize].get_or_insert_with(|| {
+                let sequence = (impairment as u64) << 1 | of as u64;
+                Box::new(PathRandomState::seeded(
+                    &self.netem,
+                    self.seed ^ sequence << 60,
+                ))
+            });
         draw(generator, &self.netem)
     }
 
@@ -122,12 +123,12 @@ pub(crate) struct ImpairmentSampler<'a> {
 impl ImpairmentSampler<'_> {
     fn draw<R: Default>(
         &mut self,
-        effect: RandomImpairment,
+        impairment: RandomImpairment,
         of: PacketCopy,
         draw: fn(&mut PathRandomState, &NetemOptions) -> R,
     ) -> R {
-        self.owners[effect as usize].map_or_else(R::default, |owner| {
-            self.states[owner].draw(effect, of, draw)
+        self.owners[impairment as usize].map_or_else(R::default, |owner| {
+            self.states[owner].draw(impairment, of, draw)
         })
     }
 

@@ -14,9 +14,9 @@ const ADDRESSES: usize = 12;
 const TAG: [u8; 4] = [0x81, 0x00, 0x00, 0x00];
 
 /// Converts a captured packet with its offload header into a tagged Ethernet frame.
-pub(crate) fn tagged(bytes: &[u8], medium: LinkLayer) -> Option<Vec<u8>> {
+pub(crate) fn tagged(bytes: &[u8], link_layer: LinkLayer) -> Option<Vec<u8>> {
     let (header, frame) = bytes.split_at_checked(OFFLOAD_HEADER)?;
-    let mut tagged = match medium {
+    let mut tagged = match link_layer {
         LinkLayer::Ethernet => {
             let (addresses, rest) = frame.split_at_checked(ADDRESSES)?;
             [header, addresses, &TAG, rest].concat()

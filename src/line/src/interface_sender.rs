@@ -38,7 +38,7 @@ pub(crate) type SenderId = u64;
 #[derive(Debug)]
 pub(crate) struct SharedSenderResources {
     pub(crate) pool: BufferPool,
-    pub(crate) slots: ReceiveBuffers,
+    pub(crate) buffers: ReceiveBuffers,
     pub(crate) converter: TimestampConverter,
     /// Packets that were captured but not yet offered to a schedule.
     pub(crate) arrivals: Vec<(MonotonicTime, Packet)>,
@@ -61,7 +61,7 @@ impl SentBatch {
 
 /// The packets of one interface, from their capture until they are sent.
 ///
-/// A held packet is in exactly one place: in `schedule`, on the shared links, or in `emit`. The
+/// A held packet is in exactly one place: in `schedule`, on the shared links, or in `emitter`. The
 /// links return every packet through `deliver` or `lose`, which keeps `on_links`, `before_cut` and
 /// the schedule's memory account correct. The event loop removes a retired sender once it holds no
 /// packets.
@@ -71,14 +71,14 @@ pub(crate) struct InterfaceSender {
     pub(crate) shared: Arc<SenderStatus>,
     pub(crate) capture: Arc<CaptureSockets>,
     pub(crate) schedule: PacketScheduler<Packet>,
-    emit: FrameEmitter,
-    intake: PacketPreprocessor,
+    emitter: FrameEmitter,
+    preprocessor: PacketPreprocessor,
     /// The time under which the thread has listed this sender.
-    pub(crate) listed: Option<MonotonicTime>,
+    pub(crate) listed_at: Option<MonotonicTime>,
     /// True if the sender captures no more packets.
     pub(crate) is_retired: bool,
     /// Time to retry packets that the driver refused.
-    retry: Option<MonotonicTime>,
+    retry_at: Option<MonotonicTime>,
     /// Time to check whether the capture interface still exists, while it is down.
     next_check: Option<MonotonicTime>,
     /// Number of packets on shared links.
@@ -93,21 +93,21 @@ impl InterfaceSender {
     pub(crate) fn new(
         id: SenderId,
         capture: Arc<CaptureSockets>,
-        emit: FrameEmitter,
+        emitter: FrameEmitter,
         schedule: PacketScheduler<Packet>,
     ) -> Self {
-        let mut intake = PacketPreprocessor::default();
-        intake.is_downlink = emit.returns_to.is_some();
+        let mut preprocessor = PacketPreprocessor::default();
+        preprocessor.is_downlink = emitter.returns_to.is_some();
         Self {
             id,
             shared: Arc::default(),
             capture,
             schedule,
-            emit,
-            intake,
-            listed: None,
+            emitter,
+            preprocessor,
+            listed_at: None,
             is_retired: false,
-            retry: None,
+            retry_at: None,
             next_check: None,
             on_links: 0,
             cut_at: None,
@@ -138,16 +138,16 @@ impl InterfaceSender {
         positions: impl Iterator<Item = usize>,
         started: MonotonicTime,
         links: &SharedLinks<Packet>,
-        workspace: &mut SharedSenderResources,
+        resources: &mut SharedSenderResources,
     ) -> Result<Option<MonotonicTime>, LineError> {
         let mut unfinished = None;
         for position in positions {
-            unfinished = self.receive_from(position, started, links, workspace)?;
+            unfinished = self.receive_from(position, started, links, resources)?;
         }
         // With several sockets, packets arrive out of order, but queues must see them in order.
-        workspace.arrivals.sort_by_key(|(stamp, _)| *stamp);
-        self.offer(links, workspace);
-        workspace.needs_shrink |= self.schedule.len() + self.on_links > MANY_PACKETS;
+        resources.arrivals.sort_by_key(|(stamp, _)| *stamp);
+        self.offer(links, resources);
+        resources.needs_shrink |= self.schedule.len() + self.on_links > MANY_PACKETS;
         let counts = self.schedule.counts;
         self.next_check
             .take_if(|_| counts.captured > counts.dropped_memory);
@@ -159,30 +159,30 @@ impl InterfaceSender {
         position: usize,
         started: MonotonicTime,
         links: &SharedLinks<Packet>,
-        workspace: &mut SharedSenderResources,
+        resources: &mut SharedSenderResources,
     ) -> Result<Option<MonotonicTime>, LineError> {
-        let medium = self.schedule.framing.medium;
+        let link_layer = self.schedule.framing.link_layer;
         let mut last = MonotonicTime::START;
         let mut count = 0;
         while count < RECEIVE_BUDGET || !self.capture.is_single() {
             let SharedSenderResources {
                 pool,
-                slots,
+                buffers,
                 converter,
                 arrivals,
                 needs_shrink,
-            } = workspace;
-            let batch = self
-                .capture
-                .receive(position, medium, slots, pool, |stamp, mut packet| {
-                    last = converter.moment(stamp, timestamp_conversion::now());
-                    schedulable_packet::complete_inner(packet.bytes_mut(), medium);
-                    *needs_shrink |= packet.bytes().len() > LARGE_PACKET;
-                    arrivals.push((last, packet));
-                    count += 1;
-                });
+            } = resources;
+            let batch =
+                self.capture
+                    .receive(position, link_layer, buffers, pool, |stamp, mut packet| {
+                        last = converter.moment(stamp, timestamp_conversion::now());
+                        schedulable_packet::complete_inner(packet.bytes_mut(), link_layer);
+                        *needs_shrink |= packet.bytes().len() > LARGE_PACKET;
+                        arrivals.push((last, packet));
+                        count += 1;
+                    });
             if self.capture.is_single() {
-                self.offer(links, workspace);
+                self.offer(links, resources);
             }
             let batch = match batch {
                 Ok(batch) => batch,
@@ -196,14 +196,14 @@ impl InterfaceSender {
         Ok(Some(last))
     }
 
-    fn offer(&mut self, links: &SharedLinks<Packet>, workspace: &mut SharedSenderResources) {
-        for (stamp, packet) in workspace.arrivals.drain(..) {
-            self.intake.offer(
+    fn offer(&mut self, links: &SharedLinks<Packet>, resources: &mut SharedSenderResources) {
+        for (stamp, packet) in resources.arrivals.drain(..) {
+            self.preprocessor.offer(
                 stamp,
                 packet,
                 &mut self.schedule,
                 Some(links),
-                &mut workspace.pool,
+                &mut resources.pool,
             );
         }
     }
@@ -237,17 +237,17 @@ impl InterfaceSender {
             emptied
         };
         while !batch.is_full()
-            && self.emit.len() < BATCH_PACKETS
+            && self.emitter.len() < BATCH_PACKETS
             && let Some(mut held) = self.schedule.pop_due(now, complete)
         {
-            let Some(itinerary) = held.itinerary.take() else {
+            let Some(route) = held.route.take() else {
                 self.queue(held.packet, [held.due, now], batch, pool);
                 continue;
             };
             self.on_links += 1;
             self.before_cut += usize::from(self.is_before_cut(held.stamp));
             self.schedule.bytes_on_links += held.size;
-            links.enter(held.due, PacketInTransit::new(self.id, held, itinerary));
+            links.enter(held.due, PacketInTransit::new(self.id, held, route));
         }
     }
 
@@ -258,12 +258,12 @@ impl InterfaceSender {
     /// Takes back a packet that has crossed its links at `due`.
     pub(crate) fn deliver(
         &mut self,
-        travel: PacketInTransit<Packet>,
+        in_transit: PacketInTransit<Packet>,
         [due, now]: [MonotonicTime; 2],
         batch: &mut SentBatch,
         pool: &mut BufferPool,
     ) {
-        if let Some(packet) = self.leave_links(travel) {
+        if let Some(packet) = self.leave_links(in_transit) {
             self.queue(packet, [due, now], batch, pool);
         }
     }
@@ -271,25 +271,25 @@ impl InterfaceSender {
     /// Counts a packet that a link has dropped.
     pub(crate) fn lose(
         &mut self,
-        travel: PacketInTransit<Packet>,
-        loss: DropReason,
+        in_transit: PacketInTransit<Packet>,
+        reason: DropReason,
         pool: &mut BufferPool,
     ) {
         let counts = &mut self.schedule.counts;
-        counts.lost += u64::from(loss == DropReason::Lost);
-        counts.dropped_queue += u64::from(loss != DropReason::Lost);
-        counts.dropped_early += u64::from(loss == DropReason::Early);
-        if let Some(packet) = self.leave_links(travel) {
+        counts.lost += u64::from(reason == DropReason::Lost);
+        counts.dropped_queue += u64::from(reason != DropReason::Lost);
+        counts.dropped_early += u64::from(reason == DropReason::Early);
+        if let Some(packet) = self.leave_links(in_transit) {
             pool.recycle(packet);
         }
     }
 
-    fn leave_links(&mut self, travel: PacketInTransit<Packet>) -> Option<Packet> {
+    fn leave_links(&mut self, packet: PacketInTransit<Packet>) -> Option<Packet> {
         self.on_links -= 1;
-        self.before_cut -= usize::from(self.is_before_cut(travel.stamp));
-        self.schedule.bytes_on_links -= travel.size;
-        self.schedule.counts.marked += travel.marks;
-        travel.packet
+        self.before_cut -= usize::from(self.is_before_cut(packet.stamp));
+        self.schedule.bytes_on_links -= packet.size;
+        self.schedule.counts.marked += packet.marks;
+        packet.packet
     }
 
     fn queue(
@@ -302,8 +302,8 @@ impl InterfaceSender {
         add(&self.shared.numbers.late, u64::from(now.since(due) > LATE));
         batch.packets += 1;
         batch.bytes += packet.size();
-        self.emit.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
-        self.emit.push(packet, now, pool);
+        self.emitter.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
+        self.emitter.push(packet, now, pool);
     }
 
     /// Queues all packets of the schedule, whether they are due or not.
@@ -313,7 +313,7 @@ impl InterfaceSender {
             .schedule
             .pop_due(MonotonicTime::END, MonotonicTime::END)
         {
-            self.emit.push(held.packet, now, pool);
+            self.emitter.push(held.packet, now, pool);
         }
     }
 
@@ -326,33 +326,33 @@ impl InterfaceSender {
         if self.next_check.is_some_and(|check| check <= now) {
             self.check_alive(nix::errno::Errno::ENODEV.into(), now)?;
         }
-        if self.emit.is_empty() || self.retry.is_some_and(|retry| retry > now) {
+        if self.emitter.is_empty() || self.retry_at.is_some_and(|retry| retry > now) {
             return Ok(());
         }
-        let flush = self.emit.flush(now, pool)?;
+        let flush = self.emitter.flush(now, pool)?;
         add(&self.shared.numbers.emitted, flush.emitted);
         add(&self.shared.numbers.dropped_emit, flush.dropped);
         if let Some(failure) = flush.failure {
             self.shared.fail(failure);
         }
-        self.retry = flush.again;
+        self.retry_at = flush.again;
         Ok(())
     }
 
     /// Returns the time to retry packets that the driver has refused.
     pub(crate) fn retry(&self) -> Option<MonotonicTime> {
-        self.retry
+        self.retry_at
     }
 
     /// Returns the next time at which this sender has work.
     pub(crate) fn next_event(&self) -> Option<MonotonicTime> {
         // Nothing can be sent before the retry time, even if packets are due.
-        let packets = self.retry.or_else(|| self.schedule.next_due());
+        let packets = self.retry_at.or_else(|| self.schedule.next_due());
         packets.into_iter().chain(self.next_check).min()
     }
 
     pub(crate) fn held(&self) -> usize {
-        self.schedule.len() + self.on_links + self.emit.len()
+        self.schedule.len() + self.on_links + self.emitter.len()
     }
 
     /// Updates the shared counters with the schedule's state and the outcomes of delayed packets.

@@ -244,7 +244,7 @@ impl DelayLine {
         let capture = CaptureSockets::open(&config.capture, config.receive_buffer, MAX_SOCKETS)?;
         let framing = FrameEmitter::open(&config.emit)?.framing()?;
         let mut emit = FrameEmitter::open(&config.capture)?;
-        emit.returns_to = Some(framing.medium);
+        emit.returns_to = Some(framing.link_layer);
         Self::spawn(config, capture, emit, schedule(config, framing, &[]))
     }
 
@@ -272,12 +272,12 @@ impl DelayLine {
         schedule: PacketScheduler<Packet>,
     ) -> Result<Self, LineError> {
         let capture = Arc::new(capture);
-        let (inbox, thread) = EventLoop::spawn(LineMode::Single)?;
-        let sender = InterfaceSender::new(inbox.next_id(), Arc::clone(&capture), emit, schedule);
+        let (commands, thread) = EventLoop::spawn(LineMode::Single)?;
+        let sender = InterfaceSender::new(commands.next_id(), Arc::clone(&capture), emit, schedule);
         Ok(Self {
             central: None,
             own: Some(DedicatedThread {
-                handle: SenderHandle::attach(&inbox, sender, &BTreeMap::new())?,
+                handle: SenderHandle::attach(&commands, sender, &BTreeMap::new())?,
                 _thread: JoinOnDrop(Some(thread)),
             }),
             capture,

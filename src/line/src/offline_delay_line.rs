@@ -20,7 +20,7 @@ use crate::{LineConfig, LineCounters, Neighbour};
 #[derive(Debug)]
 pub struct OfflineDelayLine {
     schedule: PacketScheduler<Packet>,
-    intake: PacketPreprocessor,
+    preprocessor: PacketPreprocessor,
     pool: BufferPool,
     emitted: u64,
 }
@@ -33,12 +33,12 @@ impl OfflineDelayLine {
                 LineConfig::default().memory,
                 seed,
                 LinkFraming {
-                    medium: LinkLayer::Ethernet,
+                    link_layer: LinkLayer::Ethernet,
                     mtu,
                 },
                 neighbours,
             ),
-            intake: PacketPreprocessor::default(),
+            preprocessor: PacketPreprocessor::default(),
             pool: BufferPool::default(),
             emitted: 0,
         }
@@ -51,7 +51,7 @@ impl OfflineDelayLine {
 
     /// Makes this the line of a receiver with the given downlink.
     pub fn set_downlink(&mut self, now: Span, link: Option<AccessLink>) {
-        self.intake.is_downlink = true;
+        self.preprocessor.is_downlink = true;
         let paths = link.map(PathTable::downlink).unwrap_or_default();
         self.schedule.replace(PathTable::new(&paths), moment(now));
     }
@@ -59,7 +59,7 @@ impl OfflineDelayLine {
     /// Passes an Ethernet frame to the line.
     pub fn send(&mut self, now: Span, frame: &[u8]) {
         let packet = Packet::Copied([&[0; OFFLOAD_HEADER], frame].concat().into());
-        self.intake.offer(
+        self.preprocessor.offer(
             moment(now),
             packet,
             &mut self.schedule,
@@ -83,8 +83,8 @@ impl OfflineDelayLine {
         let mut frames = Vec::new();
         while let Some(now) = self.schedule.next_due().filter(|due| *due <= moment(until)) {
             while let Some(mut held) = self.schedule.pop_due(now, MonotonicTime::END) {
-                match held.itinerary.take() {
-                    Some(itinerary) => enter(held, itinerary),
+                match held.route.take() {
+                    Some(route) => enter(held, route),
                     None => frames.push(timed_frame(now, &held.packet)),
                 }
             }
@@ -152,15 +152,15 @@ impl OfflineCentralLine {
     pub fn receive(&mut self, until: Span) -> Vec<(Span, Vec<u8>)> {
         let mut frames = Vec::new();
         for (id, sender) in (0..).zip(&mut self.senders) {
-            frames.append(&mut sender.release(until, |held, itinerary| {
+            frames.append(&mut sender.release(until, |held, route| {
                 self.links
-                    .enter(held.due, PacketInTransit::new(id, held, itinerary));
+                    .enter(held.due, PacketInTransit::new(id, held, route));
             }));
         }
         self.links.advance(moment(until));
         self.links.dropped.clear();
-        while let Some((due, travel)) = self.links.pop_due(moment(until)) {
-            frames.extend(travel.packet.map(|packet| timed_frame(due, &packet)));
+        while let Some((due, in_transit)) = self.links.pop_due(moment(until)) {
+            frames.extend(in_transit.packet.map(|packet| timed_frame(due, &packet)));
         }
         frames
     }

@@ -86,15 +86,17 @@ impl Packet {
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Self::Copied(bytes) => bytes,
-            Self::Slotted(slot, [start, end]) => slot.bytes(*end).get(*start..).unwrap_or_default(),
+            Self::Slotted(buffer, [start, end]) => {
+                buffer.bytes(*end).get(*start..).unwrap_or_default()
+            }
         }
     }
 
     pub(crate) fn bytes_mut(&mut self) -> &mut [u8] {
         match self {
             Self::Copied(bytes) => bytes,
-            Self::Slotted(slot, [start, end]) => {
-                slot.bytes_mut(*end).get_mut(*start..).unwrap_or_default()
+            Self::Slotted(buffer, [start, end]) => {
+                buffer.bytes_mut(*end).get_mut(*start..).unwrap_or_default()
             }
         }
     }
@@ -121,20 +123,20 @@ pub(crate) struct BufferPool {
 }
 
 impl BufferPool {
-    pub(crate) fn slot(&mut self) -> io::Result<ReceiveBuffer> {
+    pub(crate) fn buffer(&mut self) -> io::Result<ReceiveBuffer> {
         let slot = self.free.pop().map_or_else(ReceiveBuffer::new, Ok);
         self.spare = self.spare.min(self.free.len());
         slot
     }
 
-    /// Extracts the packet at `start..end` of `slot`, leaving `slot` ready for the next packet.
-    pub(crate) fn take(&mut self, slot: &mut ReceiveBuffer, [start, end]: [usize; 2]) -> Packet {
+    /// Extracts the packet at `start..end` of `buffer`, leaving `buffer` ready for the next packet.
+    pub(crate) fn take(&mut self, buffer: &mut ReceiveBuffer, [start, end]: [usize; 2]) -> Packet {
         if end >= COPY_THRESHOLD
-            && let Ok(fresh) = self.slot()
+            && let Ok(fresh) = self.buffer()
         {
-            return Packet::Slotted(std::mem::replace(slot, fresh), [start, end]);
+            return Packet::Slotted(std::mem::replace(buffer, fresh), [start, end]);
         }
-        Packet::Copied(slot.bytes(end).get(start..).unwrap_or_default().into())
+        Packet::Copied(buffer.bytes(end).get(start..).unwrap_or_default().into())
     }
 
     pub(crate) fn recycle(&mut self, packet: Packet) {
@@ -170,22 +172,22 @@ mod tests {
 
     use super::*;
 
-    fn fill(slot: &mut ReceiveBuffer, byte: u8, length: usize) {
+    fn fill(buffer: &mut ReceiveBuffer, byte: u8, length: usize) {
         // SAFETY: a slot is `SLOT` bytes long, and the tests stay below that.
-        unsafe { ptr::write_bytes(slot.address(), byte, length) };
+        unsafe { ptr::write_bytes(buffer.address(), byte, length) };
     }
 
     #[test]
     fn only_large_packets_keep_their_receive_buffer() {
         let mut pool = BufferPool::default();
-        let mut slot = pool.slot().unwrap();
-        let address = slot.address();
-        fill(&mut slot, 7, 100);
-        let small = pool.take(&mut slot, [0, 100]);
-        assert_eq!((slot.address(), small.size()), (address, OVERHEAD + 100));
-        fill(&mut slot, 8, SLOT);
-        let large = pool.take(&mut slot, [0, 60_000]);
-        assert_ne!(slot.address(), address);
+        let mut buffer = pool.buffer().unwrap();
+        let address = buffer.address();
+        fill(&mut buffer, 7, 100);
+        let small = pool.take(&mut buffer, [0, 100]);
+        assert_eq!((buffer.address(), small.size()), (address, OVERHEAD + 100));
+        fill(&mut buffer, 8, SLOT);
+        let large = pool.take(&mut buffer, [0, 60_000]);
+        assert_ne!(buffer.address(), address);
         let found = (small.bytes(), large.bytes());
         assert_eq!(found, (&[7; 100][..], &[8; 60_000][..]));
         assert_eq!(large.frame().len(), 60_000 - OFFLOAD_HEADER);
@@ -194,23 +196,23 @@ mod tests {
     #[test]
     fn receive_buffers_are_reused() {
         let mut pool = BufferPool::default();
-        let mut slot = pool.slot().unwrap();
-        let address = slot.address();
-        let packet = pool.take(&mut slot, [0, COPY_THRESHOLD]);
+        let mut buffer = pool.buffer().unwrap();
+        let address = buffer.address();
+        let packet = pool.take(&mut buffer, [0, COPY_THRESHOLD]);
         pool.recycle(packet);
-        assert_eq!(pool.slot().unwrap().address(), address);
+        assert_eq!(pool.buffer().unwrap().address(), address);
     }
 
     #[test]
     fn trim_keeps_recently_used_buffers() {
         let mut pool = BufferPool::default();
-        let busy: Vec<ReceiveBuffer> = (0..10).map(|_| pool.slot().unwrap()).collect();
+        let busy: Vec<ReceiveBuffer> = (0..10).map(|_| pool.buffer().unwrap()).collect();
         for slot in busy {
             pool.recycle(Packet::Slotted(slot, [0, 1]));
         }
         pool.trim();
         assert_eq!(pool.free.len(), 10, "all were needed");
-        let busy: Vec<ReceiveBuffer> = (0..3).map(|_| pool.slot().unwrap()).collect();
+        let busy: Vec<ReceiveBuffer> = (0..3).map(|_| pool.buffer().unwrap()).collect();
         for slot in busy {
             pool.recycle(Packet::Slotted(slot, [0, 1]));
         }

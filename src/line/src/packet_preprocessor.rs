@@ -35,27 +35,27 @@ impl PacketPreprocessor {
         links: Option<&SharedLinks<Packet>>,
         pool: &mut BufferPool,
     ) {
-        let arrival = self.classify(stamp, packet, schedule);
+        let arriving = self.classify(stamp, packet, schedule);
         let is_whole = self.is_downlink
             && schedule
                 .shared_link()
-                .is_some_and(|link| keeps_whole(link, arrival.packet.length()));
-        let is_split = !is_whole && schedule.counts_segments(&arrival, links);
-        let bytes = is_split.then(|| arrival.packet.bytes());
+                .is_some_and(|link| keeps_whole(link, arriving.packet.length()));
+        let is_split = !is_whole && schedule.counts_segments(&arriving, links);
+        let bytes = is_split.then(|| arriving.packet.bytes());
         let Some(frames) =
-            bytes.and_then(|bytes| segmentation::split(bytes, schedule.framing.medium))
+            bytes.and_then(|bytes| segmentation::split(bytes, schedule.framing.link_layer))
         else {
-            return schedule.offer(arrival);
+            return schedule.offer(arriving);
         };
         for frame in frames {
             let packet = Packet::Copied(frame);
             schedule.offer(ArrivingPacket {
                 size: packet.size(),
                 packet,
-                ..arrival
+                ..arriving
             });
         }
-        pool.recycle(arrival.packet);
+        pool.recycle(arriving.packet);
     }
 
     fn classify(
@@ -64,7 +64,7 @@ impl PacketPreprocessor {
         packet: Packet,
         schedule: &PacketScheduler<Packet>,
     ) -> ArrivingPacket<Packet> {
-        let mut flow = frame_parser::flow(packet.frame(), schedule.framing.medium)
+        let mut flow = frame_parser::flow(packet.frame(), schedule.framing.link_layer)
             .filter(|flow| !(self.is_downlink && flow.is_link_control()));
         let mut is_multicast = false;
         if let Some(flow) = &mut flow {

@@ -48,10 +48,10 @@ pub(crate) trait SchedulablePacket: Sized + Debug + Send + 'static {
     fn copy_for(&self, receiver: &Neighbour) -> Self;
 
     /// Sets the ECN mark. Returns `false` if the sender does not support ECN.
-    fn mark(&mut self, medium: LinkLayer) -> bool;
+    fn mark(&mut self, link_layer: LinkLayer) -> bool;
 
     /// Returns the packet with one bit flipped, or `None` if it must be dropped instead.
-    fn damaged(self, damage: Corruption) -> Option<Self>;
+    fn damaged(self, corruption: Corruption) -> Option<Self>;
 }
 
 #[derive(Debug)]
@@ -84,9 +84,9 @@ pub(crate) struct PacketScheduler<T> {
     paths: PathTable,
     pub(crate) framing: LinkFraming,
     pub(crate) neighbours: Neighbours,
-    lanes: Vec<PathState<T>>,
+    path_states: Vec<PathState<T>>,
     /// The random state of each lane.
-    states: Vec<RandomState>,
+    random_states: Vec<RandomState>,
     /// Random states of former lanes, which continue if their effects return.
     dormant: BTreeMap<PacketSelector, RandomState>,
     /// For each path, its lane, if it has one.
@@ -99,7 +99,7 @@ pub(crate) struct PacketScheduler<T> {
     uplink: Option<Bottleneck<QueuedPacket<T>>>,
     next_seed: u64,
     /// The lower bounds for each path's due times.
-    floors: Vec<OrderingBounds>,
+    ordering_bounds: Vec<OrderingBounds>,
     /// The latest due time on paths that the table no longer has.
     removed_due: MonotonicTime,
     /// The latest due time of a packet whose path may have been cut since it was sent.
@@ -114,7 +114,7 @@ pub(crate) struct PacketScheduler<T> {
     /// Memory used by this sender's packets on shared links, in bytes.
     pub(crate) bytes_on_links: usize,
     /// Upper limit for `bytes` and `bytes_on_links` together.
-    memory: usize,
+    memory_limit: usize,
     /// Dropped packets that have not been counted yet.
     drops: DropCounts<QueuedPacket<T>>,
     /// The counts since the owner last reset them.
@@ -122,10 +122,10 @@ pub(crate) struct PacketScheduler<T> {
 }
 
 impl<T: SchedulablePacket> PacketScheduler<T> {
-    /// Creates an empty schedule that holds at most `memory` bytes. `next_seed` seeds impairments
-    /// that have no seed of their own.
+    /// Creates an empty schedule that holds at most `memory_limit` bytes. `next_seed` seeds
+    /// impairments that have no seed of their own.
     pub(crate) fn new(
-        memory: usize,
+        memory_limit: usize,
         next_seed: u64,
         framing: LinkFraming,
         neighbours: &[Neighbour],
@@ -134,15 +134,15 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             paths: PathTable::default(),
             framing,
             neighbours: Neighbours::new(neighbours),
-            lanes: Vec::new(),
-            states: Vec::new(),
+            path_states: Vec::new(),
+            random_states: Vec::new(),
             dormant: BTreeMap::new(),
             lane_of: Vec::new(),
             feeders: BTreeSet::new(),
             last_stages: BTreeSet::new(),
             uplink: None,
             next_seed,
-            floors: Vec::new(),
+            ordering_bounds: Vec::new(),
             removed_due: MonotonicTime::START,
             cut_due: MonotonicTime::START,
             timings: FragmentCache::default(),
@@ -151,36 +151,36 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             waiting: 0,
             bytes: 0,
             bytes_on_links: 0,
-            memory,
+            memory_limit,
             drops: DropCounts::default(),
             counts: PacketCounts::default(),
         }
     }
 
-    pub(crate) fn offer(&mut self, arrival: ArrivingPacket<T>) {
-        let now = arrival.stamp;
+    pub(crate) fn offer(&mut self, packet: ArrivingPacket<T>) {
+        let now = packet.stamp;
         if self.waiting > 0 {
             self.advance_feeders(now);
         }
-        if arrival.is_multicast {
-            return self.offer_multicast(arrival);
+        if packet.is_multicast {
+            return self.offer_multicast(packet);
         }
         self.counts.captured += 1;
-        let path = self.path_of(&arrival);
+        let path = self.path_of(&packet);
         if !self.uses_uplink(path) {
-            self.enter_path(now, arrival, path);
-        } else if self.admit(&arrival) {
-            self.enter_uplink(now, self.to_waiting(arrival, PacketTiming::default()));
+            self.enter_path(now, packet, path);
+        } else if self.admit(&packet) {
+            self.enter_uplink(now, self.to_waiting(packet, PacketTiming::default()));
         }
     }
 
     /// Sends the copies that bypass the uplink. All others pass it as a single packet.
-    fn offer_multicast(&mut self, arrival: ArrivingPacket<T>) {
-        let now = arrival.stamp;
+    fn offer_multicast(&mut self, arriving: ArrivingPacket<T>) {
+        let now = arriving.stamp;
         let mut served = Vec::new();
         let mut needs_uplink = false;
         for (index, receiver) in self.neighbours.clone().iter().enumerate() {
-            let path = arrival
+            let path = arriving
                 .flow
                 .and_then(|flow| self.paths.lookup(&receiver.address_flow(flow)));
             if self.uses_uplink(path) {
@@ -188,12 +188,12 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             } else {
                 served.push(index);
                 self.counts.captured += 1;
-                self.send_copy(now, &arrival, receiver);
+                self.send_copy(now, &arriving, receiver);
             }
         }
         self.counts.captured += u64::from(needs_uplink);
-        if needs_uplink && self.admit(&arrival) {
-            let mut packet = self.to_waiting(arrival, PacketTiming::default());
+        if needs_uplink && self.admit(&arriving) {
+            let mut packet = self.to_waiting(arriving, PacketTiming::default());
             packet.served = served.into();
             self.enter_uplink(now, packet);
         }
@@ -201,21 +201,21 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
 
     fn leave_uplink(&mut self, now: MonotonicTime, packet: QueuedPacket<T>) {
         self.stop_waiting(&packet);
-        if !packet.arrival.is_multicast {
-            let path = self.path_of(&packet.arrival);
-            return self.enter_path(now, packet.arrival, path);
+        if !packet.packet.is_multicast {
+            let path = self.path_of(&packet.packet);
+            return self.enter_path(now, packet.packet, path);
         }
         self.counts.captured += self.copies(&packet) - 1;
         for (index, receiver) in self.neighbours.clone().iter().enumerate() {
             if packet.served.binary_search(&index).is_err() {
-                self.send_copy(now, &packet.arrival, receiver);
+                self.send_copy(now, &packet.packet, receiver);
             }
         }
     }
 
     /// Returns the number of receivers that still wait for a packet.
     fn copies(&self, packet: &QueuedPacket<T>) -> u64 {
-        if packet.arrival.is_multicast {
+        if packet.packet.is_multicast {
             (self.neighbours.iter().count() - packet.served.len()) as u64
         } else {
             1
@@ -238,8 +238,8 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         self.enter_path(now, copy, path);
     }
 
-    fn path_of(&self, arrival: &ArrivingPacket<T>) -> Option<PathIndex> {
-        self.paths.lookup(arrival.flow.as_ref()?)
+    fn path_of(&self, packet: &ArrivingPacket<T>) -> Option<PathIndex> {
+        self.paths.lookup(packet.flow.as_ref()?)
     }
 
     fn uses_uplink(&self, path: Option<PathIndex>) -> bool {
@@ -247,16 +247,16 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     }
 
     /// Returns `true` if there is memory for a packet, and counts it as dropped otherwise.
-    fn admit(&mut self, arrival: &ArrivingPacket<T>) -> bool {
-        let fits = self.bytes + self.bytes_on_links + arrival.size <= self.memory;
+    fn admit(&mut self, packet: &ArrivingPacket<T>) -> bool {
+        let fits = self.bytes + self.bytes_on_links + packet.size <= self.memory_limit;
         self.counts.dropped_memory += u64::from(!fits);
         fits
     }
 
-    fn to_waiting(&self, arrival: ArrivingPacket<T>, timing: PacketTiming) -> QueuedPacket<T> {
+    fn to_waiting(&self, packet: ArrivingPacket<T>, timing: PacketTiming) -> QueuedPacket<T> {
         QueuedPacket {
-            arrival,
-            medium: self.framing.medium,
+            packet,
+            link_layer: self.framing.link_layer,
             timing,
             is_marked: false,
             served: Box::default(),
@@ -266,23 +266,23 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     fn enter_path(
         &mut self,
         now: MonotonicTime,
-        arrival: ArrivingPacket<T>,
+        packet: ArrivingPacket<T>,
         path: Option<PathIndex>,
     ) {
-        let (Some(lane), Some(flow)) = (path.and_then(|path| self.lane_of[path]), arrival.flow)
+        let (Some(lane), Some(flow)) = (path.and_then(|path| self.lane_of[path]), packet.flow)
         else {
-            if self.admit(&arrival) {
+            if self.admit(&packet) {
                 self.counts.unmatched += u64::from(path.is_none());
-                self.delay(now, arrival, path, PacketTiming::default());
+                self.delay(now, packet, path, PacketTiming::default());
             }
             return;
         };
         let mut fates = ImpairmentSampler {
-            states: &mut self.states,
-            owners: self.lanes[lane].owners,
+            states: &mut self.random_states,
+            owners: self.path_states[lane].owners,
         };
         let survivors = fates.survivors();
-        let damage = fates.damage(PacketCopy::Original);
+        let corruption = fates.damage(PacketCopy::Original);
         let timing = self
             .timings
             .value(&flow, || fates.timing(PacketCopy::Original));
@@ -291,42 +291,42 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             return;
         }
         if survivors == 2 {
-            let damage = fates.damage(PacketCopy::Duplicate);
+            let corruption = fates.damage(PacketCopy::Duplicate);
             let timing = match flow.fragment {
                 Some(_) => timing,
                 None => fates.timing(PacketCopy::Duplicate),
             };
             let copy = ArrivingPacket {
-                packet: arrival.packet.copy(),
-                ..arrival
+                packet: packet.packet.copy(),
+                ..packet
             };
             self.counts.duplicated += 1;
-            self.enter_lane(now, copy, (path, lane), damage, timing);
+            self.enter_lane(now, copy, (path, lane), corruption, timing);
         }
-        self.enter_lane(now, arrival, (path, lane), damage, timing);
+        self.enter_lane(now, packet, (path, lane), corruption, timing);
     }
 
     fn enter_lane(
         &mut self,
         now: MonotonicTime,
-        mut arrival: ArrivingPacket<T>,
+        mut arriving: ArrivingPacket<T>,
         (path, lane): (Option<PathIndex>, PathStateIndex),
-        damage: Option<Corruption>,
+        corruption: Option<Corruption>,
         timing: PacketTiming,
     ) {
-        if !self.admit(&arrival) {
+        if !self.admit(&arriving) {
             return;
         }
-        if let Some(damage) = damage {
-            let Some(packet) = arrival.packet.damaged(damage) else {
+        if let Some(corruption) = corruption {
+            let Some(packet) = arriving.packet.damaged(corruption) else {
                 self.counts.lost += 1;
                 return;
             };
-            arrival.packet = packet;
+            arriving.packet = packet;
         }
-        match self.lanes[lane].first_stage {
-            None => self.delay(now, arrival, path, timing),
-            stage => self.pass_on(now, stage, self.to_waiting(arrival, timing)),
+        match self.path_states[lane].first_stage {
+            None => self.delay(now, arriving, path, timing),
+            stage => self.pass_on(now, stage, self.to_waiting(arriving, timing)),
         }
     }
 
@@ -334,41 +334,41 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     fn delay(
         &mut self,
         now: MonotonicTime,
-        arrival: ArrivingPacket<T>,
+        packet: ArrivingPacket<T>,
         path: Option<PathIndex>,
         timing: PacketTiming,
     ) {
         let mut due = now;
-        let mut itinerary = None;
+        let mut route = None;
         if let Some(path) = path {
             due = self.due(now, path, timing);
             let impairment = self.paths.impairment(path);
             if let Some(spread) = impairment.spread.as_ref().filter(|_| !timing.overtakes)
-                && let Some(flow) = arrival.flow.as_ref().and_then(Flow::symmetric_hash)
+                && let Some(flow) = packet.flow.as_ref().and_then(Flow::symmetric_hash)
             {
                 due = due.shifted(spread.offset(flow));
             }
-            itinerary = self.paths.hops(path).map(|hops| PacketRoute {
+            route = self.paths.hops(path).map(|hops| PacketRoute {
                 hops: Arc::clone(hops),
                 advance: now.since(due),
-                flow: arrival.flow.map_or(0, |flow| flow.hash()),
+                flow: packet.flow.map_or(0, |flow| flow.hash()),
                 keeps_order: impairment.jitter.span != Span::ZERO
                     && (impairment.keep_order || impairment.rate.is_some()),
             });
             due = due.max(now);
         }
-        if let Some(floors) = path.map(|path| &mut self.floors[path]) {
-            floors.last_due = floors.last_due.max(due);
+        if let Some(bounds) = path.map(|path| &mut self.ordering_bounds[path]) {
+            bounds.last_due = bounds.last_due.max(due);
         }
-        self.bytes += arrival.size;
+        self.bytes += packet.size;
         self.sequence += 1;
         self.heap.push(HeldPacket {
             due,
-            stamp: arrival.stamp,
+            stamp: packet.stamp,
             sequence: self.sequence,
-            size: arrival.size,
-            packet: arrival.packet,
-            itinerary,
+            size: packet.size,
+            packet: packet.packet,
+            route,
         });
     }
 
@@ -381,17 +381,17 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         if timing.overtakes && impairment.reorder.is_some() {
             return earliest;
         }
-        let floors = &mut self.floors[path];
-        let mut due = floors
+        let bounds = &mut self.ordering_bounds[path];
+        let mut due = bounds
             .nominal
             .raise(now.after(impairment.delay).before(links));
         let has_jitter = impairment.jitter.span != Span::ZERO;
         if has_jitter {
             // The path may have got its jitter while the packet was waiting.
             let draw = timing.jitter.or_else(|| {
-                let owners = self.lanes[self.lane_of[path]?].owners;
+                let owners = self.path_states[self.lane_of[path]?].owners;
                 ImpairmentSampler {
-                    states: &mut self.states,
+                    states: &mut self.random_states,
                     owners,
                 }
                 .jitter(PacketCopy::Original)
@@ -400,19 +400,19 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             due = due.shifted(offset).max(earliest);
         }
         if let Some(lane) = self.lane_of[path]
-            && let Some(order) = self.lanes[lane].order
+            && let Some(order) = self.path_states[lane].order
         {
-            due = floors.due.raise(
-                due.max(self.lanes[lane].last_due)
-                    .max(self.lanes[order].last_due),
+            due = bounds.due.raise(
+                due.max(self.path_states[lane].last_due)
+                    .max(self.path_states[order].last_due),
             );
-            self.lanes[lane].last_due = due;
-            self.lanes[order].last_due = due;
+            self.path_states[lane].last_due = due;
+            self.path_states[order].last_due = due;
             due
         } else if has_jitter {
-            due.max(floors.due.bound())
+            due.max(bounds.due.bound())
         } else {
-            floors.due.raise(due)
+            bounds.due.raise(due)
         }
     }
 
@@ -420,16 +420,16 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     /// that counts individual packets.
     pub(crate) fn counts_segments(
         &self,
-        arrival: &ArrivingPacket<T>,
+        packet: &ArrivingPacket<T>,
         links: Option<&SharedLinks<T>>,
     ) -> bool {
         if !self.paths.has_queues() {
             return false;
         }
-        arrival.is_multicast
-            || self.path_of(arrival).is_some_and(|path| {
+        packet.is_multicast
+            || self.path_of(packet).is_some_and(|path| {
                 let route = self.paths.only_links(path).zip(links);
-                let length = arrival.packet.length();
+                let length = packet.packet.length();
                 self.paths.is_behind_queue(path)
                     && !route.is_some_and(|(hops, links)| links.keeps_whole(hops, length))
             })

@@ -123,18 +123,18 @@ impl PrefixRules {
             .map(|(_, path)| *path)
     }
 
-    /// Returns the path with the most specific selector that covers all packets of `service` to
-    /// `prefix`. If `strictly` is set, the selector for exactly that traffic is excluded.
+    /// Returns the path with the most specific selector that covers all packets of `protocol_ports`
+    /// to `prefix`. If `strictly` is set, the selector for exactly that traffic is excluded.
     fn covering(
         &self,
-        service: ProtocolPorts,
+        protocol_ports: ProtocolPorts,
         prefix: &IpNet,
         strictly: bool,
     ) -> Option<PathIndex> {
         let all = self
             .all
-            .filter(|_| !(strictly && service == ProtocolPorts::All));
-        match service {
+            .filter(|_| !(strictly && protocol_ports == ProtocolPorts::All));
+        match protocol_ports {
             ProtocolPorts::All => all,
             ProtocolPorts::Protocol(protocol) => {
                 let same = self.protocol(protocol.number(prefix)).filter(|_| !strictly);

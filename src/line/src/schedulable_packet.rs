@@ -48,7 +48,7 @@ fn frames_and_headers(bytes: &[u8]) -> (usize, usize) {
 ///
 /// Returns `None` for a large segment, whose checksums the interface computes later. Such a segment
 /// is dropped here, just as the receiver would drop a corrupted one.
-pub(crate) fn damaged(mut bytes: Vec<u8>, damage: Corruption) -> Option<Vec<u8>> {
+pub(crate) fn damaged(mut bytes: Vec<u8>, corruption: Corruption) -> Option<Vec<u8>> {
     let OffloadHeader {
         needs_checksum,
         segment,
@@ -63,26 +63,26 @@ pub(crate) fn damaged(mut bytes: Vec<u8>, damage: Corruption) -> Option<Vec<u8>>
     let frame = bytes
         .get_mut(OFFLOAD_HEADER..)
         .filter(|frame| !frame.is_empty())?;
-    let index = damage.byte as usize % frame.len();
-    frame[index] ^= 1 << damage.bit;
+    let index = corruption.byte as usize % frame.len();
+    frame[index] ^= 1 << corruption.bit;
     Some(bytes)
 }
 
 /// Completes the pending checksum of a packet inside a tunnel. A network card might not find it
 /// behind the outer headers, and a packet socket cannot tell the card where it is.
-pub(crate) fn complete_inner(bytes: &mut [u8], medium: LinkLayer) {
-    if has_inner_checksum(bytes, medium) == Some(true) {
+pub(crate) fn complete_inner(bytes: &mut [u8], link_layer: LinkLayer) {
+    if has_inner_checksum(bytes, link_layer) == Some(true) {
         let _ = complete(bytes);
     }
 }
 
 /// Returns `Some(true)` if a pending checksum does not start directly after the first IP header.
 /// Returns `None` unless the bytes are a single IP frame with a pending checksum.
-fn has_inner_checksum(bytes: &[u8], medium: LinkLayer) -> Option<bool> {
+fn has_inner_checksum(bytes: &[u8], link_layer: LinkLayer) -> Option<bool> {
     let offload = OffloadHeader::parse(bytes)
         .filter(|offload| offload.needs_checksum && offload.large.is_none())?;
     let frame = bytes.get(OFFLOAD_HEADER..)?;
-    let network = frame_parser::network(frame, medium)?;
+    let network = frame_parser::network(frame, link_layer)?;
     let first = *frame.get(network)?;
     let header = if first >> 4 == 4 {
         usize::from(first & 0x0f) * 4
@@ -129,9 +129,9 @@ impl SchedulablePacket for Packet {
         Self::Copied(self.bytes().into())
     }
 
-    fn mark(&mut self, medium: LinkLayer) -> bool {
+    fn mark(&mut self, link_layer: LinkLayer) -> bool {
         let frame = self.bytes_mut().get_mut(OFFLOAD_HEADER..);
-        frame.is_some_and(|frame| frame_parser::mark_congestion(frame, medium))
+        frame.is_some_and(|frame| frame_parser::mark_congestion(frame, link_layer))
     }
 
     fn copy_for(&self, receiver: &Neighbour) -> Self {
@@ -140,8 +140,10 @@ impl SchedulablePacket for Packet {
         copy
     }
 
-    fn damaged(self, damage: Corruption) -> Option<Self> {
-        Some(Self::Copied(damaged(self.bytes().to_vec(), damage)?.into()))
+    fn damaged(self, corruption: Corruption) -> Option<Self> {
+        Some(Self::Copied(
+            damaged(self.bytes().to_vec(), corruption)?.into(),
+        ))
     }
 }
 

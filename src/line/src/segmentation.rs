@@ -27,13 +27,13 @@ const UDP_LENGTH: usize = 4;
 
 /// Splits a large segment into frames, each with an offload header that leaves only the checksum
 /// pending. Returns `None` if the bytes are not a large segment.
-pub(crate) fn split(bytes: &[u8], medium: LinkLayer) -> Option<Vec<Box<[u8]>>> {
+pub(crate) fn split(bytes: &[u8], link_layer: LinkLayer) -> Option<Vec<Box<[u8]>>> {
     let offload = OffloadHeader::parse(bytes)?;
     let frame = bytes.get(OFFLOAD_HEADER..)?;
     let kind = offload
         .large
         .filter(|_| offload.needs_checksum && offload.segment > 0)?;
-    let network = frame_parser::network(frame, medium)?;
+    let network = frame_parser::network(frame, link_layer)?;
     let transport = offload.start;
     let sum = offload.start + offload.offset;
     let shortest = if frame.get(network)? >> 4 == 4 {

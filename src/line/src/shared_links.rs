@@ -64,7 +64,7 @@ pub(crate) struct SharedLinks<T> {
     /// The time of the latest step.
     clock: MonotonicTime,
     /// The shortest delay that any link has ever had.
-    shortest: Delay,
+    shortest_delay: Delay,
     /// Number of packets for which links may take less than their delay.
     hurried: usize,
     len: usize,
@@ -87,7 +87,7 @@ impl<T: SchedulablePacket> SharedLinks<T> {
             departures: BTreeSet::new(),
             deliveries: BinaryHeap::new(),
             clock: MonotonicTime::START,
-            shortest: Delay::from_nanos(u64::MAX),
+            shortest_delay: Delay::from_nanos(u64::MAX),
             hurried: 0,
             len: 0,
             sequence: 0,
@@ -119,7 +119,7 @@ impl<T: SchedulablePacket> SharedLinks<T> {
             return *index;
         }
         self.next_seed = self.next_seed.wrapping_add(1);
-        self.shortest = self.shortest.min(hop.impairment.shortest_delay());
+        self.shortest_delay = self.shortest_delay.min(hop.impairment.shortest_delay());
         self.directions
             .push(LinkDirectionState::new(hop, framing, self.next_seed, now));
         self.indices.insert(key, self.directions.len() - 1);
@@ -135,15 +135,15 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         if self.directions[index].hop == *hop {
             return;
         }
-        self.shortest = self.shortest.min(hop.impairment.shortest_delay());
+        self.shortest_delay = self.shortest_delay.min(hop.impairment.shortest_delay());
         let previous = self.directions[index].next_departure();
         let released = self.directions[index].set(hop, framing, now);
         self.reschedule(index, previous);
-        for travel in released.into_iter().flat_map(Bottleneck::release) {
+        for packet in released.into_iter().flat_map(Bottleneck::release) {
             if hop.is_failed {
-                self.drop_at_failure(index, now, travel);
+                self.drop_at_failure(index, now, packet);
             } else {
-                self.transmit(index, now, travel);
+                self.transmit(index, now, packet);
             }
         }
         if hop.is_failed {
@@ -156,18 +156,18 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         for heap in [&mut self.arrivals, &mut self.deliveries] {
             let mut all = std::mem::take(heap).into_vec();
             lost.extend(all.extract_if(.., |timed| {
-                timed.time > now && timed.travel.previous_hop() == Some(index)
+                timed.time > now && timed.packet.previous_hop() == Some(index)
             }));
             *heap = all.into();
         }
         for timed in lost {
-            self.drop_at_failure(index, now, timed.travel);
+            self.drop_at_failure(index, now, timed.packet);
         }
     }
 
-    fn drop_at_failure(&mut self, index: HopIndex, now: MonotonicTime, travel: PacketInTransit<T>) {
-        self.directions[index].record(now, |load| load.failure_drops += travel.frames);
-        self.discard(DropReason::Lost, travel);
+    fn drop_at_failure(&mut self, index: HopIndex, now: MonotonicTime, packet: PacketInTransit<T>) {
+        self.directions[index].record(now, |load| load.failure_drops += packet.frames);
+        self.discard(DropReason::Lost, packet);
     }
 
     /// Returns `true` if the links would treat all frames of a segment of `length` bytes alike, so
@@ -182,25 +182,25 @@ impl<T: SchedulablePacket> SharedLinks<T> {
     }
 
     /// Adds a packet that reaches its first link at `time`.
-    pub(crate) fn enter(&mut self, time: MonotonicTime, travel: PacketInTransit<T>) {
+    pub(crate) fn enter(&mut self, time: MonotonicTime, packet: PacketInTransit<T>) {
         self.len += 1;
-        self.hurried += usize::from(travel.is_hurried);
-        if travel.next_hop().is_none() {
-            return self.discard(DropReason::Lost, travel);
+        self.hurried += usize::from(packet.is_hurried);
+        if packet.next_hop().is_none() {
+            return self.discard(DropReason::Lost, packet);
         }
-        self.push(time, travel);
+        self.push(time, packet);
     }
 
-    fn push(&mut self, time: MonotonicTime, travel: PacketInTransit<T>) {
+    fn push(&mut self, time: MonotonicTime, packet: PacketInTransit<T>) {
         self.sequence += 1;
-        let heap = match travel.next_hop() {
+        let heap = match packet.next_hop() {
             Some(_) => &mut self.arrivals,
             None => &mut self.deliveries,
         };
         heap.push(ScheduledPacket {
             time,
             sequence: self.sequence,
-            travel,
+            packet,
         });
     }
 
@@ -216,8 +216,8 @@ impl<T: SchedulablePacket> SharedLinks<T> {
                 .filter(|(due, _)| *due <= self.clock)
             {
                 self.depart(index);
-            } else if let Some(ScheduledPacket { travel, .. }) = self.arrivals.pop() {
-                self.arrive(travel);
+            } else if let Some(ScheduledPacket { packet, .. }) = self.arrivals.pop() {
+                self.arrive(packet);
             }
         }
     }
@@ -228,28 +228,28 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         arrival.into_iter().chain(departure).min()
     }
 
-    fn arrive(&mut self, mut travel: PacketInTransit<T>) {
+    fn arrive(&mut self, mut packet: PacketInTransit<T>) {
         let now = self.clock;
-        let Some(index) = travel.next_hop() else {
+        let Some(index) = packet.next_hop() else {
             return;
         };
         let direction = &mut self.directions[index];
         if direction.hop.is_failed {
-            return self.drop_at_failure(index, now, travel);
+            return self.drop_at_failure(index, now, packet);
         }
-        if !direction.survives(&mut travel) {
-            direction.record(now, |load| load.lost += travel.frames);
-            return self.discard(DropReason::Lost, travel);
+        if !direction.survives(&mut packet) {
+            direction.record(now, |load| load.lost += packet.frames);
+            return self.discard(DropReason::Lost, packet);
         }
-        travel.queued = now;
+        packet.queued = now;
         let previous = direction.next_departure();
         let Some(bottleneck) = &mut direction.bottleneck else {
-            return self.transmit(index, now, travel);
+            return self.transmit(index, now, packet);
         };
         let entry = QueueEntry {
             since: now,
-            length: travel.length,
-            item: travel,
+            length: packet.length,
+            item: packet,
         };
         bottleneck.offer(now, entry, &mut self.drops);
         self.reschedule(index, previous);
@@ -263,16 +263,16 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         let departed = bottleneck.and_then(|queue| queue.depart(self.clock, &mut self.drops));
         self.reschedule(index, previous);
         self.count_drops(index);
-        if let Some((time, travel)) = departed {
-            self.transmit(index, time, travel);
+        if let Some((time, packet)) = departed {
+            self.transmit(index, time, packet);
         }
     }
 
     /// Puts a packet on the wire of a link at `now`.
-    fn transmit(&mut self, index: HopIndex, now: MonotonicTime, mut travel: PacketInTransit<T>) {
-        let arrival = self.directions[index].transmit(now, &mut travel);
-        travel.position += 1;
-        self.push(arrival, travel);
+    fn transmit(&mut self, index: HopIndex, now: MonotonicTime, mut packet: PacketInTransit<T>) {
+        let arrival = self.directions[index].transmit(now, &mut packet);
+        packet.position += 1;
+        self.push(arrival, packet);
     }
 
     fn reschedule(&mut self, index: HopIndex, previous: Option<MonotonicTime>) {
@@ -286,12 +286,12 @@ impl<T: SchedulablePacket> SharedLinks<T> {
     }
 
     fn count_drops(&mut self, index: HopIndex) {
-        while let Some(travel) = self.drops.packets.pop() {
+        while let Some(packet) = self.drops.packets.pop() {
             let is_early = self.drops.early > 0;
             self.drops.early -= u64::from(is_early);
             self.directions[index].record(self.clock, |load| {
-                load.queue_drops += travel.frames;
-                load.early_drops += u64::from(is_early) * travel.frames;
+                load.queue_drops += packet.frames;
+                load.early_drops += u64::from(is_early) * packet.frames;
             });
             self.discard(
                 if is_early {
@@ -299,19 +299,19 @@ impl<T: SchedulablePacket> SharedLinks<T> {
                 } else {
                     DropReason::FullQueue
                 },
-                travel,
+                packet,
             );
         }
     }
 
-    fn discard(&mut self, loss: DropReason, travel: PacketInTransit<T>) {
-        self.leave(&travel);
-        self.dropped.push((loss, travel));
+    fn discard(&mut self, reason: DropReason, packet: PacketInTransit<T>) {
+        self.leave(&packet);
+        self.dropped.push((reason, packet));
     }
 
-    fn leave(&mut self, travel: &PacketInTransit<T>) {
+    fn leave(&mut self, packet: &PacketInTransit<T>) {
         self.len -= 1;
-        self.hurried -= usize::from(travel.is_hurried);
+        self.hurried -= usize::from(packet.is_hurried);
     }
 
     /// Returns the time at which a packet is due, or by which the links must advance. That is well
@@ -320,7 +320,7 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         let shortest = if self.hurried > 0 {
             Delay::ZERO
         } else {
-            Delay::from_nanos(self.shortest.as_nanos() / 2)
+            Delay::from_nanos(self.shortest_delay.as_nanos() / 2)
         };
         let queued = self.next_step().map(|time| time.after(shortest));
         let delivery = self.deliveries.peek().map(|timed| timed.time);
@@ -336,9 +336,9 @@ impl<T: SchedulablePacket> SharedLinks<T> {
         if self.deliveries.peek()?.time > now {
             return None;
         }
-        let ScheduledPacket { time, travel, .. } = self.deliveries.pop()?;
-        self.leave(&travel);
-        Some((time, travel))
+        let ScheduledPacket { time, packet, .. } = self.deliveries.pop()?;
+        self.leave(&packet);
+        Some((time, packet))
     }
 
     /// Returns what each direction has carried up to `now`.

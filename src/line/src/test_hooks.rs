@@ -24,9 +24,9 @@ pub fn impairment_of(
 /// on the wire is plausible, and corruption changes only one byte and the checksum.
 pub fn frame(bytes: &[u8]) -> Result<(), String> {
     let frame = bytes.get(OFFLOAD_HEADER..).unwrap_or_default();
-    for medium in [LinkLayer::Ethernet, LinkLayer::Bare] {
-        let _ = frame_parser::flow(frame, medium);
-        let _ = segmentation::split(bytes, medium);
+    for link_layer in [LinkLayer::Ethernet, LinkLayer::Bare] {
+        let _ = frame_parser::flow(frame, link_layer);
+        let _ = segmentation::split(bytes, link_layer);
     }
     let on_wire = length(bytes);
     if on_wire < frame.len() || on_wire > frame.len().saturating_mul(frame.len() + 1) {
@@ -35,11 +35,11 @@ pub fn frame(bytes: &[u8]) -> Result<(), String> {
             frame.len()
         ));
     }
-    let damage = Corruption {
+    let corruption = Corruption {
         byte: u32::try_from(frame.len() / 2).unwrap_or(0),
         bit: 3,
     };
-    let Some(found) = damaged(bytes.to_vec(), damage) else {
+    let Some(found) = damaged(bytes.to_vec(), corruption) else {
         return Ok(());
     };
     if found.len() != bytes.len() {

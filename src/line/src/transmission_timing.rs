@@ -33,7 +33,7 @@ pub(crate) struct Transmitter {
     /// The last rate above 0, or 0 if there was none.
     working_rate: Rate,
     trace: Option<DeliveryCursor>,
-    medium: LinkLayer,
+    link_layer: LinkLayer,
 }
 
 /// Position of the next delivery opportunity in a trace that is not yet used up.
@@ -63,12 +63,12 @@ impl DeliveryCursor {
 }
 
 impl Transmitter {
-    pub(crate) fn new(rate: Rate, medium: LinkLayer) -> Self {
+    pub(crate) fn new(rate: Rate, link_layer: LinkLayer) -> Self {
         Self {
             rate,
             working_rate: rate,
             trace: None,
-            medium,
+            link_layer,
         }
     }
 
@@ -105,7 +105,7 @@ impl Transmitter {
         let end = match &mut self.trace {
             Some(cursor) => {
                 let length = usize::try_from(work / NS_PER_SECOND).unwrap_or(0);
-                let bytes = length.saturating_sub(self.medium.header_length()) + TUN_HEADER;
+                let bytes = length.saturating_sub(self.link_layer.header_length()) + TUN_HEADER;
                 Some(cursor.deliver(arrival, bytes).max(start))
             }
             None => time_for(work, self.rate).map(|time| start.plus(time)),

@@ -57,7 +57,7 @@ pub(crate) struct IterationSummary {
     /// True if the capture queue held several packets, none of which has to leave immediately.
     pub(crate) flowing: bool,
     pub(crate) more: bool,
-    pub(crate) emission: SendProgress,
+    pub(crate) progress: SendProgress,
     pub(crate) next_due: Option<MonotonicTime>,
 }
 
@@ -82,38 +82,40 @@ impl WaitPlan {
     }
 }
 
-/// Returns when to wake up after the loop iteration `round`, given that packets may wait in the
+/// Returns when to wake up after the loop iteration `iteration`, given that packets may wait in the
 /// capture queue for up to `quantum`.
-pub(crate) fn wait(round: IterationSummary, quantum: Option<Span>) -> WaitPlan {
-    let at_once = Some(round.now);
+pub(crate) fn wait(iteration: IterationSummary, quantum: Option<Span>) -> WaitPlan {
+    let at_once = Some(iteration.now);
     let next_poll = quantum
-        .filter(|_| round.flowing)
-        .map(|quantum| round.emptied.plus(quantum));
-    match round.emission {
-        SendProgress::Blocked => WaitPlan::immediate(round.now, at_once),
+        .filter(|_| iteration.flowing)
+        .map(|quantum| iteration.emptied.plus(quantum));
+    match iteration.progress {
+        SendProgress::Blocked => WaitPlan::immediate(iteration.now, at_once),
         SendProgress::Unfinished
-            if round
+            if iteration
                 .next_due
-                .is_some_and(|due| round.now.since(due) > OVERLOADED) =>
+                .is_some_and(|due| iteration.now.since(due) > OVERLOADED) =>
         {
-            WaitPlan::immediate(round.now, Some(MonotonicTime::END))
+            WaitPlan::immediate(iteration.now, Some(MonotonicTime::END))
         }
-        _ if round.more => WaitPlan::immediate(round.now, at_once),
-        SendProgress::Unfinished => WaitPlan::immediate(round.now, next_poll.or(at_once)),
+        _ if iteration.more => WaitPlan::immediate(iteration.now, at_once),
+        SendProgress::Unfinished => WaitPlan::immediate(iteration.now, next_poll.or(at_once)),
         SendProgress::Idle | SendProgress::Finished => {
-            let grain = if round.emission == SendProgress::Finished {
+            let grain = if iteration.progress == SendProgress::Finished {
                 GRAIN
             } else {
                 Span::ZERO
             };
-            let due = round.next_due.map(|due| due.max(round.now.plus(grain)));
+            let due = iteration
+                .next_due
+                .map(|due| due.max(iteration.now.plus(grain)));
             let until = match (due, next_poll) {
                 (Some(due), Some(empty_at)) => Some(due.min(empty_at)),
                 (due, empty_at) => due.or(empty_at),
             };
             WaitPlan {
                 until,
-                exact: until.is_some() && until == round.next_due,
+                exact: until.is_some() && until == iteration.next_due,
                 empty_at: next_poll,
             }
         }
@@ -194,21 +196,21 @@ mod tests {
 
     /// Returns a loop iteration at 1,000 µs, 100 µs after the capture queue was drained. A packet
     /// is due at `next_due` unless that is 0.
-    fn idle(emission: SendProgress, next_due: u64) -> IterationSummary {
+    fn idle(progress: SendProgress, next_due: u64) -> IterationSummary {
         IterationSummary {
             now: at(1_000),
             emptied: at(900),
             flowing: false,
             more: false,
-            emission,
+            progress,
             next_due: (next_due > 0).then(|| at(next_due)),
         }
     }
 
-    fn flow(emission: SendProgress, next_due: u64) -> IterationSummary {
+    fn flow(progress: SendProgress, next_due: u64) -> IterationSummary {
         IterationSummary {
             flowing: true,
-            ..idle(emission, next_due)
+            ..idle(progress, next_due)
         }
     }
 
@@ -216,12 +218,12 @@ mod tests {
 
     /// Returns the wake-up time in µs, whether a packet is due then, and the time to poll; 0 means
     /// never.
-    fn woken(round: IterationSummary, quantum: Option<Span>) -> (u64, bool, u64) {
+    fn woken(iteration: IterationSummary, quantum: Option<Span>) -> (u64, bool, u64) {
         let WaitPlan {
             until,
             exact,
             empty_at,
-        } = wait(round, quantum);
+        } = wait(iteration, quantum);
         let [until, empty_at] =
             [until, empty_at].map(|at| at.map_or(0, |at| at.as_nanos() / 1_000));
         (until, exact, empty_at)
@@ -259,21 +261,27 @@ mod tests {
 
     #[test]
     fn latency_estimate_converges_to_third_quartile() {
-        let mut lead = WakeupLatency::new();
+        let mut wakeup_latency = WakeupLatency::new();
         // Wake-up latencies are spread evenly over 0..40 µs, in a repeating order.
         for at in 0..20_000u64 {
-            lead.learn(Span::from_nanos(at * 7_919 % 40_000));
+            wakeup_latency.learn(Span::from_nanos(at * 7_919 % 40_000));
         }
-        assert!((25_000..35_000).contains(&lead.0.as_nanos()), "{lead:?}");
-        let lead_ns = lead.0.as_nanos();
-        let found = lead.before(at(1_000), at(0)).as_nanos();
+        assert!(
+            (25_000..35_000).contains(&wakeup_latency.0.as_nanos()),
+            "{wakeup_latency:?}"
+        );
+        let lead_ns = wakeup_latency.0.as_nanos();
+        let found = wakeup_latency.before(at(1_000), at(0)).as_nanos();
         assert_eq!(found, 1_000_000 - lead_ns);
-        assert_eq!(lead.before(at(1_000), at(900)), at(1_000));
-        (0..1_000).for_each(|_| lead.learn(WakeupLatency::MAX));
-        assert!((249_000..=250_000).contains(&lead.0.as_nanos()), "{lead:?}");
+        assert_eq!(wakeup_latency.before(at(1_000), at(900)), at(1_000));
+        (0..1_000).for_each(|_| wakeup_latency.learn(WakeupLatency::MAX));
+        assert!(
+            (249_000..=250_000).contains(&wakeup_latency.0.as_nanos()),
+            "{wakeup_latency:?}"
+        );
         // The thread sleeps for most of a wait.
-        assert_eq!(lead.before(at(1_600), at(0)), at(1_500));
-        (0..1_000).for_each(|_| lead.learn(Span::from_millis(5)));
-        assert_eq!(lead.0, Span::ZERO);
+        assert_eq!(wakeup_latency.before(at(1_600), at(0)), at(1_500));
+        (0..1_000).for_each(|_| wakeup_latency.learn(Span::from_millis(5)));
+        assert_eq!(wakeup_latency.0, Span::ZERO);
     }
 }

@@ -47,7 +47,7 @@ pub struct Config {
     pub seed: u64,
     pub(crate) limits: DomainLimits,
     pub(crate) key: Option<HmacKey>,
-    pub(crate) observe: Option<TrafficObservationConfig>,
+    pub(crate) observation: Option<TrafficObservationConfig>,
     pub(crate) execute: Option<ExecuteConfig>,
 }
 
@@ -147,8 +147,8 @@ impl ConfigDocument {
             .map(|at| (at.spot, at.value.0))
             .into_iter()
             .chain(longest.map(|at| (at.spot, Span::from(at.value.0))));
-        if let Some((spot, time)) = times.find(|(_, time)| *time < Span::from_millis(1)) {
-            return Err((spot, format!("{time} is too short; the minimum is 1ms")));
+        if let Some((location, time)) = times.find(|(_, time)| *time < Span::from_millis(1)) {
+            return Err((location, format!("{time} is too short; the minimum is 1ms")));
         }
         match &self.rules.proposal_scale {
             Some(Located { value, spot }) if !SCALES.contains(value) => {
@@ -184,10 +184,10 @@ impl ConfigDocument {
         {
             None | Some(("each", _)) => Ok(LeaderRotation::AfterEach),
             Some(("idle", _)) => Ok(LeaderRotation::WhenIdle),
-            Some((other, spot)) => {
+            Some((other, location)) => {
                 let other = excerpt(other);
                 let message = format!("unknown rotation `{other}`; expected `each` or `idle`");
-                Err((spot, message))
+                Err((location, message))
             }
         }
     }
@@ -230,10 +230,11 @@ impl Config {
         bytes: &[u8],
         read: &dyn Fn(&Path) -> anyhow::Result<Vec<u8>>,
     ) -> anyhow::Result<Self> {
-        let with_file =
-            |(spot, message): (YamlLocation, String)| anyhow::anyhow!("{file}{spot}: {message}");
+        let with_file = |(location, message): (YamlLocation, String)| {
+            anyhow::anyhow!("{file}{location}: {message}")
+        };
         let document: ConfigDocument =
-            yaml::parse(bytes).map_err(|complaint| with_file((complaint.spot, complaint.words)))?;
+            yaml::parse(bytes).map_err(|error| with_file((error.spot, error.words)))?;
         let version = &document.api_version;
         if version.value != VERSION {
             let other = excerpt(&version.value);
@@ -282,7 +283,7 @@ impl Config {
         Ok(Self {
             limits,
             key,
-            observe: section(file, document.observe.as_ref(), |observe| {
+            observation: section(file, document.observe.as_ref(), |observe| {
                 observe.clone().resolve(folder)
             })?,
             execute: section(file, document.execute.as_ref(), |execute| {

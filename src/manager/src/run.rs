@@ -39,17 +39,17 @@ const MAX_LISTED_MIGRATIONS: usize = 20;
 
 /// A manager with its socket and its state file.
 ///
-/// A record is confirmed to `manager` only after it has been appended to `disk`. If that fails, it
-/// stays at the front of `records` and is retried. The loop keeps running meanwhile, but Raft holds
-/// back the packets that depend on the record.
+/// A record is confirmed to `manager` only after it has been appended to `state_file`. If that
+/// fails, it stays at the front of `unpersisted` and is retried. The loop keeps running meanwhile,
+/// but Raft holds back the packets that depend on the record.
 struct Daemon<'a> {
     config: &'a Config,
     domains: &'a DomainModel,
     manager: DomainManager,
     socket: UdpSocket,
-    disk: StateFile,
+    state_file: StateFile,
     /// Records that are not persisted yet.
-    records: VecDeque<(u64, StateRecord)>,
+    unpersisted: VecDeque<(u64, StateRecord)>,
     write_error_logged: bool,
     worker: Option<MigrationWorker>,
     observations: Option<Receiver<anyhow::Result<TrafficObservation>>>,
@@ -88,7 +88,7 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
         view: config.view.as_deref(),
     };
     let OpenedStateFile {
-        disk,
+        state_file,
         records: kept,
         read,
         renamed,
@@ -113,13 +113,13 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
         manager.execute(execute.timeout(), now()?, u64::try_from(life / 1_000)?);
         worker = Some(MigrationWorker::start(execute, &config.state)?);
     }
-    let observations = config.observe.clone().map(|observe| {
+    let observations = config.observation.clone().map(|observe| {
         manager.propose_nothing();
         let zone = config.execute.as_ref().and_then(ExecuteConfig::zone);
         observe.start(domains.clone(), zone.map(str::to_owned))
     });
-    let greeting = formats::line(formats::MANAGER, json!({ "listening": own.to_string() }));
-    writeln!(out, "{}", terminal::json(&greeting))?;
+    let handshake = formats::line(formats::MANAGER, json!({ "listening": own.to_string() }));
+    writeln!(out, "{}", terminal::json(&handshake))?;
     out.flush()?;
     let mut file;
     let log: &mut dyn Write = match &config.log {
@@ -135,8 +135,8 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
         domains,
         manager,
         socket,
-        disk,
-        records: VecDeque::new(),
+        state_file,
+        unpersisted: VecDeque::new(),
         write_error_logged: false,
         worker,
         observations,
@@ -158,7 +158,12 @@ fn describe_upgrade(state: &Path, renamed: &[NamedMigration]) -> String {
     let shown: Vec<String> = renamed
         .iter()
         .take(MAX_LISTED_MIGRATIONS)
-        .map(|moved| format!("{} from {} to {}", moved.service, moved.from, moved.to))
+        .map(|migration| {
+            format!(
+                "{} from {} to {}",
+                migration.service, migration.from, migration.to
+            )
+        })
         .collect();
     let more = match renamed.len().saturating_sub(MAX_LISTED_MIGRATIONS) {
         0 => String::new(),
@@ -177,7 +182,7 @@ impl Daemon<'_> {
         let mut buffer = [0; MAX_PACKET_BYTES + TAG_BYTES + 1];
         loop {
             let wait = self.manager.wake_at().since(now()?).as_duration();
-            let wait = if self.records.is_empty() {
+            let wait = if self.unpersisted.is_empty() {
                 wait
             } else {
                 wait.min(WRITE_RETRY_INTERVAL)
@@ -341,7 +346,7 @@ impl Daemon<'_> {
         for output in outputs {
             match output {
                 ManagerOutput::Send(to, bytes) => self.send(to, bytes),
-                ManagerOutput::Keep(number, record) => self.records.push_back((number, record)),
+                ManagerOutput::Keep(number, record) => self.unpersisted.push_back((number, record)),
                 ManagerOutput::Event(event) => {
                     self.log(at, NamedEvent::new(self.domains, event))?;
                     has_changed = true;
@@ -358,11 +363,11 @@ impl Daemon<'_> {
         Ok(())
     }
 
-    fn log(&mut self, at: Moment, happened: NamedEvent) -> anyhow::Result<()> {
+    fn log(&mut self, at: Moment, events: NamedEvent) -> anyhow::Result<()> {
         let entry = EventRecord {
             at_ns: at.as_nanos(),
             manager: self.domains.names[self.config.settings.own].clone(),
-            happened,
+            happened: events,
         };
         self.write_line(&serde_json::to_string(&entry)?)
     }
@@ -374,9 +379,9 @@ impl Daemon<'_> {
 
     /// Persists the queued records in order. Packets that depend on them are sent afterwards.
     fn persist(&mut self) -> anyhow::Result<()> {
-        while let Some((number, record)) = self.records.pop_front() {
-            if let Err(error) = self.disk.append(&record) {
-                self.records.push_front((number, record));
+        while let Some((number, record)) = self.unpersisted.pop_front() {
+            if let Err(error) = self.state_file.append(&record) {
+                self.unpersisted.push_front((number, record));
                 if !self.write_error_logged {
                     let path = self.config.state.display();
                     let _ = writeln!(

@@ -89,7 +89,7 @@ pub fn collect(reports: &[Option<ProbeReport>], probes: u32) -> CollectedSamples
 fn merge(
     reports: &[Option<ProbeReport>],
     probes: u32,
-    slack: ClockErrorFn<'_>,
+    clock_error: ClockErrorFn<'_>,
 ) -> CollectedSamples {
     let nodes = reports.len();
     let mut collected = CollectedSamples::default();
@@ -110,7 +110,7 @@ fn merge(
             slots.take_sent(report, &mut collected);
         }
         slots.take_arrivals(&std::mem::take(&mut arrivals[from]), &mut collected);
-        slots.finish(slack, &listeners, &mut collected);
+        slots.finish(clock_error, &listeners, &mut collected);
     }
     collected
 }
@@ -229,7 +229,7 @@ impl ProbeTable {
 
     fn finish(
         self,
-        slack: ClockErrorFn<'_>,
+        clock_error: ClockErrorFn<'_>,
         listeners: &[ListenerStatus],
         collected: &mut CollectedSamples,
     ) {
@@ -275,7 +275,7 @@ impl ProbeTable {
                     elapsed
                 };
                 let one_way =
-                    since_sent(entry.arrived, slack(self.from, to)).map(Delay::from_nanos);
+                    since_sent(entry.arrived, clock_error(self.from, to)).map(Delay::from_nanos);
                 let rtt = since_sent(entry.answered, 0).map(Rtt::from_nanos);
                 let sent_ns = entry.sent.unwrap_or_default();
                 collected.samples.push(ProbeSample {

@@ -71,7 +71,7 @@ pub fn compare_expected(
         by_path[sample.from * n + sample.to].push(sample);
     }
     let tests = TESTS_PER_PATH * (n * n.saturating_sub(1)).max(1) as f64;
-    let allowance = DelayErrorBudget {
+    let error_budget = DelayErrorBudget {
         tolerance,
         chance: CHANCE / tests,
     };
@@ -84,7 +84,7 @@ pub fn compare_expected(
                 (from, to),
                 &expected,
                 &by_path[from * n + to],
-                allowance,
+                error_budget,
             )
         })
         .collect();
@@ -128,14 +128,14 @@ fn judge(
     (from, to): (NodeIndex, NodeIndex),
     expected: &dyn Fn(NodeIndex, NodeIndex) -> PathExpectation,
     samples: &[&ProbeSample],
-    allowance: DelayErrorBudget,
+    error_budget: DelayErrorBudget,
 ) -> PathResult {
     let one_way = ascending(samples.iter().filter_map(|sample| sample.one_way));
     let rtt = ascending(samples.iter().filter_map(|sample| sample.rtt));
     let basis = clocks.basis();
     let there = expected(from, to);
     let (expected, arrived) = judged_by(basis, &there, || expected(to, from), &one_way, &rtt);
-    let judged = expected.judge(&arrived, samples.len(), allowance);
+    let result = expected.judge(&arrived, samples.len(), error_budget);
     let lost = samples
         .iter()
         .filter(|sample| sample.one_way.is_none() && sample.rtt.is_none())
@@ -145,7 +145,7 @@ fn judge(
     } else if expected.is_cut() && !arrived.is_empty() {
         (Some(VerdictReason::NotHeld), None)
     } else if expected.enough(arrived.len(), samples.len()) {
-        cause_of(judged)
+        cause_of(result)
     } else if basis == ComparisonBasis::OneWay && there.enough(samples.len() - lost, samples.len())
     {
         (Some(VerdictReason::ArrivalsUnrecorded), None)
@@ -155,8 +155,8 @@ fn judge(
     let intended = matrix.delay(from, to);
     let intended_rtt = matrix.round_trip(from, to);
     let (intended_median, intended_rtt_median) = match basis {
-        ComparisonBasis::OneWay => (judged.expected, intended_rtt),
-        ComparisonBasis::RoundTrip => (intended, Rtt::from_nanos(judged.expected.as_nanos())),
+        ComparisonBasis::OneWay => (result.expected, intended_rtt),
+        ComparisonBasis::RoundTrip => (intended, Rtt::from_nanos(result.expected.as_nanos())),
     };
     PathResult {
         from,
@@ -171,8 +171,8 @@ fn judge(
         rtt: summary(&rtt),
         sent: count(samples.len()),
         lost: count(lost),
-        chance: judged.chance,
-        error: judged.error,
+        chance: result.chance,
+        error: result.error,
         verdict: cause.map_or(Verdict::Pass, VerdictReason::verdict),
         cause,
         probes_needed,
@@ -180,8 +180,8 @@ fn judge(
 }
 
 /// Returns why a path does not pass and, if it has too few probes, how many it needs.
-fn cause_of(judged: DelayCheckResult) -> (Option<VerdictReason>, Option<u64>) {
-    match judged.finding {
+fn cause_of(result: DelayCheckResult) -> (Option<VerdictReason>, Option<u64>) {
+    match result.finding {
         DelayFinding::Right => (None, None),
         DelayFinding::Outside => (Some(VerdictReason::Delay), None),
         DelayFinding::NotHeld => (Some(VerdictReason::NotHeld), None),

@@ -140,7 +140,7 @@ impl PathExpectation {
         &self,
         arrived: &[Delay],
         sent: usize,
-        allowance: DelayErrorBudget,
+        error_budget: DelayErrorBudget,
     ) -> DelayCheckResult {
         let held_from = self.delays.held_from();
         let goes_ahead = self.ahead.most > 0.0;
@@ -155,17 +155,17 @@ impl PathExpectation {
             &self.delays,
             goes_ahead.then_some(held_from),
             judged.len(),
-            allowance.chance,
+            error_budget.chance,
         );
         let error = percentile(judged, 50).map(|measured| measured.deviation(median.value));
         let finding = self
-            .presence(arrived.len(), short, sent, allowance.chance)
-            .unwrap_or_else(|| median.finding(error, allowance.tolerance));
+            .presence(arrived.len(), short, sent, error_budget.chance)
+            .unwrap_or_else(|| median.finding(error, error_budget.tolerance));
         // If both checks fail, the median is the more informative finding.
         let finding = match finding {
             DelayFinding::NotHeld
                 if !goes_ahead
-                    && median.finding(error, allowance.tolerance) == DelayFinding::Outside =>
+                    && median.finding(error, error_budget.tolerance) == DelayFinding::Outside =>
             {
                 DelayFinding::Outside
             }

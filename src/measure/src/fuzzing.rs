@@ -45,7 +45,7 @@ pub fn books(bytes: &[u8]) -> Result<(), String> {
     let nodes = 2 + usize::from(nodes % 3);
     let probes = 1 + u32::from(probes % 3);
     let me = usize::from(*me) % nodes;
-    let mut ledger = ProbeLog::new(me, nodes, probes);
+    let mut log = ProbeLog::new(me, nodes, probes);
     let mut model = ReferenceProbeLog::default();
     for (event, time) in events.as_chunks::<6>().0.iter().zip(1u64..) {
         let [kind, run, from, to, seq, counted] = *event;
@@ -65,14 +65,14 @@ pub fn books(bytes: &[u8]) -> Result<(), String> {
             1 => SocketEvent::Arrived(EchoKind::Reply, probe, time),
             2 => SocketEvent::Stamped(probe, time),
             _ => {
-                model.sending(&mut ledger, (me, nodes, probes), probe, time);
+                model.sending(&mut log, (me, nodes, probes), probe, time);
                 continue;
             }
         };
-        record(&mut ledger, RUN, u32::try_from(me).unwrap_or(0), event);
+        record(&mut log, RUN, u32::try_from(me).unwrap_or(0), event);
         model.take((me, nodes, probes), event);
     }
-    model.compare(ledger)
+    model.compare(log)
 }
 
 /// User-space send time, kernel send timestamp, and reply time.
@@ -89,7 +89,7 @@ struct ReferenceProbeLog {
 impl ReferenceProbeLog {
     fn sending(
         &mut self,
-        ledger: &mut ProbeLog,
+        log: &mut ProbeLog,
         (me, nodes, probes): (usize, usize, u32),
         probe: ProbeId,
         at: u64,
@@ -100,7 +100,7 @@ impl ReferenceProbeLog {
         // A schedule contains each probe only once.
         if to < nodes && to != me && seq < probes && !self.sent.contains_key(&(to, seq)) {
             self.sent.insert((to, seq), (at, None, None));
-            ledger.sending(to, seq, at, at);
+            log.sending(to, seq, at, at);
         }
     }
 
@@ -146,8 +146,8 @@ impl ReferenceProbeLog {
         }
     }
 
-    fn compare(self, ledger: ProbeLog) -> Result<(), String> {
-        let report = ledger.into_report(9, 0);
+    fn compare(self, log: ProbeLog) -> Result<(), String> {
+        let report = log.into_report(9, 0);
         let sent: Vec<SentProbe> = self
             .sent
             .into_iter()

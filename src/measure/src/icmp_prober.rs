@@ -49,7 +49,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct IcmpProber {
     stop: StopSignal,
-    access: SocketKind,
+    socket_kind: SocketKind,
     may_batch: bool,
 }
 
@@ -59,7 +59,7 @@ impl IcmpProber {
     pub const fn new(stop: StopSignal) -> Self {
         Self {
             stop,
-            access: SocketKind::Raw,
+            socket_kind: SocketKind::Raw,
             may_batch: false,
         }
     }
@@ -69,7 +69,7 @@ impl IcmpProber {
     pub const fn round_trips_only(stop: StopSignal) -> Self {
         Self {
             stop,
-            access: SocketKind::Ping,
+            socket_kind: SocketKind::Ping,
             may_batch: false,
         }
     }
@@ -92,7 +92,7 @@ impl IcmpProber {
 impl Prober for IcmpProber {
     fn run(&mut self, order: &ProbeRequest) -> Result<ProbeReport, ProbeError> {
         let duration = checked_duration(order)?;
-        let mut run = ProbeRun::prepare(order, self.access, &self.stop)?;
+        let mut run = ProbeRun::prepare(order, self.socket_kind, &self.stop)?;
         run.is_batched = self.may_batch
             && order.addresses.len() > MANY_NODES
             && order.pattern == ProbePattern::Rounds;
@@ -129,8 +129,8 @@ fn common_start(order: &ProbeRequest) -> Result<Instant, ProbeError> {
     }
 }
 
-/// Validates `order` and returns the measurement's duration, from the shared start time to the end
-/// of the grace period.
+/// Validates `request` and returns the measurement's duration, from the shared start time to the
+/// end of the grace period.
 fn checked_duration(order: &ProbeRequest) -> Result<Duration, ProbeError> {
     let me = order.me;
     let nodes = order.addresses.len();
@@ -174,7 +174,10 @@ impl Drop for TimerSlackGuard {
 }
 
 /// Opens a socket for each address family in use.
-fn open_sockets(addresses: &[IpAddr], access: SocketKind) -> Result<Vec<IcmpSocket>, ProbeError> {
+fn open_sockets(
+    addresses: &[IpAddr],
+    socket_kind: SocketKind,
+) -> Result<Vec<IcmpSocket>, ProbeError> {
     [IpFamily::V4, IpFamily::V6]
         .into_iter()
         .filter(|family| {
@@ -182,7 +185,7 @@ fn open_sockets(addresses: &[IpAddr], access: SocketKind) -> Result<Vec<IcmpSock
                 .iter()
                 .any(|ip| IpFamily::from_address(*ip) == *family)
         })
-        .map(|family| IcmpSocket::open(family, access))
+        .map(|family| IcmpSocket::open(family, socket_kind))
         .collect()
 }
 
@@ -206,8 +209,10 @@ impl ProbeBurst {
         }
     }
 
-    fn takes(&self, slot: ScheduledProbe, due: Instant, now: Instant) -> bool {
-        due <= now && (1..MAX_BURST).contains(&self.peers.len()) && !self.peers.contains(&slot.peer)
+    fn takes(&self, probe: ScheduledProbe, due: Instant, now: Instant) -> bool {
+        due <= now
+            && (1..MAX_BURST).contains(&self.peers.len())
+            && !self.peers.contains(&probe.peer)
     }
 
     /// Returns `true` if the burst has begun, and has no probe to `peer`.
@@ -225,12 +230,12 @@ impl ProbeBurst {
 /// One node's part of a measurement: it sends all probes on schedule, waits for the outstanding
 /// packets, and becomes a report.
 ///
-/// Pacing uses the monotonic clock, whereas `ledger` holds real times, which other nodes can
+/// Pacing uses the monotonic clock, whereas `log` holds real times, which other nodes can
 /// compare with theirs.
 struct ProbeRun<'a> {
-    order: &'a ProbeRequest,
+    request: &'a ProbeRequest,
     sockets: Vec<IcmpSocket>,
-    ledger: ProbeLog,
+    log: ProbeLog,
     stop: &'a StopSignal,
     phase: MeasurementPhase,
     /// The start time that all nodes share, on this node's monotonic clock.
@@ -241,27 +246,27 @@ struct ProbeRun<'a> {
 
 impl<'a> ProbeRun<'a> {
     fn prepare(
-        order: &'a ProbeRequest,
-        access: SocketKind,
+        request: &'a ProbeRequest,
+        socket_kind: SocketKind,
         stop: &'a StopSignal,
     ) -> Result<Self, ProbeError> {
-        let sockets = open_sockets(&order.addresses, access)?;
-        let mut ledger = ProbeLog::new(order.me, order.addresses.len(), order.probes);
-        if access == SocketKind::Ping {
-            ledger.expect_answers_only();
+        let sockets = open_sockets(&request.addresses, socket_kind)?;
+        let mut log = ProbeLog::new(request.me, request.addresses.len(), request.probes);
+        if socket_kind == SocketKind::Ping {
+            log.expect_answers_only();
         }
-        for (peer, address) in order.addresses.iter().enumerate() {
+        for (peer, address) in request.addresses.iter().enumerate() {
             if address.is_unspecified() {
-                ledger.leave_out(peer);
+                log.leave_out(peer);
             }
         }
         Ok(Self {
-            order,
+            request,
             sockets,
-            ledger,
+            log,
             stop,
             phase: MeasurementPhase::Planned,
-            start: common_start(order)?,
+            start: common_start(request)?,
             is_batched: false,
         })
     }
@@ -271,28 +276,28 @@ impl<'a> ProbeRun<'a> {
     fn send_all(&mut self, deadline: Instant) -> Result<(), ProbeError> {
         let mut burst = ProbeBurst::default();
         // The nodes begin their batches in different rounds, and in others in the next run.
-        let phase = self.order.me + self.order.run.count_ones() as usize;
-        for (round, slot) in (phase..).zip(self.order.plan().slots_of(self.order.me)) {
-            if self.order.addresses[slot.peer].is_unspecified() {
+        let phase = self.request.me + self.request.run.count_ones() as usize;
+        for (round, probe) in (phase..).zip(self.request.plan().slots_of(self.request.me)) {
+            if self.request.addresses[probe.peer].is_unspecified() {
                 continue;
             }
             let now = Instant::now();
             if now >= deadline {
                 break;
             }
-            let due = self.start + slot.at.as_duration();
-            if now > due + MAX_SEND_LAG && self.order.addresses.len() > MANY_NODES {
+            let due = self.start + probe.at.as_duration();
+            if now > due + MAX_SEND_LAG && self.request.addresses.len() > MANY_NODES {
                 thread_priority::give_way();
             }
-            let is_in_batch = self.is_batched && round % BATCH != 0 && burst.lacks(slot.peer);
-            if !is_in_batch && !burst.takes(slot, due, now) {
+            let is_in_batch = self.is_batched && round % BATCH != 0 && burst.lacks(probe.peer);
+            if !is_in_batch && !burst.takes(probe, due, now) {
                 self.drain();
-                let next_start = burst.next_start(slot.at).unwrap_or(due);
+                let next_start = burst.next_start(probe.at).unwrap_or(due);
                 self.wait_for_turn(next_start.max(due))?;
-                burst = ProbeBurst::new(slot.at, Instant::now());
+                burst = ProbeBurst::new(probe.at, Instant::now());
             }
-            burst.peers.push(slot.peer);
-            self.send_slot(slot);
+            burst.peers.push(probe.peer);
+            self.send_slot(probe);
         }
         Ok(())
     }
@@ -321,18 +326,17 @@ impl<'a> ProbeRun<'a> {
     /// Waits for the last replies and for late peers. Peers that may be missing probes from this
     /// node are notified that it has finished.
     fn receive_rest(&mut self, deadline: Instant) -> Result<(), ProbeError> {
-        if self.order.is_spot_check() {
-            let end = self.start + self.order.plan().duration().as_duration();
+        if self.request.is_spot_check() {
+            let end = self.start + self.request.plan().duration().as_duration();
             return self.wait_until(end, |_| false);
         }
-        let grace = self.order.grace.as_duration();
+        let grace = self.request.grace.as_duration();
         self.wait_until((Instant::now() + grace).min(deadline), ProbeLog::complete)?;
         let silent_until = Instant::now() + grace;
         let mut messages = 0;
         let mut last_arrival = Instant::now();
-        while !self.ledger.complete() && Instant::now() < deadline.min(last_arrival + IDLE_TIMEOUT)
-        {
-            let mut unnotified = self.ledger.unnotified();
+        while !self.log.complete() && Instant::now() < deadline.min(last_arrival + IDLE_TIMEOUT) {
+            let mut unnotified = self.log.unnotified();
             if messages >= MAX_FINISH_MESSAGES {
                 unnotified.clear();
             }
@@ -341,17 +345,17 @@ impl<'a> ProbeRun<'a> {
                 // Errors are ignored: the message is repeated until it is answered.
                 let _ = self.send(*peer, ProbeSequenceNumber::Finished);
             }
-            if unnotified.is_empty() && !self.ledger.awaits(Instant::now() < silent_until) {
+            if unnotified.is_empty() && !self.log.awaits(Instant::now() < silent_until) {
                 // Jitter may have let the last probe overtake earlier ones.
                 let until = Instant::now() + grace / 2;
                 return self.wait_until(until.min(deadline), ProbeLog::complete);
             }
-            let arrived = self.ledger.arrivals();
+            let arrived = self.log.arrivals();
             self.wait_until(
                 (Instant::now() + FINISH_INTERVAL).min(deadline),
                 ProbeLog::complete,
             )?;
-            if self.ledger.arrivals() > arrived {
+            if self.log.arrivals() > arrived {
                 last_arrival = Instant::now();
             }
         }
@@ -361,42 +365,42 @@ impl<'a> ProbeRun<'a> {
     /// Waits for probes in flight after an early stop, so that they do not count as lost.
     fn receive_in_flight(&mut self) -> Result<(), ProbeError> {
         self.phase = MeasurementPhase::Finishing;
-        let until = Instant::now() + one_way(self.order.grace).as_duration();
+        let until = Instant::now() + one_way(self.request.grace).as_duration();
         self.wait_until(until, ProbeLog::complete)
     }
 
     fn into_report(mut self) -> ProbeReport {
         self.drain_all();
-        let heard_until_ns = realtime_ns().saturating_sub(one_way(self.order.grace).as_nanos());
+        let heard_until_ns = realtime_ns().saturating_sub(one_way(self.request.grace).as_nanos());
         let unread = self.sockets.iter().map(IcmpSocket::unread).sum();
-        self.ledger.into_report(heard_until_ns, unread)
+        self.log.into_report(heard_until_ns, unread)
     }
 
-    fn send_slot(&mut self, slot: ScheduledProbe) {
-        let ProbeSequenceNumber::Probe(seq) = slot.seq else {
+    fn send_slot(&mut self, probe: ScheduledProbe) {
+        let ProbeSequenceNumber::Probe(seq) = probe.seq else {
             // A failed warm-up probe does not matter.
-            let _ = self.send(slot.peer, slot.seq);
+            let _ = self.send(probe.peer, probe.seq);
             return;
         };
         let intended_ns = self
-            .order
+            .request
             .start_realtime_ns
-            .saturating_add(slot.at.as_nanos());
-        self.ledger
-            .sending(slot.peer, seq, intended_ns, realtime_ns());
-        if let Err(error) = self.send(slot.peer, slot.seq) {
-            let address = self.order.addresses[slot.peer];
-            self.ledger
-                .refused(slot.peer, seq, || format!("{address}: {error}"));
+            .saturating_add(probe.at.as_nanos());
+        self.log
+            .sending(probe.peer, seq, intended_ns, realtime_ns());
+        if let Err(error) = self.send(probe.peer, probe.seq) {
+            let address = self.request.addresses[probe.peer];
+            self.log
+                .refused(probe.peer, seq, || format!("{address}: {error}"));
         }
     }
 
     fn send(&self, to: NodeIndex, seq: ProbeSequenceNumber) -> io::Result<()> {
-        let address = self.order.addresses[to];
+        let address = self.request.addresses[to];
         let family = IpFamily::from_address(address);
         let probe = ProbeId {
-            run: self.order.run,
-            from: wire_index(self.order.me),
+            run: self.request.run,
+            from: wire_index(self.request.me),
             to: wire_index(to),
             seq,
         };
@@ -417,7 +421,7 @@ impl<'a> ProbeRun<'a> {
             if self.stop.poll(self.phase, &self.sockets, left)? {
                 self.drain();
             }
-            if done(&self.ledger) || left.is_zero() {
+            if done(&self.log) || left.is_zero() {
                 return Ok(());
             }
         }
@@ -425,12 +429,12 @@ impl<'a> ProbeRun<'a> {
 
     /// Reads a batch of pending packets. Returns `true` if there were any.
     fn drain(&mut self) -> bool {
-        let run = self.order.run;
-        let me = wire_index(self.order.me);
-        let ledger = &mut self.ledger;
+        let run = self.request.run;
+        let me = wire_index(self.request.me);
+        let log = &mut self.log;
         let mut taken = false;
         for socket in &mut self.sockets {
-            taken |= socket.drain(|event| record(ledger, run, me, event));
+            taken |= socket.drain(|event| record(log, run, me, event));
         }
         taken
     }
@@ -444,7 +448,7 @@ impl<'a> ProbeRun<'a> {
 }
 
 /// Records an event if it belongs to this run and node.
-pub(super) fn record(ledger: &mut ProbeLog, run: u64, me: u32, event: SocketEvent) {
+pub(super) fn record(log: &mut ProbeLog, run: u64, me: u32, event: SocketEvent) {
     let (SocketEvent::Arrived(_, probe, at_ns) | SocketEvent::Stamped(probe, at_ns)) = event;
     if probe.run != run {
         return;
@@ -453,16 +457,16 @@ pub(super) fn record(ledger: &mut ProbeLog, run: u64, me: u32, event: SocketEven
     let to = probe.to as usize;
     match (event, probe.seq) {
         (SocketEvent::Stamped(..), ProbeSequenceNumber::Probe(seq)) if probe.from == me => {
-            ledger.stamped(to, seq, at_ns);
+            log.stamped(to, seq, at_ns);
         }
         (SocketEvent::Arrived(EchoKind::Reply, ..), seq) if probe.from == me => match seq {
-            ProbeSequenceNumber::Probe(seq) => ledger.answered(to, seq, at_ns),
-            ProbeSequenceNumber::Finished => ledger.notified(to),
+            ProbeSequenceNumber::Probe(seq) => log.answered(to, seq, at_ns),
+            ProbeSequenceNumber::Finished => log.notified(to),
             ProbeSequenceNumber::WarmUp(_) => {}
         },
         (SocketEvent::Arrived(EchoKind::Request, ..), seq) if probe.to == me => match seq {
-            ProbeSequenceNumber::Probe(seq) => ledger.arrived(from, seq, at_ns),
-            ProbeSequenceNumber::Finished => ledger.finished(from),
+            ProbeSequenceNumber::Probe(seq) => log.arrived(from, seq, at_ns),
+            ProbeSequenceNumber::Finished => log.finished(from),
             ProbeSequenceNumber::WarmUp(_) => {}
         },
         _ => {}

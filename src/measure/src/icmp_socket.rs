@@ -52,7 +52,7 @@ pub(super) enum SocketKind {
 pub(super) struct IcmpSocket {
     fd: OwnedFd,
     pub(super) family: IpFamily,
-    access: SocketKind,
+    socket_kind: SocketKind,
     control: Vec<u8>,
 }
 
@@ -83,13 +83,13 @@ fn socket_error(family: IpFamily, operation: &'static str) -> impl Fn(Errno) -> 
 
 impl IcmpSocket {
     /// Opens and sets up the socket in the network namespace of the calling thread.
-    pub(super) fn open(family: IpFamily, access: SocketKind) -> Result<Self, ProbeError> {
+    pub(super) fn open(family: IpFamily, socket_kind: SocketKind) -> Result<Self, ProbeError> {
         let (domain, protocol) = match family {
             IpFamily::V4 => (AddressFamily::Inet, SockProtocol::Icmp),
             IpFamily::V6 => (AddressFamily::Inet6, SockProtocol::IcmpV6),
         };
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-        let fd = match access {
+        let fd = match socket_kind {
             SocketKind::Raw => socket(domain, SockType::Raw, flags, protocol)
                 .map_err(socket_error(family, "open a raw socket"))?,
             SocketKind::Ping => {
@@ -99,7 +99,7 @@ impl IcmpSocket {
                 ))?
             }
         };
-        if access == SocketKind::Raw {
+        if socket_kind == SocketKind::Raw {
             set_filter(&fd, family).map_err(socket_error(family, "install the echo filter"))?;
         }
         enlarge_buffers(&fd);
@@ -107,7 +107,7 @@ impl IcmpSocket {
         Ok(Self {
             fd,
             family,
-            access,
+            socket_kind,
             control: cmsg_space!(Timestamps, libc::sock_extended_err, SockaddrStorage),
         })
     }
@@ -192,7 +192,7 @@ impl IcmpSocket {
                 .map(|(probe, at_ns)| SocketEvent::Stamped(probe, at_ns))
         } else {
             let at_ns = stamp.unwrap_or_else(realtime_ns);
-            let parsed = match self.access {
+            let parsed = match self.socket_kind {
                 SocketKind::Raw => parse(self.family, packet),
                 SocketKind::Ping => parse_message(self.family, packet),
             };

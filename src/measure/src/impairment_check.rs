@@ -196,8 +196,8 @@ pub struct UndersampledImpairment {
     pub probes: u64,
 }
 
-fn needed(judgement: RangeVerdict) -> Option<u64> {
-    if let RangeVerdict::NotJudged { needed } = judgement {
+fn needed(verdict: RangeVerdict) -> Option<u64> {
+    if let RangeVerdict::NotJudged { needed } = verdict {
         Some(needed)
     } else {
         None

@@ -27,9 +27,9 @@ pub(super) struct ProbeLog {
     probes: u32,
     /// Sent probes by receiver and sequence number. Filled on demand, because initialising all
     /// entries up front could make the run miss its start time.
-    own: Vec<Vec<Option<OutgoingProbe>>>,
+    outgoing: Vec<Vec<Option<OutgoingProbe>>>,
     /// Arrival counts, at the index `sender * probes + sequence_number`.
-    seen: Vec<u32>,
+    arrival_counts: Vec<u32>,
     received: Vec<ReceivedProbe>,
     /// Number of distinct probes received, not counting duplicates.
     arrived: usize,
@@ -60,10 +60,10 @@ impl ProbeLog {
             me,
             nodes,
             probes,
-            own: (0..nodes)
+            outgoing: (0..nodes)
                 .map(|peer| Vec::with_capacity(if peer == me { 0 } else { probes as usize }))
                 .collect(),
-            seen: vec![0; nodes * probes as usize],
+            arrival_counts: vec![0; nodes * probes as usize],
             received: Vec::new(),
             arrived: 0,
             answered: 0,
@@ -94,13 +94,13 @@ impl ProbeLog {
     }
 
     fn own(&mut self, to: NodeIndex, seq: u32) -> Option<&mut OutgoingProbe> {
-        self.own.get_mut(to)?.get_mut(seq as usize)?.as_mut()
+        self.outgoing.get_mut(to)?.get_mut(seq as usize)?.as_mut()
     }
 
     /// Records a probe being sent, with its planned time and the user-space timestamp.
     pub(super) fn sending(&mut self, to: NodeIndex, seq: u32, intended_ns: u64, user_ns: u64) {
         if self.is_planned(to, seq) {
-            let own = &mut self.own[to];
+            let own = &mut self.outgoing[to];
             let index = seq as usize;
             own.resize(own.len().max(index + 1), None);
             own[index] = Some(OutgoingProbe {
@@ -147,8 +147,8 @@ impl ProbeLog {
             return;
         }
         let index = from * self.probes as usize + seq as usize;
-        self.seen[index] = self.seen[index].saturating_add(1);
-        match self.seen[index] {
+        self.arrival_counts[index] = self.arrival_counts[index].saturating_add(1);
+        match self.arrival_counts[index] {
             1 => {
                 self.arrived += 1;
                 self.peers[from].arrived += 1;
@@ -219,7 +219,7 @@ impl ProbeLog {
     }
 
     fn outgoing(&self) -> impl Iterator<Item = &OutgoingProbe> {
-        self.own.iter().flatten().flatten()
+        self.outgoing.iter().flatten().flatten()
     }
 
     fn accepted(&self) -> impl Iterator<Item = &OutgoingProbe> {
@@ -245,7 +245,7 @@ impl ProbeLog {
                 || self.accepted().any(|own| own.kernel_ns.is_some()));
         let lateness = lateness(self.accepted().map(OutgoingProbe::lateness).collect());
         let refused = count(self.outgoing().filter(|own| own.refused).count());
-        let sent = self.own.iter().enumerate().flat_map(|(to, own)| {
+        let sent = self.outgoing.iter().enumerate().flat_map(|(to, own)| {
             let probes = (0..)
                 .zip(own)
                 .filter_map(|(seq, own)| Some((seq, own.as_ref()?)));
@@ -305,13 +305,13 @@ mod tests {
 
     #[test]
     fn keeps_first_send_timestamp() {
-        let mut ledger = ProbeLog::new(0, 2, 1);
-        ledger.sending(1, 0, 1_000, 1_040);
-        ledger.stamped(1, 0, 1_050);
-        ledger.stamped(1, 0, 9_000);
-        ledger.answered(1, 0, 1_500);
-        ledger.answered(1, 0, 1_600);
-        let report = ledger.into_report(9, 0);
+        let mut log = ProbeLog::new(0, 2, 1);
+        log.sending(1, 0, 1_000, 1_040);
+        log.stamped(1, 0, 1_050);
+        log.stamped(1, 0, 9_000);
+        log.answered(1, 0, 1_500);
+        log.answered(1, 0, 1_600);
+        let report = log.into_report(9, 0);
         let expected = [SentProbe {
             to: 1,
             seq: 0,
@@ -326,12 +326,12 @@ mod tests {
 
     #[test]
     fn falls_back_to_userspace_timestamp() {
-        let mut ledger = ProbeLog::new(0, 2, 2);
-        ledger.sending(1, 0, 1_000, 1_040);
-        ledger.sending(1, 1, 2_000, 2_010);
-        ledger.stamped(1, 1, 2_020);
-        ledger.answered(1, 0, 3_000);
-        let report = ledger.into_report(9, 0);
+        let mut log = ProbeLog::new(0, 2, 2);
+        log.sending(1, 0, 1_000, 1_040);
+        log.sending(1, 1, 2_000, 2_010);
+        log.stamped(1, 1, 2_020);
+        log.answered(1, 0, 3_000);
+        let report = log.into_report(9, 0);
         let found = report
             .sent
             .iter()
@@ -345,13 +345,13 @@ mod tests {
     }
 
     fn unanswered_report(stamped: bool) -> ProbeReport {
-        let mut ledger = ProbeLog::new(0, 3, 1);
-        ledger.sending(1, 0, 1_000, 1_040);
-        ledger.sending(2, 0, 2_000, 2_010);
+        let mut log = ProbeLog::new(0, 3, 1);
+        log.sending(1, 0, 1_000, 1_040);
+        log.sending(2, 0, 2_000, 2_010);
         if stamped {
-            ledger.stamped(2, 0, 2_020);
+            log.stamped(2, 0, 2_020);
         }
-        ledger.into_report(9, 0)
+        log.into_report(9, 0)
     }
 
     #[test]
@@ -370,12 +370,12 @@ mod tests {
 
     #[test]
     fn reports_first_send_error() {
-        let mut ledger = ProbeLog::new(1, 2, 2);
+        let mut log = ProbeLog::new(1, 2, 2);
         for seq in 0..2 {
-            ledger.sending(0, seq, 1_000, 1_000);
-            ledger.refused(0, seq, || format!("reason {seq}"));
+            log.sending(0, seq, 1_000, 1_000);
+            log.refused(0, seq, || format!("reason {seq}"));
         }
-        let report = ledger.into_report(9, 0);
+        let report = log.into_report(9, 0);
         assert_eq!(
             (
                 report.sent.len(),
@@ -390,60 +390,60 @@ mod tests {
 
     #[test]
     fn ignores_unplanned_probes() {
-        let mut ledger = ProbeLog::new(0, 2, 1);
-        for (peer, seq) in [(0, 0), (1, 1), (2, 0), (usize::MAX, u32::MAX)] {
-            ledger.arrived(peer, seq, 1);
-            ledger.sending(peer, seq, 1, 1);
-            ledger.stamped(peer, seq, 1);
-            ledger.answered(peer, seq, 1);
-            ledger.refused(peer, seq, String::new);
+        let mut log = ProbeLog::new(0, 2, 1);
+        for (kind, seq) in [(0, 0), (1, 1), (2, 0), (usize::MAX, u32::MAX)] {
+            log.arrived(kind, seq, 1);
+            log.sending(kind, seq, 1, 1);
+            log.stamped(kind, seq, 1);
+            log.answered(kind, seq, 1);
+            log.refused(kind, seq, String::new);
         }
-        let report = ledger.into_report(9, 0);
+        let report = log.into_report(9, 0);
         let found = (report.sent.len(), report.received.len());
         assert_eq!((found, report.first_refusal), ((0, 0), None));
     }
 
     #[test]
     fn duplicates_do_not_complete_run() {
-        let mut ledger = ProbeLog::new(0, 3, 1);
-        for peer in 1..3 {
-            ledger.sending(peer, 0, 1, 1);
-            ledger.answered(peer, 0, 2);
-            ledger.answered(peer, 0, 2);
+        let mut log = ProbeLog::new(0, 3, 1);
+        for kind in 1..3 {
+            log.sending(kind, 0, 1, 1);
+            log.answered(kind, 0, 2);
+            log.answered(kind, 0, 2);
         }
-        ledger.arrived(1, 0, 5);
-        ledger.arrived(1, 0, 5);
-        assert!(!ledger.complete());
-        ledger.arrived(2, 0, 6);
-        assert!(ledger.complete());
+        log.arrived(1, 0, 5);
+        log.arrived(1, 0, 5);
+        assert!(!log.complete());
+        log.arrived(2, 0, 6);
+        assert!(log.complete());
     }
 
     #[test]
     fn waits_for_unfinished_peers() {
         // Two probes from each of three peers; the fourth node never sends.
-        let mut ledger = ProbeLog::new(0, 4, 2);
-        ledger.arrived(1, 0, 5);
-        ledger.arrived(2, 1, 5);
-        assert!(ledger.awaits(false), "the second probe of node 1 may come");
-        ledger.finished(1);
+        let mut log = ProbeLog::new(0, 4, 2);
+        log.arrived(1, 0, 5);
+        log.arrived(2, 1, 5);
+        assert!(log.awaits(false), "the second probe of node 1 may come");
+        log.finished(1);
         assert!(
-            !ledger.awaits(false),
+            !log.awaits(false),
             "the last probe of node 2 is here, so the first is lost"
         );
-        assert!(ledger.awaits(true), "of node 3 nothing is known");
-        ledger.finished(3);
-        assert!(!ledger.awaits(true));
+        assert!(log.awaits(true), "of node 3 nothing is known");
+        log.finished(3);
+        assert!(!log.awaits(true));
     }
 
     #[test]
     fn notifies_peers_once() {
-        let mut ledger = ProbeLog::new(0, 3, 1);
+        let mut log = ProbeLog::new(0, 3, 1);
         for peer in 1..3 {
-            ledger.sending(peer, 0, 1, 1);
+            log.sending(peer, 0, 1, 1);
         }
-        ledger.answered(1, 0, 5);
-        assert_eq!(ledger.unnotified(), [2]);
-        ledger.notified(2);
-        assert_eq!(ledger.unnotified(), Vec::<usize>::new());
+        log.answered(1, 0, 5);
+        assert_eq!(log.unnotified(), [2]);
+        log.notified(2);
+        assert_eq!(log.unnotified(), Vec::<usize>::new());
     }
 }

@@ -210,7 +210,7 @@ mod tests {
         (0..plan.nodes)
             .flat_map(|from| {
                 plan.slots_of(from)
-                    .map(move |slot| (slot.at.as_nanos(), from, slot.peer, slot.seq))
+                    .map(move |probe| (probe.at.as_nanos(), from, probe.peer, probe.seq))
             })
             .collect()
     }
@@ -289,7 +289,9 @@ mod tests {
     }
 
     fn send_times(plan: &ProbePlan, node: NodeIndex) -> Vec<Span> {
-        plan.slots_of(node).map(|slot| slot.at).collect::<Vec<_>>()
+        plan.slots_of(node)
+            .map(|probe| probe.at)
+            .collect::<Vec<_>>()
     }
 
     #[test]

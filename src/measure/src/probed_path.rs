@@ -188,7 +188,7 @@ mod tests {
         intent.all.rate = Some(link(200).rate);
         intent.set_apart(icmp);
         assert_eq!(median(&intent, down), Delay::from_millis(30));
-        intent.services[0].1.rate = Some(link(100).rate);
+        intent.ports[0].1.rate = Some(link(100).rate);
         assert_eq!(median(&intent, down), Delay::from_millis(40));
         intent.except.push(icmp);
         assert_eq!(median(&intent, down), Delay::from_millis(4));

@@ -107,15 +107,15 @@ impl BackgroundMeasurement {
             testbed.finish_measuring(self.options.run)?;
             std::thread::sleep(RETRY_INTERVAL);
         }
-        let (options, mut measured) = self.finish()?;
-        let cut_ns = match measured.clocks.basis() {
+        let (options, mut measurement) = self.finish()?;
+        let cut_ns = match measurement.clocks.basis() {
             // Convert to the clock that the nodes share, which may differ from the local one.
-            ComparisonBasis::OneWay => measured.clocks.theirs(0, cut_ns),
+            ComparisonBasis::OneWay => measurement.clocks.theirs(0, cut_ns),
             ComparisonBasis::RoundTrip => cut_ns,
         };
-        let samples = &mut measured.collected.samples;
+        let samples = &mut measurement.collected.samples;
         samples.retain(|sample| (1..cut_ns).contains(&sample.sent_ns));
-        Ok((options, measured))
+        Ok((options, measurement))
     }
 }
 

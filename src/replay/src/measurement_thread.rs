@@ -96,15 +96,15 @@ pub struct MeasurementHandle {
 impl MeasurementHandle {
     /// Starts the measuring thread and, for a lab, a thread that detects its end.
     pub fn start(
-        target: ConnectedTestbed,
-        pace: RoundSchedule,
+        testbed: ConnectedTestbed,
+        schedule: RoundSchedule,
         tolerance: Tolerance,
         recorder: Option<TraceRecorder>,
     ) -> Result<Self, WatchError> {
         let (sender, messages) = channel();
         let (pauses, pause_requests) = channel();
-        let name = target.identity.name.clone();
-        if let Some(wait_for_end) = target.end_waiter()? {
+        let name = testbed.identity.name.clone();
+        if let Some(wait_for_end) = testbed.end_waiter()? {
             let end_sender = sender.clone();
             thread::spawn(move || {
                 wait_for_end();
@@ -112,8 +112,8 @@ impl MeasurementHandle {
             });
         }
         let mut rounds = MeasurementLoop {
-            target,
-            pace,
+            testbed,
+            schedule,
             tolerance,
             recorder,
             counted: None,
@@ -203,8 +203,8 @@ fn node_traffic(
 }
 
 struct MeasurementLoop {
-    target: ConnectedTestbed,
-    pace: RoundSchedule,
+    testbed: ConnectedTestbed,
+    schedule: RoundSchedule,
     tolerance: Tolerance,
     recorder: Option<TraceRecorder>,
     /// The nodes' counters at the end of the last round, with its time.
@@ -220,10 +220,10 @@ impl MeasurementLoop {
             self.send(MeasurementEvent::Began)?;
             let (round, traffic) = self.round(number)?;
             self.send(MeasurementEvent::Round(Box::new(round), traffic))?;
-            if self.pace.rounds == Some(number) {
+            if self.schedule.rounds == Some(number) {
                 break;
             }
-            self.wait_until(started + self.pace.interval.as_duration())?;
+            self.wait_until(started + self.schedule.interval.as_duration())?;
         }
         self.send(MeasurementEvent::Finished)
     }
@@ -252,25 +252,25 @@ impl MeasurementLoop {
         }
         let (since, before) = self.counted.take().unwrap_or((began, result.statuses));
         let statuses = before.iter().zip(&result.later_statuses);
-        let reports = self.target.nodes().iter().zip(statuses);
+        let reports = self.testbed.nodes().iter().zip(statuses);
         let traffic = reports
             .filter_map(|(node, (before, now))| node_traffic(node, [before, now], since.elapsed()))
             .collect();
         self.counted = Some((Instant::now(), result.later_statuses.clone()));
         let mut notes = result.notes;
         notes.extend(link_lines(
-            self.target.nodes().iter().zip(&result.later_statuses),
+            self.testbed.nodes().iter().zip(&result.later_statuses),
         ));
         if result.has_changed {
             notes.push("note: the delays were changed during this measurement round".to_owned());
         }
         let causes = cause_lines(&result.comparison).into_iter();
         notes.extend(causes.filter(|line| line.starts_with("not ")));
-        notes.extend(result.expectation.crowding());
+        notes.extend(result.expected.crowding());
         // Report only failures. A few probes are too few to verify loss; `measure` says so,
         // but a warning in every round would be noise.
-        if result.beyond.verdict() == Verdict::Fail {
-            notes.extend(beyond_lines(&result.beyond));
+        if result.check.verdict() == Verdict::Fail {
+            notes.extend(beyond_lines(&result.check));
         }
         let round = MeasurementRound {
             number,
@@ -283,14 +283,14 @@ impl MeasurementLoop {
     }
 
     fn measure(&mut self, number: u32, attempt: u64) -> Result<LiveMeasurement, WatchError> {
-        let pace = self.pace;
+        let schedule = self.schedule;
         let settings = LiveSettings {
             options: &|applied| MeasureOptions {
-                probes: pace.probes,
+                probes: schedule.probes,
                 warm_up: 1,
-                interval: pace.probe_interval(applied.len()),
+                interval: schedule.probe_interval(applied.len()),
                 grace: MeasureOptions::grace_for(applied),
-                ipv6: pace.ipv6,
+                ipv6: schedule.ipv6,
                 // The run ID is non-zero and differs for each round, so that late replies are not
                 // attributed to the next round.
                 run: u64::from(number) << 8 | attempt << 1 | 1,
@@ -303,7 +303,7 @@ impl MeasurementLoop {
                 is_interrupted: &|| false,
             },
         };
-        Ok(measure_in_force(&mut self.target, settings)?)
+        Ok(measure_in_force(&mut self.testbed, settings)?)
     }
 
     /// Sleeps until `due`, and then until measuring is no longer paused.
@@ -360,13 +360,13 @@ mod tests {
     #[test]
     fn spreads_probes_over_half_a_round() {
         let between = |interval, probes, nodes| {
-            let pace = RoundSchedule {
+            let schedule = RoundSchedule {
                 interval: Span::from_millis(interval),
                 probes,
                 rounds: None,
                 ipv6: false,
             };
-            pace.probe_interval(nodes)
+            schedule.probe_interval(nodes)
         };
         assert_eq!(between(5_000, 4, 10), Span::from_millis(50));
         assert_eq!(between(100, 100, 2), Span::from_millis(8));

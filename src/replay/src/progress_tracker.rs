@@ -49,34 +49,34 @@ pub enum ReplayEndReason {
 
 /// The observed progress of a replay on all nodes.
 ///
-/// A node is in `silent` from a failed poll until it answers again. It is lost if that takes longer
-/// than `TIMEOUT`, or if the testbed loses it. A lost node is never polled again, and switches no
-/// longer wait for it.
+/// A node is in `unresponsive` from a failed poll until it answers again. It is lost if that takes
+/// longer than `TIMEOUT`, or if the testbed loses it. A lost node is never polled again, and
+/// switches no longer wait for it.
 pub struct ReplayTracker<'a> {
     timeline: &'a Timeline,
     /// The start time of the replay, according to each node's clock.
-    pub(crate) begun: ReplayStart,
+    pub(crate) start: ReplayStart,
     pub(crate) progress: ReplayRecord,
     /// Unresponsive nodes, with the time of their first failed poll.
-    silent: BTreeMap<NodeIndex, Instant>,
+    unresponsive: BTreeMap<NodeIndex, Instant>,
 }
 
 impl<'a> ReplayTracker<'a> {
     /// Creates the state of a replay that has just started.
-    pub fn new(timeline: &'a Timeline, begun: ReplayStart) -> Self {
+    pub fn new(timeline: &'a Timeline, start: ReplayStart) -> Self {
         let n = timeline.names().len();
         let progress = ReplayRecord {
-            start_ns: begun.start_ns,
-            starts_ns: begun.theirs_ns.clone(),
+            start_ns: start.start_ns,
+            starts_ns: start.theirs_ns.clone(),
             stamps: vec![Vec::new(); n],
             gaps: vec![Vec::new(); n],
             ..ReplayRecord::default()
         };
         Self {
             timeline,
-            begun,
+            start,
             progress,
-            silent: BTreeMap::new(),
+            unresponsive: BTreeMap::new(),
         }
     }
 
@@ -93,7 +93,7 @@ impl<'a> ReplayTracker<'a> {
     /// Returns the time at which a signal stopped the replay, in nanoseconds since the Unix epoch.
     pub fn cut_short_ns(&self) -> Option<u64> {
         let cut_short = self.progress.cut_short?.as_nanos();
-        Some(self.begun.start_ns.saturating_add(cut_short))
+        Some(self.start.start_ns.saturating_add(cut_short))
     }
 
     /// Returns `true` if a step could not be applied, or a node was lost or temporarily stopped
@@ -112,23 +112,23 @@ impl<'a> ReplayTracker<'a> {
     /// or, if `to_the_end` is set, after the last step has ended.
     pub fn run(
         &mut self,
-        target: &mut ConnectedTestbed,
-        terminal: &dyn ReplayFrontend,
+        connected: &mut ConnectedTestbed,
+        frontend: &dyn ReplayFrontend,
         to_the_end: bool,
         out: &mut dyn Write,
     ) -> Result<ReplayEndReason, ReplayError> {
         let mut switches = self.timeline.switches();
         let mut next = switches.next();
         loop {
-            terminal.show(target.find_newcomers(false)?);
-            let testbed = target.testbed();
+            frontend.show(connected.find_newcomers(false)?);
+            let testbed = connected.testbed();
             let until = match next {
                 Some(switch) => Some(switch.at),
                 None if to_the_end => self.timeline.end(),
                 None => return Ok(ReplayEndReason::Over),
             };
             let due_ns = until.map_or(u64::MAX, |at| {
-                self.begun.start_ns.saturating_add(at.as_nanos())
+                self.start.start_ns.saturating_add(at.as_nanos())
             });
             let left = Duration::from_nanos(due_ns.saturating_sub(testbed.now_ns()));
             let timeout = if next.is_some() {
@@ -136,7 +136,7 @@ impl<'a> ReplayTracker<'a> {
             } else {
                 left
             };
-            if let Some(signal) = terminal.wait_for_signal(timeout.min(MAX_WAIT)) {
+            if let Some(signal) = frontend.wait_for_signal(timeout.min(MAX_WAIT)) {
                 self.stop(testbed)?;
                 return Ok(ReplayEndReason::Signal(signal));
             }
@@ -176,7 +176,7 @@ impl<'a> ReplayTracker<'a> {
 
     /// Returns the time since the start of the replay, truncated to milliseconds.
     fn since_start(&self, testbed: &dyn Testbed) -> Span {
-        Span::from_millis(testbed.now_ns().saturating_sub(self.begun.start_ns) / 1_000_000)
+        Span::from_millis(testbed.now_ns().saturating_sub(self.start.start_ns) / 1_000_000)
     }
 
     /// Polls the remaining nodes, and records their step changes numbered `from` or higher. Returns
@@ -198,14 +198,14 @@ impl<'a> ReplayTracker<'a> {
                     ) {
                         return Ok(false);
                     }
-                    self.silent.remove(&node);
+                    self.unresponsive.remove(&node);
                     self.update(node, state, from);
                     continue;
                 }
                 Err(why) => why,
             };
             let name = self.timeline.names()[node].clone();
-            let waited = self.silent.get(&node).map(Instant::elapsed);
+            let waited = self.unresponsive.get(&node).map(Instant::elapsed);
             if testbed.is_lost(node) || waited.is_some_and(|waited| waited > TIMEOUT) {
                 let at = self.since_start(testbed);
                 let why = why.trim_end_matches('.').to_owned();
@@ -218,7 +218,7 @@ impl<'a> ReplayTracker<'a> {
                 out.flush()?;
                 self.progress.lost.insert(node, LostNode { at, why });
             } else if waited.is_none() {
-                self.silent.insert(node, Instant::now());
+                self.unresponsive.insert(node, Instant::now());
                 newly_silent.push(NodeFailure::new(&testbed.nodes()[node], why));
             }
         }

@@ -46,9 +46,9 @@ pub struct MeasuredReplay<'a> {
     /// The tolerance as the record of the run states it.
     pub tolerance_text: String,
     pub timeline: &'a Timeline,
-    pub follower: &'a ReplayTracker<'a>,
+    pub tracker: &'a ReplayTracker<'a>,
     pub options: MeasureOptions,
-    pub measured: &'a MeasurementData,
+    pub measurement: &'a MeasurementData,
     /// The delays before the replay, in row-major order.
     pub before: &'a [Delay],
     /// Emulation errors that the backends reported during the replay.
@@ -68,10 +68,10 @@ impl MeasuredReplay<'_> {
     /// Prints the result tables, writes the output directory, and returns the overall verdict.
     pub fn conclude(&self, folder: &Path, out: &mut dyn Write) -> Result<Verdict, ReplayError> {
         let timeline = self.timeline;
-        let clocks = &self.measured.clocks;
-        let progress = &self.follower.progress;
+        let clocks = &self.measurement.clocks;
+        let progress = &self.tracker.progress;
         let missing = self.missing();
-        let mut samples = self.measured.collected.samples.clone();
+        let mut samples = self.measurement.collected.samples.clone();
         samples.retain(|sample| !missing.concerns(sample.from, sample.to));
         let mut all = label(timeline, clocks, &progress.stamps, self.before, &samples);
         let MeasureOptions { interval, ipv6, .. } = self.options;
@@ -83,16 +83,16 @@ impl MeasuredReplay<'_> {
         let mut labelled = all.clone();
         labelled.retain(|probe| probe.sample.sent_ns <= end_ns);
         let latest = self.max_reported(|report| Some(report.lateness?.max));
-        let circumstances = MeasurementConditions {
+        let conditions = MeasurementConditions {
             clocks,
             missing: &missing,
-            apart: &self.measured.apart,
+            apart: &self.measurement.apart,
             tolerance: self.tolerance,
             late: &self.late,
             latest: latest.unwrap_or_default(),
             ipv6: self.options.ipv6,
         };
-        let mut results = judge(timeline, &circumstances, &labelled)?;
+        let mut results = judge(timeline, &conditions, &labelled)?;
         if let (Some(_), Some(last)) = (progress.cut_short, results.last_mut()) {
             expect_every_path(last);
         }
@@ -109,8 +109,8 @@ impl MeasuredReplay<'_> {
             .iter()
             .map(|result| result.comparison.lost_as_intended());
         lines.extend(lost_as_intended_note(silent.max().unwrap_or_default()));
-        let unjudged = self.unjudged(&results, &queued);
-        lines.extend(UnverifiedProperty::line(&unjudged));
+        let unverified = self.unjudged(&results, &queued);
+        lines.extend(UnverifiedProperty::line(&unverified));
         if !queued.is_empty() {
             lines.push("note: probes held up by an outage or a very low rate are excluded from the results; for low rates, raise --interval".to_owned());
         }
@@ -126,11 +126,11 @@ impl MeasuredReplay<'_> {
             ));
         }
         lines.extend(missing_lines(timeline.names(), &missing));
-        lines.extend(caveats(self.measured, self.faults));
+        lines.extend(caveats(self.measurement, self.faults));
         for line in lines {
             writeln!(out, "{line}")?;
         }
-        let moved = self.write(folder, &all, &labelled, &results, &unjudged)?;
+        let moved = self.write(folder, &all, &labelled, &results, &unverified)?;
         write!(out, "{}", output_directory::moved_line(moved.as_deref()))?;
         writeln!(out, "files: {}", folder.display())?;
         Ok(verdict)
@@ -157,17 +157,17 @@ impl MeasuredReplay<'_> {
         if self.settings.tcp_note(self.tcp.as_ref()).is_some() {
             coverage.ask_nodes(NetworkProperty::Tcp, nodes);
         }
-        coverage.unjudged()
+        coverage.unverified()
     }
 
     /// Returns the nodes that did not complete the measurement.
     fn missing(&self) -> MissingNodes {
-        MissingNodes::new(self.measured.missing.clone())
+        MissingNodes::new(self.measurement.missing.clone())
     }
 
     /// Returns the maximum of `field` over the reports of all nodes.
     fn max_reported(&self, field: fn(&ProbeReport) -> Option<Span>) -> Option<Span> {
-        self.measured.reports.iter().filter_map(field).max()
+        self.measurement.reports.iter().filter_map(field).max()
     }
 
     /// Writes the output directory. It contains the samples in `all` and a plot of those in
@@ -178,7 +178,7 @@ impl MeasuredReplay<'_> {
         all: &[LabelledProbe],
         judged: &[LabelledProbe],
         results: &[StepResult],
-        unjudged: &[UnverifiedProperty],
+        unverified: &[UnverifiedProperty],
     ) -> Result<Option<PathBuf>, ReplayError> {
         let moved = output_directory::begin(folder, OutputCommand::Replay)?;
         // Write this first: it marks the folder as longhaul's even if the disk fills up afterwards.
@@ -189,10 +189,16 @@ impl MeasuredReplay<'_> {
         storage::write(&folder.join("run.json"), record.to_json())?;
         let names = self.timeline.names();
         storage::write(&folder.join("samples.csv"), samples_csv(names, all))?;
-        let replay = self.follower.json(Some(&results_json(names, results)));
-        let replay = with_unjudged(formats::REPLAY, replay, unjudged, &self.settings.notes, &[]);
+        let replay = self.tracker.json(Some(&results_json(names, results)));
+        let replay = with_unjudged(
+            formats::REPLAY,
+            replay,
+            unverified,
+            &self.settings.notes,
+            &[],
+        );
         storage::write(&folder.join("replay.json"), replay)?;
-        let svg = course(&self.course(judged));
+        let svg = course(&self.series(judged));
         for ending in ENDINGS {
             storage::write(
                 &folder.join(format!("delays.{ending}")),
@@ -203,7 +209,7 @@ impl MeasuredReplay<'_> {
     }
 
     fn record(&self) -> Value {
-        let reports = &self.measured.reports;
+        let reports = &self.measurement.reports;
         json!({
             "version": program::version(),
             "command": std::env::args().collect::<Vec<_>>(),
@@ -220,27 +226,27 @@ impl MeasuredReplay<'_> {
             "lateness_p50": self.max_reported(|report| Some(report.lateness?.p50)).map(|late| late.to_string()),
             "lateness_max": self.max_reported(|report| Some(report.lateness?.max)).map(|late| late.to_string()),
             "user_stamped": reports.iter().map(|report| report.user_stamped).sum::<u32>(),
-            "duplicates": self.measured.collected.duplicates,
-            "backwards": self.measured.collected.backwards,
+            "duplicates": self.measurement.collected.duplicates,
+            "backwards": self.measurement.collected.backwards,
             "emulation_drops": self.faults.dropped,
             "missing": missing_words(self.timeline.names(), &self.missing()),
-            "cut_short_ms": self.follower.progress.cut_short.map(Span::as_millis_f64),
+            "cut_short_ms": self.tracker.progress.cut_short.map(Span::as_millis_f64),
         })
     }
 
     /// Returns the replay's start time in nanoseconds, on the clock that timestamps the samples.
     fn start_ns(&self) -> u64 {
         let theirs_ns = self
-            .follower
-            .begun
+            .tracker
+            .start
             .theirs_ns
             .first()
             .copied()
             .unwrap_or_default();
-        theirs_ns.saturating_add_signed(self.measured.clocks.correction(0, theirs_ns))
+        theirs_ns.saturating_add_signed(self.measurement.clocks.correction(0, theirs_ns))
     }
 
-    fn course(&self, labelled: &[LabelledProbe]) -> DelayTimeSeries {
+    fn series(&self, labelled: &[LabelledProbe]) -> DelayTimeSeries {
         let timeline = self.timeline;
         let start_ns = self.start_ns();
         let shown = most_changing(timeline, SHOWN_PATHS);
@@ -248,7 +254,7 @@ impl MeasuredReplay<'_> {
         let paths = shown.iter().map(|(from, to)| {
             let [from_name, to_name] =
                 [from, to].map(|node| timeline.names().get(*node).map_or("?", NodeName::as_str));
-            let intended = self.follower.progress.switches.iter().map(|switch| {
+            let intended = self.tracker.progress.switches.iter().map(|switch| {
                 let delay = timeline.path(switch.step, *from, *to).delay;
                 (switch.at.as_millis_f64() / 1_000.0, delay.as_millis_f64())
             });
@@ -267,7 +273,7 @@ impl MeasuredReplay<'_> {
             }
         });
         let end = timeline.end().unwrap_or_default();
-        let cut = self.follower.progress.cut_short;
+        let cut = self.tracker.progress.cut_short;
         let source = match cut {
             Some(at) => format!("{}, stopped early at +{}", self.source, write_moment(at)),
             None => self.source.clone(),

@@ -34,11 +34,11 @@ const MAX_INTERVAL_RATIO: u64 = 10;
 /// the table would be wider than `columns`.
 pub fn beyond_table(
     names: &[NodeName],
-    beyond: &ImpairmentCheck,
+    check: &ImpairmentCheck,
     max_rows: usize,
     columns: usize,
 ) -> Option<String> {
-    let mut rows: Vec<ImpairmentRow> = beyond
+    let mut rows: Vec<ImpairmentRow> = check
         .paths
         .iter()
         .flat_map(|path| path_rows(names, path))
@@ -88,15 +88,15 @@ fn render(rows: &[ImpairmentRow], dropped: &[usize]) -> String {
 
 /// Returns one summary line each for loss, duplicates, reordering and jitter, omitting those that
 /// were not configured.
-pub fn beyond_lines(beyond: &ImpairmentCheck) -> Vec<String> {
+pub fn beyond_lines(check: &ImpairmentCheck) -> Vec<String> {
     [
-        ("loss", beyond.lost),
-        ("duplicates", beyond.doubled),
-        ("reordering", beyond.ahead),
+        ("loss", check.lost),
+        ("duplicates", check.doubled),
+        ("reordering", check.ahead),
     ]
     .into_iter()
     .filter_map(|(what, found)| Some(share_line(what, &found?)))
-    .chain(jitter_line(beyond))
+    .chain(jitter_line(check))
     .collect()
 }
 
@@ -112,8 +112,8 @@ fn share_line(what: &str, found: &MeasuredFraction) -> String {
     )
 }
 
-fn jitter_line(beyond: &ImpairmentCheck) -> Option<String> {
-    let jitters: Vec<&MeasuredJitter> = beyond
+fn jitter_line(check: &ImpairmentCheck) -> Option<String> {
+    let jitters: Vec<&MeasuredJitter> = check
         .paths
         .iter()
         .filter_map(|path| path.jitter.as_ref())
@@ -175,7 +175,7 @@ fn path_rows(names: &[NodeName], path: &PathImpairmentCheck) -> Vec<ImpairmentRo
     })
     .chain(jitter)
     .map(
-        |(what, judgement, is_covered, [intended, measured, interval, n])| {
+        |(what, verdict, is_covered, [intended, measured, interval, n])| {
             let row = [
                 node_name(names, path.from),
                 node_name(names, path.to),
@@ -184,9 +184,9 @@ fn path_rows(names: &[NodeName], path: &PathImpairmentCheck) -> Vec<ImpairmentRo
                 measured,
                 interval,
                 n,
-                verdict_text(judgement, is_covered),
+                verdict_text(verdict, is_covered),
             ];
-            (rank(judgement), row)
+            (rank(verdict), row)
         },
     )
     .collect()
@@ -218,8 +218,8 @@ fn jitter_cells(found: &MeasuredJitter) -> [String; 4] {
     ]
 }
 
-fn rank(judgement: RangeVerdict) -> u8 {
-    match judgement {
+fn rank(verdict: RangeVerdict) -> u8 {
+    match verdict {
         RangeVerdict::Outside => 0,
         RangeVerdict::NotJudged { .. } => 1,
         RangeVerdict::Inside => 2,
@@ -232,8 +232,8 @@ fn covers_share(found: &MeasuredFraction) -> bool {
 
 /// Formats a verdict. It allows more than the printed interval, as one of many rows must not fail
 /// by chance, and as the machine adds jitter.
-fn verdict_text(judgement: RangeVerdict, interval_covers_intended: bool) -> String {
-    match judgement {
+fn verdict_text(verdict: RangeVerdict, interval_covers_intended: bool) -> String {
+    match verdict {
         RangeVerdict::Inside if interval_covers_intended => "inside".to_owned(),
         RangeVerdict::Inside => "tolerated".to_owned(),
         RangeVerdict::Outside => "OUTSIDE".to_owned(),
@@ -267,7 +267,7 @@ mod tests {
     use crate::test_fixtures::numbered;
     use longhaul_core::units::Span;
 
-    fn found(count: u64, of: u64, judgement: RangeVerdict) -> MeasuredFraction {
+    fn found(count: u64, of: u64, verdict: RangeVerdict) -> MeasuredFraction {
         MeasuredFraction {
             count,
             of,
@@ -275,7 +275,7 @@ mod tests {
             intended_most: 0.05,
             low: 0.0391,
             high: 0.0584,
-            judgement,
+            judgement: verdict,
         }
     }
 
@@ -357,10 +357,10 @@ mod tests {
     /// measured value.
     #[test]
     fn omits_very_wide_confidence_interval() {
-        let mut beyond = three();
-        let jitter = beyond.paths[0].jitter.as_mut().unwrap();
+        let mut check = three();
+        let jitter = check.paths[0].jitter.as_mut().unwrap();
         (jitter.of, jitter.low, jitter.high) = (2, Span::ZERO, Span::from_micros(32 * 5_801));
-        let table = beyond_table(&numbered(3), &beyond, 10, 100).unwrap();
+        let table = beyond_table(&numbered(3), &check, 10, 100).unwrap();
         let row = table.lines().find(|line| line.contains("jitter")).unwrap();
         assert_eq!(
             row.split_whitespace().skip(4).collect::<Vec<_>>(),

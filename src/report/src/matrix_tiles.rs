@@ -74,13 +74,13 @@ pub fn name_room(names: &[NodeName]) -> usize {
     name_width(names)
 }
 
-/// Lays out the tiles that fit `window`. A tile of several paths shows their mean delay or their
+/// Lays out the tiles that fit `viewport`. A tile of several paths shows their mean delay or their
 /// largest error.
 pub fn board(
     names: &[NodeName],
     comparison: &DelayComparison,
     quantity: TileQuantity,
-    window: Viewport,
+    viewport: Viewport,
 ) -> TileGrid {
     let n = names.len();
     let scene = TileContext {
@@ -89,10 +89,10 @@ pub fn board(
         quantity,
         max_delay: max_delay(comparison),
     };
-    let available = window.columns.saturating_sub(name_width(names));
-    let lines = window.lines.max(1);
+    let available = viewport.columns.saturating_sub(name_width(names));
+    let lines = viewport.lines.max(1);
     let numbers = scene.number_width();
-    let (width, block, corner) = match window.corner {
+    let (width, block, corner) = match viewport.corner {
         _ if n * numbers <= available && n <= lines => {
             let width = (available / n.max(1)).clamp(numbers, numbers.max(MAX_NAME_CHARS));
             (width, 1, (0, 0))
@@ -267,9 +267,9 @@ mod tests {
     use crate::test_fixtures::{comparison, matrix, numbered, sample, three_nodes};
     use proptest::prelude::*;
 
-    fn text(board: &TileGrid) -> String {
-        let mut lines = vec![board.header.concat()];
-        lines.extend(board.rows.iter().map(|(name, tiles)| {
+    fn text(grid: &TileGrid) -> String {
+        let mut lines = vec![grid.header.concat()];
+        lines.extend(grid.rows.iter().map(|(name, tiles)| {
             let tiles: String = tiles.iter().map(|tile| tile.text.as_str()).collect();
             format!("{name}|{tiles}")
         }));
@@ -299,18 +299,18 @@ mod tests {
     #[test]
     fn wide_cells_show_numbers() {
         let (names, _, comparison) = three_nodes();
-        let window = Viewport {
+        let viewport = Viewport {
             columns: 40,
             lines: 10,
             corner: None,
         };
-        insta::assert_snapshot!(text(&board(&names, &comparison, TileQuantity::Delay, window)), @r#"
+        insta::assert_snapshot!(text(&board(&names, &comparison, TileQuantity::Delay, viewport)), @r#"
             Paris     Oslo Rome, "…
         Paris|        ·       10       20
         Oslo|       12        ·        5
         Rome, "IT"|       24        ?        ·
         "#);
-        insta::assert_snapshot!(text(&board(&names, &comparison, TileQuantity::Error, window)), @r#"
+        insta::assert_snapshot!(text(&board(&names, &comparison, TileQuantity::Error, viewport)), @r#"
             Paris     Oslo Rome, "…
         Paris|        ·       +4       +3
         Oslo|       −1        ·       +4
@@ -361,7 +361,7 @@ mod tests {
         }
         let delays: Vec<u64> = (0..1600).map(|index| off_diagonal(40, index, 10)).collect();
         let comparison = comparison(&matrix(&names, &delays), &samples);
-        let board = board(
+        let grid = board(
             &names,
             &comparison,
             TileQuantity::Error,
@@ -371,9 +371,9 @@ mod tests {
                 corner: None,
             },
         );
-        let tiles = board.rows.iter().flat_map(|(_, tiles)| tiles);
+        let tiles = grid.rows.iter().flat_map(|(_, tiles)| tiles);
         assert_eq!(tiles.filter(|tile| tile.outside).count(), 1);
-        assert_eq!(board.rows[0].1[1].text, " !");
+        assert_eq!(grid.rows[0].1[1].text, " !");
     }
 
     proptest! {

@@ -125,8 +125,8 @@ struct PathImpairmentsEntry<'a> {
 }
 
 impl<'a> ImpairmentsEntry<'a> {
-    fn new(names: &'a [NodeName], beyond: &ImpairmentCheck) -> Self {
-        let paths = beyond.paths.iter().map(|path| PathImpairmentsEntry {
+    fn new(names: &'a [NodeName], check: &ImpairmentCheck) -> Self {
+        let paths = check.paths.iter().map(|path| PathImpairmentsEntry {
             from: name_or_empty(names, path.from),
             to: name_or_empty(names, path.to),
             lost: path.lost,
@@ -135,9 +135,9 @@ impl<'a> ImpairmentsEntry<'a> {
             jitter: path.jitter,
         });
         Self {
-            lost: beyond.lost,
-            doubled: beyond.doubled,
-            reordered: beyond.ahead,
+            lost: check.lost,
+            doubled: check.doubled,
+            reordered: check.ahead,
             paths: paths.collect(),
         }
     }
@@ -265,7 +265,7 @@ impl<'a> PathResultEntry<'a> {
             verdict: path.verdict,
             cause: path.cause,
             probes_needed: path.probes_needed,
-            why: path.cause.map(|cause| cause_text(comparison, cause)),
+            why: path.cause.map(|reason| cause_text(comparison, reason)),
             missing: comparison.lacks(path),
         }
     }
@@ -274,25 +274,25 @@ impl<'a> PathResultEntry<'a> {
 /// Formats the result of a run as pretty-printed JSON with a trailing newline.
 ///
 /// Delays are in milliseconds, unmeasured values are `null`, and verdicts are `pass`, `fail` or
-/// `not_measured`. Impairments other than delay appear under `beyond`. `backend` names the delay
+/// `not_measured`. Impairments other than delay appear under `check`. `backend` names the delay
 /// backend, and `format` is one of [`longhaul_core::formats`].
 pub fn result_json(
     format: &str,
     backend: &str,
     names: &[NodeName],
     comparison: &DelayComparison,
-    beyond: &ImpairmentCheck,
+    check: &ImpairmentCheck,
 ) -> String {
     let tolerance = comparison.tolerance;
     let paths = comparison
         .paths
         .iter()
         .map(|path| PathResultEntry::new(names, comparison, path));
-    let large = beyond
+    let large = check
         .large
         .iter()
         .map(|path| LargePacketEntry::new(names, path));
-    let rates = beyond.rates.iter().map(|path| RateEntry::new(names, path));
+    let rates = check.rates.iter().map(|path| RateEntry::new(names, path));
     json(&ResultFile {
         format,
         backend,
@@ -310,11 +310,11 @@ pub fn result_json(
             verdict: comparison.verdict,
             incomplete: comparison.interrupted,
             not_measured: comparison.count(Verdict::NotMeasured),
-            not_judged: beyond.not_judged(),
+            not_judged: check.not_judged(),
         },
         missing: missing_words(names, &comparison.missing),
         paths: paths.collect(),
-        beyond: (!beyond.paths.is_empty()).then(|| ImpairmentsEntry::new(names, beyond)),
+        beyond: (!check.paths.is_empty()).then(|| ImpairmentsEntry::new(names, check)),
         large_packets: large.collect(),
         rates: rates.collect(),
     })

@@ -20,15 +20,15 @@ const LATE: Span = Span::from_millis(100);
 const LONG_TAIL: Span = Span::from_millis(1);
 
 /// Summarizes a run in one line: paths, probes, loss, error distribution, verdict and tolerance.
-pub fn summary_line(comparison: &DelayComparison, beyond: &ImpairmentCheck) -> String {
-    summary_line_with_links(comparison, beyond, &[])
+pub fn summary_line(comparison: &DelayComparison, check: &ImpairmentCheck) -> String {
+    summary_line_with_links(comparison, check, &[])
 }
 
 /// Like [`summary_line`], for a run that has also filled shared links.
 #[doc(hidden)]
 pub fn summary_line_with_links(
     comparison: &DelayComparison,
-    beyond: &ImpairmentCheck,
+    check: &ImpairmentCheck,
     links: &[LinkVerdict],
 ) -> String {
     let DelayComparison {
@@ -54,7 +54,7 @@ pub fn summary_line_with_links(
         counted(paths.len(), "path"),
         counted(sent, "probe"),
         thousands(lost),
-        verdict_text(comparison, beyond, links),
+        verdict_text(comparison, check, links),
         tolerance_text(*tolerance)
     )
 }
@@ -74,17 +74,17 @@ pub fn reachability_line(comparison: &DelayComparison) -> String {
     )
 }
 
-fn count_with_cause(comparison: &DelayComparison, cause: VerdictReason) -> usize {
+fn count_with_cause(comparison: &DelayComparison, reason: VerdictReason) -> usize {
     comparison
         .paths
         .iter()
-        .filter(|path| path.cause == Some(cause))
+        .filter(|path| path.cause == Some(reason))
         .count()
 }
 
 fn verdict_text(
     comparison: &DelayComparison,
-    beyond: &ImpairmentCheck,
+    check: &ImpairmentCheck,
     links: &[LinkVerdict],
 ) -> String {
     let all = comparison.paths.len();
@@ -114,7 +114,7 @@ fn verdict_text(
         Verdict::Pass if comparison.error.is_none() && comparison.lost > 0 => {
             "PASS for the intended loss only; no delay was judged".to_owned()
         }
-        Verdict::Pass => partly_judged(comparison, &beyond.not_judged()) + &long_tail(comparison),
+        Verdict::Pass => partly_judged(comparison, &check.not_judged()) + &long_tail(comparison),
         Verdict::NotMeasured if all == 0 => "NOT MEASURED: there are no paths".to_owned(),
         Verdict::NotMeasured => {
             let mut parts = Vec::new();
@@ -139,13 +139,13 @@ fn verdict_text(
         Verdict::Fail if links.iter().any(LinkVerdict::is_wrong) => {
             format!("FAIL on {}{besides}", wrong_links(links))
         }
-        Verdict::Fail if beyond.drops_large() => {
+        Verdict::Fail if check.drops_large() => {
             format!("FAIL: large packets do not get through{besides}")
         }
-        Verdict::Fail if beyond.misses_rates() => {
+        Verdict::Fail if check.misses_rates() => {
             format!("FAIL: saturated paths miss their intended rates{besides}")
         }
-        Verdict::Fail if beyond.verdict() == Verdict::Fail => {
+        Verdict::Fail if check.verdict() == Verdict::Fail => {
             format!("FAIL on impairments other than delay{besides}")
         }
         // The caller found the fault, and explains it in a note.
@@ -186,11 +186,11 @@ fn long_tail(comparison: &DelayComparison) -> String {
 
 /// Formats a pass as `PASS`, or as `PASS for delays; loss and jitter not judged, add --probes
 /// 1216`.
-fn partly_judged(comparison: &DelayComparison, not_judged: &[UndersampledImpairment]) -> String {
-    let Some(needed) = not_judged.iter().map(|entry| entry.probes).max() else {
+fn partly_judged(comparison: &DelayComparison, undersampled: &[UndersampledImpairment]) -> String {
+    let Some(needed) = undersampled.iter().map(|entry| entry.probes).max() else {
         return "PASS".to_owned();
     };
-    let subjects = not_judged
+    let subjects = undersampled
         .iter()
         .map(|entry| entry.what)
         .collect::<Vec<_>>()
@@ -229,28 +229,28 @@ pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
     ];
     causes
         .into_iter()
-        .filter_map(|cause| {
-            let count = count_with_cause(comparison, cause);
-            let verdict = match (cause, cause.verdict()) {
+        .filter_map(|verdict_reason| {
+            let count = count_with_cause(comparison, verdict_reason);
+            let verdict = match (verdict_reason, verdict_reason.verdict()) {
                 (_, Verdict::Fail) => "failed",
                 (VerdictReason::TooFewProbes, _) => "not judged",
                 _ => "not measured",
             };
             let paths = counted(count, "path");
-            let reason = cause_text(comparison, cause);
+            let reason = cause_text(comparison, verdict_reason);
             (count > 0).then(|| format!("{verdict}: {paths}: {reason}"))
         })
         .collect()
 }
 
-pub(super) fn cause_text(comparison: &DelayComparison, cause: VerdictReason) -> String {
+pub(super) fn cause_text(comparison: &DelayComparison, reason: VerdictReason) -> String {
     let latest = Span::from_millis(comparison.latest.as_nanos() / 1_000_000);
     let late = if comparison.latest > LATE {
         format!("probes were sent up to {latest} late: ")
     } else {
         String::new()
     };
-    match cause {
+    match reason {
         VerdictReason::Delay => "the median delay is outside the tolerance".to_owned(),
         VerdictReason::NotHeld => "packets are not being delayed".to_owned(),
         VerdictReason::TooFewProbes => {
@@ -339,7 +339,7 @@ mod tests {
         let matrix = test_fixtures::matrix(&names, &[0, 10, 10, 0]);
         let good = test_fixtures::comparison(&matrix, &[on_time((0, 1)), on_time((1, 0))]);
         let verdict = |needed| {
-            let judgement = RangeVerdict::NotJudged { needed };
+            let verdict = RangeVerdict::NotJudged { needed };
             let lost = MeasuredFraction {
                 count: 0,
                 of: 10,
@@ -347,7 +347,7 @@ mod tests {
                 intended_most: 0.05,
                 low: 0.0,
                 high: 0.3,
-                judgement,
+                judgement: verdict,
             };
             let path = PathImpairmentCheck {
                 from: 0,

@@ -16,7 +16,7 @@ pub struct WorkloadLocations {
     replicas: BTreeMap<TrafficEndpoint, Vec<String>>,
     /// The position of each of the namespace's pods among the replicas of its workload.
     pods: BTreeMap<String, usize>,
-    splits: BTreeMap<(TrafficEndpoint, TrafficEndpoint), ReplicaTraffic>,
+    replica_traffic: BTreeMap<(TrafficEndpoint, TrafficEndpoint), ReplicaTraffic>,
     zones: BTreeMap<String, String>,
     delays: Option<DelayMatrix>,
     /// The index of each node in the delay matrix.
@@ -30,7 +30,7 @@ impl WorkloadLocations {
         delays: Option<DelayMatrix>,
     ) -> Self {
         let workloads = snapshot.workloads();
-        let splits = traffic
+        let replica_traffic = traffic
             .edges
             .keys()
             .map(|ends| {
@@ -58,7 +58,7 @@ impl WorkloadLocations {
         Self {
             replicas: workloads.chain(nodes).collect(),
             pods,
-            splits,
+            replica_traffic,
             zones: (snapshot.nodes.iter())
                 .filter_map(|node| Some((node.metadata.name.clone(), node.zone()?.to_owned())))
                 .collect(),
@@ -84,9 +84,9 @@ impl WorkloadLocations {
     }
 
     /// Returns the nodes that a caller or callee runs on, each with its number of replicas.
-    pub fn nodes(&self, peer: &TrafficEndpoint) -> BTreeMap<&str, usize> {
+    pub fn nodes(&self, endpoint: &TrafficEndpoint) -> BTreeMap<&str, usize> {
         let mut counts = BTreeMap::new();
-        for node in self.replicas.get(peer).into_iter().flatten() {
+        for node in self.replicas.get(endpoint).into_iter().flatten() {
             *counts.entry(node.as_str()).or_default() += 1;
         }
         counts
@@ -111,7 +111,7 @@ impl WorkloadLocations {
         to: &TrafficEndpoint,
         edge: &TrafficEdge,
     ) -> BTreeMap<(&str, &str), TrafficEdge> {
-        match self.splits.get(&(from.clone(), to.clone())) {
+        match self.replica_traffic.get(&(from.clone(), to.clone())) {
             Some(split) => split.grouped(
                 |replica| self.node(from, replica),
                 |replica| self.node(to, replica),
@@ -120,8 +120,10 @@ impl WorkloadLocations {
         }
     }
 
-    fn node(&self, peer: &TrafficEndpoint, replica: usize) -> &str {
-        self.replicas.get(peer).map_or("", |nodes| &nodes[replica])
+    fn node(&self, endpoint: &TrafficEndpoint, replica: usize) -> &str {
+        self.replicas
+            .get(endpoint)
+            .map_or("", |nodes| &nodes[replica])
     }
 
     /// Returns the mean round-trip time of an edge's traffic, or `None` if any part's is unknown.

@@ -113,10 +113,10 @@ impl RuleSetId {
 }
 
 impl PortDecisions {
-    const fn both(verdict: CaptureDecision) -> Self {
+    const fn both(decision: CaptureDecision) -> Self {
         Self {
-            to: verdict,
-            from: verdict,
+            to: decision,
+            from: decision,
         }
     }
 }
@@ -129,11 +129,11 @@ pub(super) fn catches(
     taken: &BTreeMap<PacketSelector, bool>,
     current: &KernelState,
 ) -> Vec<(KernelObjectKey, KernelObjectConfig)> {
-    let mut services: BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>> = BTreeMap::new();
+    let mut ports: BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>> = BTreeMap::new();
     let mut lengths = BTreeSet::new();
     for (selector, taken) in taken {
         let prefix = selector.prefix;
-        services
+        ports
             .entry(prefix)
             .or_default()
             .push((selector.service, *taken));
@@ -141,12 +141,12 @@ pub(super) fn catches(
     }
     let mut numbers = RuleSetIdAllocator::from_state(current);
     let mut entries = Vec::new();
-    for prefix in services.keys() {
-        let rules = rules(&chain(prefix, &services, &lengths), prefix);
+    for prefix in ports.keys() {
+        let rules = rules(&chain(prefix, &ports, &lengths), prefix);
         let verdicts: BTreeSet<bool> = rules
             .values()
             .flat_map(|both| [both.to, both.from])
-            .map(|verdict| verdict.taken)
+            .map(|decision| decision.taken)
             .collect();
         let catch = match (verdicts.contains(&true), verdicts.contains(&false)) {
             (true, false) => CaptureAction::Take,
@@ -215,8 +215,8 @@ impl RuleSetIdAllocator {
         profile
     }
 
-    fn is_free(&self, profile: RuleSetId) -> bool {
-        !self.known.contains_key(&profile) && !self.used.values().any(|used| *used == profile)
+    fn is_free(&self, rule_set: RuleSetId) -> bool {
+        !self.known.contains_key(&rule_set) && !self.used.values().any(|used| *used == rule_set)
     }
 }
 
@@ -224,14 +224,14 @@ impl RuleSetIdAllocator {
 /// prefix first. Stops at the first prefix with a selector that matches all packets.
 fn chain<'a>(
     prefix: &IpNet,
-    services: &'a BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>>,
+    ports: &'a BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>>,
     lengths: &BTreeSet<(IpFamily, Reverse<u8>)>,
 ) -> Vec<&'a [(ProtocolPorts, bool)]> {
     let family = IpFamily::from_prefix(prefix);
     let shorter = lengths.range((family, Reverse(prefix.prefix_len()))..=(family, Reverse(0)));
     let enclosing = shorter.filter_map(|(_, Reverse(length))| {
         let wider = IpNet::new(prefix.addr(), *length).ok()?.trunc();
-        services.get(&wider).map(Vec::as_slice)
+        ports.get(&wider).map(Vec::as_slice)
     });
     let mut chain = Vec::new();
     for services in enclosing {
@@ -349,10 +349,10 @@ fn rules(chain: &[&[(ProtocolPorts, bool)]], prefix: &IpNet) -> CaptureRules {
     let mut rules = CaptureRules::from([(CaptureRuleKey::Any, PortDecisions::both(any))]);
     for (matched, _) in &ranked {
         if let PacketMatch::Protocol(number) = matched {
-            let verdict = protocol_verdict(&ranked, *number);
+            let decision = protocol_verdict(&ranked, *number);
             rules.insert(
                 CaptureRuleKey::Protocol(*number),
-                PortDecisions::both(verdict),
+                PortDecisions::both(decision),
             );
         }
     }
@@ -376,18 +376,18 @@ fn rules(chain: &[&[(ProtocolPorts, bool)]], prefix: &IpNet) -> CaptureRules {
                 PacketMatch::From(number, ports) => number == protocol && ports.contains(first),
                 _ => false,
             });
-            let verdicts = PortDecisions {
+            let decisions = PortDecisions {
                 to: to.max(without_ports),
                 from: from.max(without_ports),
             };
-            if verdicts != PortDecisions::both(without_ports) {
+            if decisions != PortDecisions::both(without_ports) {
                 for block in PortBlock::split(first, last) {
-                    let block = CaptureRuleKey::Ports {
+                    let rule_key = CaptureRuleKey::Ports {
                         protocol,
                         first: block.first(),
                         bits: block.bits(),
                     };
-                    rules.insert(block, verdicts);
+                    rules.insert(rule_key, decisions);
                 }
             }
         }

@@ -295,8 +295,8 @@ impl From<QuantileTables> for Vec<SerializedTable> {
 impl TryFrom<Vec<SerializedTable>> for QuantileTables {
     type Error = QuantileTableError;
 
-    fn try_from(written: Vec<SerializedTable>) -> Result<Self, QuantileTableError> {
-        written
+    fn try_from(serialized_table: Vec<SerializedTable>) -> Result<Self, QuantileTableError> {
+        serialized_table
             .into_iter()
             .map(|table| CustomQuantileTable::new(&table.name, table.entries))
             .collect::<Result<_, _>>()

@@ -33,33 +33,33 @@ pub fn desired(
     abilities: &KernelCapabilities,
     current: &KernelState,
 ) -> Result<KernelState, ShapingError> {
-    let mut outcomes = outcomes(row)?;
+    let mut impairments = outcomes(row)?;
     let inbound = inbound(row)?;
     if let Some(incoming) = &row.incoming {
-        outcomes.extend(
+        impairments.extend(
             incoming
                 .name_lookups(PortSide::Destination)
                 .map(|selector| (selector, None)),
         );
     }
-    if outcomes.values().all(Option::is_none) {
+    if impairments.values().all(Option::is_none) {
         if inbound.is_empty() && !row.local.keeps_line {
             return Ok(KernelState::default());
         }
-        outcomes.clear();
+        impairments.clear();
     }
     let mut state = match backend {
         Backend::Netem => {
-            let state = netem(&outcomes, &row.local.by_receiver, current)?;
-            check_supported(&outcomes, &state, abilities)?;
+            let state = netem(&impairments, &row.local.by_receiver, current)?;
+            check_supported(&impairments, &state, abilities)?;
             state
         }
         Backend::Userspace
             if row.local.keeps_device && current.device_kind() == Some(DeviceKind::Ifb) =>
         {
-            line_behind_netem(&outcomes, current)?
+            line_behind_netem(&impairments, current)?
         }
-        Backend::Userspace => userspace(&outcomes, abilities.capture(), current)?,
+        Backend::Userspace => userspace(&impairments, abilities.capture(), current)?,
     };
     if !inbound.is_empty() {
         if let Some((_, why, _)) = abilities.lacks(Backend::Userspace).first() {
@@ -131,7 +131,7 @@ fn by_sender(
 type SelectorImpairments = BTreeMap<PacketSelector, Option<Impairment>>;
 
 fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
-    let mut outcomes = SelectorImpairments::new();
+    let mut impairments = SelectorImpairments::new();
     for path in &row.paths {
         let impairment = path.impairment.effective();
         for selector in path.selectors.iter().map(|selector| selector.canonical()) {
@@ -139,7 +139,7 @@ fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
                 .clone()
                 .checked_with_outage()
                 .map_err(|cause| ShapingError::Nonsense { selector, cause })?;
-            let previous = outcomes
+            let previous = impairments
                 .insert(selector, Some(impairment.clone()))
                 .flatten();
             if let Some(previous) = previous.filter(|previous| *previous != impairment) {
@@ -152,7 +152,7 @@ fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
         }
     }
     for selector in row.exclusions.iter().map(|selector| selector.canonical()) {
-        if let Some(impairment) = outcomes.insert(selector, None).flatten() {
+        if let Some(impairment) = impairments.insert(selector, None).flatten() {
             return Err(ShapingError::Excluded {
                 selector,
                 impairment: impairment.to_string(),
@@ -160,19 +160,19 @@ fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
         }
     }
     for selector in &row.local.by_receiver {
-        outcomes.insert(*selector, Some(Impairment::default()));
+        impairments.insert(*selector, Some(Impairment::default()));
     }
-    check_overlaps(&outcomes)?;
-    check_single_uplink(&outcomes)?;
-    Ok(outcomes)
+    check_overlaps(&impairments)?;
+    check_single_uplink(&impairments)?;
+    Ok(impairments)
 }
 
 /// Rejects overlapping port ranges of equal width that would treat packets differently.
-fn check_overlaps(outcomes: &SelectorImpairments) -> Result<(), ShapingError> {
+fn check_overlaps(impairments: &SelectorImpairments) -> Result<(), ShapingError> {
     // The last range seen for each width; selectors are sorted by port.
     let mut lower: BTreeMap<(IpNet, TransportProtocol, u16), (PortRange, PacketSelector)> =
         BTreeMap::new();
-    for selector in outcomes.keys() {
+    for selector in impairments.keys() {
         let ProtocolPorts::Port(transport, ports) = selector.service else {
             continue;
         };
@@ -185,7 +185,7 @@ fn check_overlaps(outcomes: &SelectorImpairments) -> Result<(), ShapingError> {
         };
         if let Some((low, first)) = low
             && low.contains(ports.first())
-            && outcomes[&first] != outcomes[selector]
+            && impairments[&first] != impairments[selector]
         {
             return Err(ShapingError::Overlap {
                 first,
@@ -196,8 +196,8 @@ fn check_overlaps(outcomes: &SelectorImpairments) -> Result<(), ShapingError> {
     Ok(())
 }
 
-fn check_single_uplink(outcomes: &SelectorImpairments) -> Result<(), ShapingError> {
-    let uplinks = outcomes.iter().filter_map(|(selector, outcome)| {
+fn check_single_uplink(impairments: &SelectorImpairments) -> Result<(), ShapingError> {
+    let uplinks = impairments.iter().filter_map(|(selector, outcome)| {
         let uplink = outcome.as_ref()?.uplink?;
         Some((*selector, uplink))
     });
@@ -218,7 +218,7 @@ fn check_single_uplink(outcomes: &SelectorImpairments) -> Result<(), ShapingErro
 /// Rejects, before anything is changed, settings that this kernel's netem would refuse or silently
 /// ignore.
 fn check_supported(
-    outcomes: &SelectorImpairments,
+    impairments: &SelectorImpairments,
     state: &KernelState,
     abilities: &KernelCapabilities,
 ) -> Result<(), ShapingError> {
@@ -229,7 +229,7 @@ fn check_supported(
         > 1;
     if let CapabilityStatus::Missing { why, .. } = &abilities.netem_duplicate
         && several
-        && let Some(selector) = find_selector(outcomes, |impairment| {
+        && let Some(selector) = find_selector(impairments, |impairment| {
             impairment.duplicate != CorrelatedProbability::default()
         })
     {
@@ -239,27 +239,27 @@ fn check_supported(
     for (link, selector) in [
         (
             "a shared link",
-            find_selector(outcomes, |path| path.route.is_some()),
+            find_selector(impairments, |path| path.route.is_some()),
         ),
         (
             "a per-flow delay `spread`",
-            find_selector(outcomes, |path| path.spread.is_some()),
+            find_selector(impairments, |path| path.spread.is_some()),
         ),
         (
             "a rate of 0",
-            find_selector(outcomes, Impairment::has_outage),
+            find_selector(impairments, Impairment::has_outage),
         ),
         (
             "an uplink",
-            find_selector(outcomes, |impairment| impairment.uplink.is_some()),
+            find_selector(impairments, |impairment| impairment.uplink.is_some()),
         ),
         (
             "a queue",
-            find_selector(outcomes, |impairment| impairment.queue.is_some()),
+            find_selector(impairments, |impairment| impairment.queue.is_some()),
         ),
         (
             "`perPacket`",
-            find_selector(outcomes, |path| path.per_packet),
+            find_selector(impairments, |path| path.per_packet),
         ),
     ] {
         if let Some(selector) = selector {
@@ -267,7 +267,7 @@ fn check_supported(
         }
     }
     if kernel_version(&abilities.kernel).is_some_and(|version| version < SEEDED_SINCE)
-        && let Some(selector) = find_selector(outcomes, |impairment| impairment.seed.is_some())
+        && let Some(selector) = find_selector(impairments, |impairment| impairment.seed.is_some())
     {
         let kernel = abilities.kernel.clone();
         return Err(ShapingError::NoSeed { selector, kernel });
@@ -277,10 +277,10 @@ fn check_supported(
 
 /// Returns the first selector whose impairment satisfies `predicate`.
 fn find_selector(
-    outcomes: &SelectorImpairments,
+    impairments: &SelectorImpairments,
     predicate: fn(&Impairment) -> bool,
 ) -> Option<PacketSelector> {
-    outcomes
+    impairments
         .iter()
         .find(|(_, outcome)| outcome.as_ref().is_some_and(predicate))
         .map(|(selector, _)| *selector)
@@ -294,19 +294,19 @@ fn kernel_version(kernel: &str) -> Option<(u32, u32)> {
 }
 
 fn netem(
-    outcomes: &SelectorImpairments,
+    impairments: &SelectorImpairments,
     by_receiver: &[PacketSelector],
     current: &KernelState,
 ) -> Result<KernelState, ShapingError> {
-    let patterns = patterns(outcomes.keys());
+    let patterns = patterns(impairments.keys());
     let mut wanted: BTreeMap<FilterPattern, Impairment> = BTreeMap::new();
     // An HTB class cannot copy a packet for each receiver, so such packets are sent to a delay line
     // that runs alongside netem.
-    let mut rules = PatternTargets::new();
+    let mut targets = PatternTargets::new();
     for (pattern, selector) in &patterns {
-        match outcomes.get(selector).cloned().flatten() {
+        match impairments.get(selector).cloned().flatten() {
             Some(_) if by_receiver.contains(selector) => {
-                rules.insert(*pattern, Some(FilterTarget::Detour(None)));
+                targets.insert(*pattern, Some(FilterTarget::Detour(None)));
             }
             Some(impairment) => _ = wanted.insert(*pattern, impairment),
             None => {}
@@ -323,15 +323,15 @@ fn netem(
         KernelObjectConfig::Present,
     );
     state.insert(KernelObjectKey::Root, KernelObjectConfig::Present);
-    if !rules.is_empty() {
-        line(&mut state, outcomes);
+    if !targets.is_empty() {
+        line(&mut state, impairments);
     }
     // Packets are classified a second time on the device. Storing the class in their priority at
     // capture would overwrite the original priority, and the interface's own qdisc would later
     // mistake it for one of its classes. Excluded packets never reach the device.
     for (pattern, impairment) in &wanted {
         let class = numbering.classes.get(impairment).copied();
-        rules.insert(*pattern, class.map(FilterTarget::Class));
+        targets.insert(*pattern, class.map(FilterTarget::Class));
     }
     for (class, leaf) in numbering.leaves {
         state.insert(
@@ -340,17 +340,17 @@ fn netem(
         );
         state.insert(KernelObjectKey::Leaf(class), KernelObjectConfig::Leaf(leaf));
     }
-    for (key, setting) in list(&rules)? {
+    for (key, setting) in list(&targets)? {
         state.insert(KernelObjectKey::Classify(key), setting);
     }
-    capture(&mut state, &patterns, &captured(outcomes))?;
+    capture(&mut state, &patterns, &captured(impairments))?;
     Ok(state)
 }
 
 /// Returns the state in which netem's device passes all packets to a delay line. Its qdiscs stay,
 /// and send the packets that they still hold.
 fn line_behind_netem(
-    outcomes: &SelectorImpairments,
+    impairments: &SelectorImpairments,
     current: &KernelState,
 ) -> Result<KernelState, ShapingError> {
     let mut state: KernelState = current
@@ -364,16 +364,16 @@ fn line_behind_netem(
         .map(|(key, setting)| (*key, setting.clone()))
         .collect();
     state.insert(KernelObjectKey::Root, KernelObjectConfig::Present);
-    line(&mut state, outcomes);
-    let mut captured = captured(outcomes);
+    line(&mut state, impairments);
+    let mut captured = captured(impairments);
     capture_fragments(&mut captured);
     let patterns = patterns(captured.keys());
-    let rules: PatternTargets = patterns
+    let targets: PatternTargets = patterns
         .iter()
         .filter(|(_, selector)| captured[selector])
         .map(|(pattern, _)| (*pattern, Some(FilterTarget::Detour(None))))
         .collect();
-    for (key, setting) in list(&rules)? {
+    for (key, setting) in list(&targets)? {
         state.insert(KernelObjectKey::Classify(key), setting);
     }
     capture(&mut state, &patterns, &captured)?;
@@ -381,15 +381,15 @@ fn line_behind_netem(
 }
 
 /// Returns for each selector whether its packets are impaired.
-fn captured(outcomes: &SelectorImpairments) -> BTreeMap<PacketSelector, bool> {
-    outcomes
+fn captured(impairments: &SelectorImpairments) -> BTreeMap<PacketSelector, bool> {
+    impairments
         .iter()
         .map(|(selector, outcome)| (*selector, outcome.is_some()))
         .collect()
 }
 
 fn userspace(
-    outcomes: &SelectorImpairments,
+    impairments: &SelectorImpairments,
     by: CaptureKind,
     current: &KernelState,
 ) -> Result<KernelState, ShapingError> {
@@ -398,8 +398,8 @@ fn userspace(
         KernelObjectKey::Device(DeviceKind::Veth),
         KernelObjectConfig::Present,
     );
-    line(&mut state, outcomes);
-    let mut captured = captured(outcomes);
+    line(&mut state, impairments);
+    let mut captured = captured(impairments);
     capture_fragments(&mut captured);
     match by {
         CaptureKind::Program => {
@@ -439,8 +439,8 @@ fn remove_covered(captured: &mut BTreeMap<PacketSelector, bool>) {
 
 /// Adds the user-space delay line's table of impairments by selector. It also lists the excluded
 /// selectors, since their packets may still reach the delay line.
-fn line(state: &mut KernelState, outcomes: &SelectorImpairments) {
-    for (selector, outcome) in outcomes {
+fn line(state: &mut KernelState, impairments: &SelectorImpairments) {
+    for (selector, outcome) in impairments {
         state.insert(
             KernelObjectKey::Line(*selector),
             KernelObjectConfig::Line(outcome.clone().unwrap_or_default()),
@@ -454,16 +454,16 @@ fn capture(
     patterns: &BTreeMap<FilterPattern, PacketSelector>,
     captured: &BTreeMap<PacketSelector, bool>,
 ) -> Result<(), ShapingError> {
-    let mut rules = PatternTargets::new();
+    let mut targets = PatternTargets::new();
     for (pattern, selector) in patterns {
-        rules.insert(
+        targets.insert(
             *pattern,
             captured[selector].then_some(FilterTarget::Detour(None)),
         );
     }
     state.insert(KernelObjectKey::Clsact, KernelObjectConfig::Present);
-    for (key, setting) in capture_list(&rules)? {
-        state.insert(KernelObjectKey::Capture(key), setting);
+    for (key, config) in capture_list(&targets)? {
+        state.insert(KernelObjectKey::Capture(key), config);
     }
     Ok(())
 }

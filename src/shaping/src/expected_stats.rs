@@ -171,7 +171,7 @@ impl LossModel {
     fn statistics(self) -> (f64, f64) {
         match self {
             Self::None => (0.0, 1.0),
-            Self::Random(share) => share.statistics(),
+            Self::Random(probability) => probability.statistics(),
             Self::Gilbert(model) => {
                 let to_bad = model.to_bad.as_f64();
                 let to_good = model.to_good.as_f64();

@@ -124,8 +124,14 @@ pub(super) fn patterns<'a>(
             };
             for block in PortBlock::split(first, last) {
                 for side in PortSide::ALL {
-                    let portion = ProtocolMatch::Ports(side, transport, block);
-                    patterns.insert(FilterPattern { prefix, portion }, selector);
+                    let protocol_match = ProtocolMatch::Ports(side, transport, block);
+                    patterns.insert(
+                        FilterPattern {
+                            prefix,
+                            portion: protocol_match,
+                        },
+                        selector,
+                    );
                 }
             }
         }

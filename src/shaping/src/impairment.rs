@@ -188,7 +188,9 @@ impl Impairment {
     /// Returns `true` if a seed is set but netem is still not reproducible: it starts correlated
     /// random sequences from an unseeded value, and picks corrupted bits without the seed.
     pub fn escapes_seed_in_netem(&self) -> bool {
-        let shares = self.shares().map(|(_, share)| share.correlation);
+        let shares = self
+            .shares()
+            .map(|(_, probability)| probability.correlation);
         let is_correlated =
             self.jitter.correlation != Probability::ZERO || shares != [Probability::ZERO; 4];
         let flips = self.corrupt.probability != Probability::ZERO;
@@ -432,9 +434,9 @@ pub(crate) fn is_outage(rate: Rate) -> bool {
     rate.bits_per_second() == 0
 }
 
-fn needs(aspect: ImpairmentField, what: &'static str, needed: &'static str) -> ImpairmentError {
+fn needs(field: ImpairmentField, what: &'static str, needed: &'static str) -> ImpairmentError {
     ImpairmentError::Needs {
-        aspect,
+        aspect: field,
         what,
         needed,
     }
@@ -456,11 +458,11 @@ impl CorrelatedProbability {
 
     fn check(
         self,
-        aspect: ImpairmentField,
+        field: ImpairmentField,
         correlation: &'static str,
     ) -> Result<(), ImpairmentError> {
         if self.probability == Probability::ZERO && self.correlation != Probability::ZERO {
-            return Err(needs(aspect, correlation, "a probability above 0%"));
+            return Err(needs(field, correlation, "a probability above 0%"));
         }
         Ok(())
     }

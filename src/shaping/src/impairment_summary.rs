@@ -8,7 +8,7 @@ type NamedImpairmentPredicate = (&'static str, fn(&Impairment) -> bool);
 /// Counts the paths with each effect other than delay: `jitter on 6 paths, loss on 2`. Returns
 /// `None` if there are none.
 pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option<String> {
-    let effects: [NamedImpairmentPredicate; 11] = [
+    let predicates: [NamedImpairmentPredicate; 11] = [
         ("jitter", |path| path.jitter != Jitter::default()),
         ("spread", |path| path.spread.is_some()),
         ("loss", |path| path.loss != LossModel::None),
@@ -27,11 +27,11 @@ pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option
     ];
     let mut counts = [0; 11];
     for impairment in impairments {
-        for (count, (_, is_set)) in counts.iter_mut().zip(&effects) {
+        for (count, (_, is_set)) in counts.iter_mut().zip(&predicates) {
             *count += usize::from(is_set(&impairment));
         }
     }
-    let parts: Vec<String> = effects
+    let parts: Vec<String> = predicates
         .iter()
         .zip(counts)
         .filter(|(_, count)| *count > 0)

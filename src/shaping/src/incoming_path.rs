@@ -20,11 +20,15 @@ pub struct IncomingPath {
 }
 
 impl IncomingPath {
-    /// Returns a selector of `service` for each address of the machine.
-    pub(super) fn selectors(&self, service: ProtocolPorts) -> impl Iterator<Item = PacketSelector> {
-        self.senders
-            .iter()
-            .map(move |&prefix| PacketSelector { prefix, service }.canonical())
+    /// Returns a selector of `ports` for each address of the machine.
+    pub(super) fn selectors(&self, ports: ProtocolPorts) -> impl Iterator<Item = PacketSelector> {
+        self.senders.iter().map(move |&prefix| {
+            PacketSelector {
+                prefix,
+                service: ports,
+            }
+            .canonical()
+        })
     }
 
     /// Returns the selectors of DNS queries to the machine, or of their answers. Podman resolves

@@ -63,9 +63,9 @@ impl KernelState {
     pub fn insert(
         &mut self,
         key: KernelObjectKey,
-        setting: KernelObjectConfig,
+        config: KernelObjectConfig,
     ) -> Option<KernelObjectConfig> {
-        self.0.insert(key, setting)
+        self.0.insert(key, config)
     }
 
     /// Removes an object, returning its setting.

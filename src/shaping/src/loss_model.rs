@@ -119,9 +119,9 @@ impl fmt::Display for LossModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::None => f.write_str("0%"),
-            Self::Random(share) => {
-                write!(f, "{}", share.probability)?;
-                write_correlation(f, share.correlation)
+            Self::Random(probability) => {
+                write!(f, "{}", probability.probability)?;
+                write_correlation(f, probability.correlation)
             }
             Self::Gilbert(model) => {
                 write!(f, "in bursts {} {}", model.to_bad, model.to_good)?;

@@ -19,12 +19,10 @@ impl Row {
             match service_to(path, node) {
                 None => {}
                 Some(ProtocolPorts::All) => intent.all = path.impairment.clone(),
-                Some(service) => intent.services.push((service, path.impairment.clone())),
+                Some(service) => intent.ports.push((service, path.impairment.clone())),
             }
         }
-        intent
-            .services
-            .sort_unstable_by_key(|(service, _)| *service);
+        intent.ports.sort_unstable_by_key(|(service, _)| *service);
         intent
     }
 
@@ -37,7 +35,7 @@ impl Row {
     ) {
         let node = &nodes[to];
         let all = (ProtocolPorts::All, new.all.clone());
-        for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
+        for ((service, impairment), number) in [all].iter().chain(&new.ports).zip(0..) {
             // A path that already has its own stream keeps it. A new service has a copy of its
             // path's.
             let is_new_service = *service != ProtocolPorts::All
@@ -64,7 +62,7 @@ impl Row {
         self.paths.retain(|path| {
             service_to(path, node).is_none_or(|service| {
                 service == ProtocolPorts::All
-                    || new.services.iter().any(|(known, _)| *known == service)
+                    || new.ports.iter().any(|(known, _)| *known == service)
             })
         });
     }
@@ -97,19 +95,19 @@ impl Row {
         }
     }
 
-    /// Returns `stream`, unless a path other than that of `service` to `node` has it. In that case
+    /// Returns `stream`, unless a path other than that of `ports` to `node` has it. In that case
     /// the service keeps its current number, or gets an unused one.
-    fn unshared_stream(&self, stream: u16, node: &Node, service: ProtocolPorts) -> u16 {
+    fn unshared_stream(&self, stream: u16, node: &Node, ports: ProtocolPorts) -> u16 {
         let is_shared = stream != 0
             && self.paths.iter().any(|path| {
-                path.impairment.stream == stream && service_to(path, node) != Some(service)
+                path.impairment.stream == stream && service_to(path, node) != Some(ports)
             });
         if !is_shared {
             return stream;
         }
         self.paths
             .iter()
-            .find(|path| service_to(path, node) == Some(service))
+            .find(|path| service_to(path, node) == Some(ports))
             .map(|path| path.impairment.stream)
             .filter(|current| ![0, stream].contains(current))
             .or_else(|| stream_ids::unused(&self.paths).next())
@@ -124,19 +122,19 @@ impl Row {
             .any(|other| other.prefix != *prefix && other.prefix.contains(prefix))
     }
 
-    fn set_service(&mut self, node: &Node, service: ProtocolPorts, impairment: Impairment) {
+    fn set_service(&mut self, node: &Node, ports: ProtocolPorts, impairment: Impairment) {
         let index = self
             .paths
             .iter()
-            .position(|path| service_to(path, node) == Some(service));
-        let selectors = selectors_for(&node.prefixes(), service);
+            .position(|path| service_to(path, node) == Some(ports));
+        let selectors = selectors_for(&node.prefixes(), ports);
         match index {
             Some(index) if impairment.is_nothing() => {
                 let removed = self.paths.remove(index).selectors;
                 let excluded: Vec<PacketSelector> = removed
                     .into_iter()
                     .filter(|selector| {
-                        service != ProtocolPorts::All || self.has_path_around(&selector.prefix)
+                        ports != ProtocolPorts::All || self.has_path_around(&selector.prefix)
                     })
                     .collect();
                 self.exclusions.extend(excluded);

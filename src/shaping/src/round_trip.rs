@@ -49,7 +49,8 @@ fn combined_loss(a: LossModel, b: LossModel) -> Option<LossModel> {
     match (a, b) {
         (loss, LossModel::None) | (LossModel::None, loss) => Some(loss),
         (LossModel::Random(a), LossModel::Random(b)) => {
-            let [a, b] = [a, b].map(|share| u64::from(share.probability.complement().billionths()));
+            let [a, b] = [a, b]
+                .map(|probability| u64::from(probability.probability.complement().billionths()));
             let arriving = u32::try_from(a * b / u64::from(Probability::ONE.billionths())).ok()?;
             Some(LossModel::Random(CorrelatedProbability::new(
                 Probability::from_billionths(arriving)?.complement(),

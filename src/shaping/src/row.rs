@@ -131,13 +131,13 @@ impl Row {
                     with_own_stream(intent.all, [from, to], (0, ProtocolPorts::All), nodes),
                 ));
             }
-            for ((service, impairment), number) in intent.services.into_iter().zip(1..) {
-                let selectors = selectors_for(&prefixes, service);
+            for ((ports, impairment), number) in intent.ports.into_iter().zip(1..) {
+                let selectors = selectors_for(&prefixes, ports);
                 if impairment.is_nothing() {
                     row.exclusions.extend(selectors);
                 } else {
                     let impairment =
-                        with_own_stream(impairment, [from, to], (number, service), nodes);
+                        with_own_stream(impairment, [from, to], (number, ports), nodes);
                     row.paths.push(RowPath {
                         selectors,
                         impairment,
@@ -148,7 +148,7 @@ impl Row {
                 intent
                     .except
                     .into_iter()
-                    .flat_map(|service| selectors_for(&prefixes, service)),
+                    .flat_map(|ports| selectors_for(&prefixes, ports)),
             );
         }
         stream_ids::renumber_duplicates(&mut row.paths);
@@ -248,10 +248,13 @@ impl Row {
     }
 }
 
-pub(super) fn selectors_for(prefixes: &[IpNet], service: ProtocolPorts) -> Vec<PacketSelector> {
+pub(super) fn selectors_for(prefixes: &[IpNet], ports: ProtocolPorts) -> Vec<PacketSelector> {
     prefixes
         .iter()
-        .map(|&prefix| PacketSelector { prefix, service })
+        .map(|&prefix| PacketSelector {
+            prefix,
+            service: ports,
+        })
         .collect()
 }
 
@@ -276,7 +279,7 @@ impl FromIterator<RowPath> for Row {
 pub struct PathImpairments {
     /// Impairment of packets without a service rule.
     pub all: Impairment,
-    pub services: Vec<(ProtocolPorts, Impairment)>,
+    pub ports: Vec<(ProtocolPorts, Impairment)>,
     /// Services that stay unimpaired.
     pub except: Vec<ProtocolPorts>,
 }
@@ -291,23 +294,23 @@ impl PathImpairments {
 
     /// Returns `true` if any service has its own rule, so that pings are not representative.
     pub fn has_rules_for_services(&self) -> bool {
-        !self.services.is_empty() || !self.except.is_empty()
+        !self.ports.is_empty() || !self.except.is_empty()
     }
 
     /// Adds a separate entry for a service, starting from the impairment of the narrowest service
     /// that covers it.
     pub fn set_apart(&mut self, new: ProtocolPorts) {
-        if new == ProtocolPorts::All || self.services.iter().any(|(service, _)| *service == new) {
+        if new == ProtocolPorts::All || self.ports.iter().any(|(service, _)| *service == new) {
             return;
         }
         let mut wider = (ProtocolPorts::All, self.all.clone());
-        for (service, impairment) in &self.services {
-            if service.covers(&new) && wider.0.covers(service) {
-                wider = (*service, impairment.clone());
+        for (ports, impairment) in &self.ports {
+            if ports.covers(&new) && wider.0.covers(ports) {
+                wider = (*ports, impairment.clone());
             }
         }
-        self.services.push((new, wider.1));
-        self.services.sort_unstable_by_key(|(service, _)| *service);
+        self.ports.push((new, wider.1));
+        self.ports.sort_unstable_by_key(|(service, _)| *service);
     }
 
     pub fn pings(&self) -> Impairment {
@@ -315,7 +318,7 @@ impl PathImpairments {
         if self.except.contains(&ping) {
             return Impairment::default();
         }
-        self.services
+        self.ports
             .iter()
             .find(|(service, _)| *service == ping)
             .map_or(self.all.clone(), |(_, impairment)| impairment.clone())
@@ -504,7 +507,7 @@ mod tests {
         let services =
             (1..=40).map(|port| (format!("tcp:{port}").parse().unwrap(), seeded.clone()));
         let intent = PathImpairments {
-            services: services.collect(),
+            ports: services.collect(),
             ..PathImpairments::all(seeded)
         };
         let row = Row::from_intents(&nodes(4), 0, |_| intent.clone());
@@ -519,7 +522,7 @@ mod tests {
         let nodes = nodes(200);
         let services = (1..=1_000).map(|port| (format!("tcp:{port}").parse().unwrap(), lossy()));
         let intent = PathImpairments {
-            services: services.collect(),
+            ports: services.collect(),
             ..PathImpairments::default()
         };
         let built = Row::from_intents(&nodes, 0, |to| match to {
@@ -542,19 +545,17 @@ mod tests {
     fn added_service_does_not_share_stream_with_existing_one() {
         let nodes = nodes(2);
         let intent = PathImpairments {
-            services: vec![("tcp:443".parse().unwrap(), lossy())],
+            ports: vec![("tcp:443".parse().unwrap(), lossy())],
             ..PathImpairments::default()
         };
         let mut row = Row::from_intents(&nodes, 0, |_| intent.clone());
         let mut intent = row.to_node(&nodes[1]);
-        let existing = intent.services[0].1.clone();
-        intent
-            .services
-            .insert(0, ("tcp:80".parse().unwrap(), lossy()));
+        let existing = intent.ports[0].1.clone();
+        intent.ports.insert(0, ("tcp:80".parse().unwrap(), lossy()));
         row.set_to_node(&nodes, (0, 1), &intent);
-        let services = row.to_node(&nodes[1]).services;
-        assert_eq!(services[1].1, existing);
-        assert_ne!(services[0].1.stream, existing.stream);
+        let ports = row.to_node(&nodes[1]).ports;
+        assert_eq!(ports[1].1, existing);
+        assert_ne!(ports[0].1.stream, existing.stream);
     }
 
     #[test]
@@ -564,7 +565,7 @@ mod tests {
             .map(|text| text.parse::<ProtocolPorts>().unwrap());
         let intent = PathImpairments {
             all: slow.clone(),
-            services: vec![(web, lossy()), (dns, Impairment::default())],
+            ports: vec![(web, lossy()), (dns, Impairment::default())],
             except: vec![ssh],
         };
         let row = Row::from_intents(&nodes(2), 0, |_| intent.clone());

@@ -12,7 +12,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 pub(super) fn with_own_stream(
     impairment: Impairment,
     [from, to]: [NodeIndex; 2],
-    (index, service): (u64, ProtocolPorts),
+    (index, ports): (u64, ProtocolPorts),
     nodes: &[Node],
 ) -> Impairment {
     if !impairment.has_memory() {
@@ -29,7 +29,7 @@ pub(super) fn with_own_stream(
     let stream = u16::try_from(receiver + ((index % 8) << 13)).unwrap_or(u16::MAX);
     Impairment {
         seed: impairment.seed.map(|seed| {
-            let name = format!("{}\0{}\0{service}", nodes[from].name, nodes[to].name);
+            let name = format!("{}\0{}\0{ports}", nodes[from].name, nodes[to].name);
             named_seed(seed, &name)
         }),
         spread: impairment.spread.map(|mut spread| {

@@ -176,12 +176,10 @@ impl PathImpairments {
     /// Replaces the impairment of the path and of each service.
     #[must_use]
     pub fn map(self, change: impl Fn(crate::Impairment) -> crate::Impairment) -> Self {
-        let services = self.services.into_iter();
+        let ports = self.ports.into_iter();
         Self {
             all: change(self.all),
-            services: services
-                .map(|(service, own)| (service, change(own)))
-                .collect(),
+            ports: ports.map(|(service, own)| (service, change(own))).collect(),
             except: self.except,
         }
     }

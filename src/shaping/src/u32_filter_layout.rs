@@ -46,8 +46,8 @@ impl RulePriority {
         Self::All,
     ];
 
-    pub const fn from_portion(portion: &ProtocolMatch) -> Self {
-        match portion {
+    pub const fn from_portion(protocol_match: &ProtocolMatch) -> Self {
+        match protocol_match {
             ProtocolMatch::Port(PortSide::Destination, ..) => Self::Destination,
             ProtocolMatch::Port(PortSide::Source, ..) => Self::Source,
             ProtocolMatch::Ports(PortSide::Destination, ..) => Self::Destinations,
@@ -59,8 +59,8 @@ impl RulePriority {
 
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "renamed to `from_portion`")]
-    pub const fn of(portion: &ProtocolMatch) -> Self {
-        Self::from_portion(portion)
+    pub const fn of(protocol_match: &ProtocolMatch) -> Self {
+        Self::from_portion(protocol_match)
     }
 
     /// Returns the first and last u32 node ID for rules of this priority class, within the kernel's
@@ -87,12 +87,12 @@ impl RulePriority {
 /// The target of each pattern, or `None` for excluded packets.
 pub(super) type PatternTargets = BTreeMap<FilterPattern, Option<FilterTarget>>;
 
-/// Returns the kernel objects of a u32 filter list that implements `rules`.
+/// Returns the kernel objects of a u32 filter list that implements `targets`.
 pub(super) fn list(
-    rules: &PatternTargets,
+    targets: &PatternTargets,
 ) -> Result<Vec<(FilterKey, KernelObjectConfig)>, ShapingError> {
     let mut prefixes: BTreeMap<U32HashTable, Vec<PrefixRules<'_>>> = BTreeMap::new();
-    for (pattern, target) in rules {
+    for (pattern, target) in targets {
         let prefix = pattern.prefix;
         let same_length = prefixes
             .entry(U32HashTable::for_prefix(&prefix))
@@ -109,7 +109,7 @@ pub(super) fn list(
     let mut in_bucket = MAX_IN_BUCKET;
     loop {
         let mut layout = FilterLayout {
-            objects: Vec::with_capacity(rules.len()),
+            objects: Vec::with_capacity(targets.len()),
             in_bucket,
             subtables: 0,
         };
@@ -127,10 +127,10 @@ pub(super) fn list(
 /// Returns the filter list that captures an interface's packets: [`list`] plus exemptions for IPv6
 /// Neighbour Discovery.
 pub(super) fn capture_list(
-    rules: &PatternTargets,
+    targets: &PatternTargets,
 ) -> Result<Vec<(FilterKey, KernelObjectConfig)>, ShapingError> {
-    let mut objects = list(rules)?;
-    if rules
+    let mut objects = list(targets)?;
+    if targets
         .keys()
         .any(|pattern| IpFamily::from_prefix(&pattern.prefix) == IpFamily::V6)
     {
@@ -191,17 +191,17 @@ impl FilterLayout {
         table: U32HashTable,
         members: &[&PrefixRules<'_>],
     ) -> Result<(), ShapingError> {
-        for rank in RulePriority::ALL {
+        for priority in RulePriority::ALL {
             let count = members
                 .iter()
                 .flat_map(|member| &member.rules)
-                .filter(|(pattern, _)| RulePriority::from_portion(&pattern.portion) == rank)
+                .filter(|(pattern, _)| RulePriority::from_portion(&pattern.portion) == priority)
                 .count();
-            if count > rank.most() {
+            if count > priority.most() {
                 return Err(ShapingError::Overfull {
                     prefix: members[0].prefix,
                     rules: count,
-                    most: rank.most(),
+                    most: priority.most(),
                 });
             }
         }
@@ -271,8 +271,8 @@ mod tests {
     }
 
     /// Returns the number of subtables and the size of the fullest bucket.
-    fn shape(rules: &PatternTargets) -> (usize, usize) {
-        let objects = list(rules).unwrap();
+    fn shape(targets: &PatternTargets) -> (usize, usize) {
+        let objects = list(targets).unwrap();
         let mut buckets: BTreeMap<(U32HashTable, u8), usize> = BTreeMap::new();
         let mut subtables = 0;
         for (key, _) in objects {
@@ -317,8 +317,8 @@ mod tests {
     fn more_specific_rule_is_tried_first() {
         let [site, ssh]: [FilterPattern; 2] = ["10.0.0.0/24", "10.0.0.0/24 tcp"]
             .map(|text| *rules([text]).first_key_value().unwrap().0);
-        let rules = PatternTargets::from([(site, Some(FilterTarget::Detour(None))), (ssh, None)]);
-        let objects = describe(list(&rules).unwrap()).split_off(3);
+        let targets = PatternTargets::from([(site, Some(FilterTarget::Detour(None))), (ssh, None)]);
+        let objects = describe(list(&targets).unwrap()).split_off(3);
         let expected = [
             "exclusion of 10.0.0.0/24 protocol 6",
             "rule for 10.0.0.0/24",
@@ -364,8 +364,8 @@ mod tests {
             ("networks of IPv6", |n| format!("fd00:{n:x}::/48")),
         ];
         for (what, text) in kinds {
-            let rules = many((0..10_000).map(text));
-            let (subtables, fullest) = shape(&rules);
+            let targets = many((0..10_000).map(text));
+            let (subtables, fullest) = shape(&targets);
             assert!(
                 fullest <= MAX_IN_BUCKET && subtables <= MAX_SUBTABLES,
                 "{what}: {subtables} {fullest}"

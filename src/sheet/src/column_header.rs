@@ -187,8 +187,8 @@ impl ColumnHeader {
             Some(DeclaredUnit::Rate(_)) if words.is_empty() => Some(ColumnMeaning::Rate),
             _ => header_keywords::field(&words),
         };
-        if let (Some(field), Some(named)) = (field, unit)
-            && field.takes(named) == Some(false)
+        if let (Some(meaning), Some(named)) = (field, unit)
+            && meaning.takes(named) == Some(false)
         {
             unit = None;
             odd_unit = brackets.first().cloned();
@@ -228,24 +228,25 @@ impl ColumnHeader {
             .map(|unit| unit.and_then(DeclaredUnit::time))
     }
 
-    /// Returns the unit in the header if it is valid for `field`. Fails on unknown units and words.
-    pub fn unit_for(&self, field: ColumnMeaning) -> Result<Option<DeclaredUnit>, SheetErrorKind> {
+    /// Returns the unit in the header if it is valid for `meaning`. Fails on unknown units and
+    /// words.
+    pub fn unit_for(&self, meaning: ColumnMeaning) -> Result<Option<DeclaredUnit>, SheetErrorKind> {
         if let Some(unit) = &self.odd_unit {
             return Err(SheetErrorKind::OddUnit {
                 unit: excerpt(unit),
                 column: self.text.clone(),
-                known: field.units(),
+                known: meaning.units(),
             });
         }
         if let Some(word) = &self.strange {
-            let example = self.field.unwrap_or(field).example();
+            let example = self.field.unwrap_or(meaning).example();
             return Err(SheetErrorKind::StrangeWord {
                 word: excerpt(word),
                 column: self.text.clone(),
                 example,
             });
         }
-        Ok(self.unit.filter(|unit| field.takes(*unit) == Some(true)))
+        Ok(self.unit.filter(|unit| meaning.takes(*unit) == Some(true)))
     }
 
     /// Returns `true` if the text mentions delays or round trips.
@@ -263,11 +264,11 @@ impl ColumnHeader {
 
     /// Fails if this text, a table's top-left cell or title, names a quantity other than `wanted`.
     pub fn check_subject(&self, wanted: ColumnMeaning) -> Result<(), SheetErrorKind> {
-        let is_other = self.field.is_some_and(|field| {
-            let is_quantity = field == ColumnMeaning::Hops
-                || field.has_units()
-                    && !matches!(field, ColumnMeaning::Time | ColumnMeaning::Extreme);
-            is_quantity && field != wanted && !(field.is_any_delay() && wanted.is_any_delay())
+        let is_other = self.field.is_some_and(|meaning| {
+            let is_quantity = meaning == ColumnMeaning::Hops
+                || meaning.has_units()
+                    && !matches!(meaning, ColumnMeaning::Time | ColumnMeaning::Extreme);
+            is_quantity && meaning != wanted && !(meaning.is_any_delay() && wanted.is_any_delay())
         });
         if is_other {
             return Err(SheetErrorKind::OtherQuantity {
@@ -355,7 +356,7 @@ fn take_unit(words: &mut Vec<String>, header: &str) -> (Option<DeclaredUnit>, Op
         let mut others = words.clone();
         others.drain(range.clone());
         let fits = match header_keywords::field(&lowercased(&others)) {
-            Some(field) => field.takes(unit) == Some(true),
+            Some(meaning) => meaning.takes(unit) == Some(true),
             None if others.is_empty() => name.chars().count() > 1,
             None => name.chars().count() > 1 && range.end == words.len(),
         };

@@ -157,9 +157,9 @@ impl<'t> DataRowProfile<'t> {
         let index = self.first.checked_sub(1)?;
         let line = text.lines().nth(index)?.strip_prefix('#')?;
         let cells: Vec<&str> = split(line, self.separator).collect();
-        let columns = HeaderRow::from_cells(cells.iter().copied())?;
-        let has_ends = columns.find(ColumnMeaning::From).is_some()
-            && columns.find(ColumnMeaning::To).is_some();
+        let header = HeaderRow::from_cells(cells.iter().copied())?;
+        let has_ends =
+            header.find(ColumnMeaning::From).is_some() && header.find(ColumnMeaning::To).is_some();
         (has_ends && cells.len() == self.shape.len()).then_some(index)
     }
 }

@@ -49,20 +49,20 @@ impl HeaderRow {
         Self(columns)
     }
 
-    /// Finds the column for `field`, preferring its canonical name over synonyms (`region` over
+    /// Finds the column for `meaning`, preferring its canonical name over synonyms (`region` over
     /// `zone`).
-    pub fn find(&self, field: ColumnMeaning) -> Option<&ColumnHeader> {
-        let mut candidates = self.0.iter().filter(|column| column.field == Some(field));
+    pub fn find(&self, meaning: ColumnMeaning) -> Option<&ColumnHeader> {
+        let mut candidates = self.0.iter().filter(|column| column.field == Some(meaning));
         candidates
             .clone()
-            .find(|column| column.text.eq_ignore_ascii_case(field.name()))
+            .find(|column| column.text.eq_ignore_ascii_case(meaning.name()))
             .or_else(|| candidates.next())
     }
 
-    /// Finds the column for `field`, or fails if it is missing.
-    pub fn need(&self, field: ColumnMeaning) -> Result<&ColumnHeader, SheetErrorKind> {
-        self.find(field)
-            .ok_or(SheetErrorKind::MissingColumn(field.name()))
+    /// Finds the column for `meaning`, or fails if it is missing.
+    pub fn need(&self, meaning: ColumnMeaning) -> Result<&ColumnHeader, SheetErrorKind> {
+        self.find(meaning)
+            .ok_or(SheetErrorKind::MissingColumn(meaning.name()))
     }
 
     /// Fails if a column without a header contains anything but row numbers and empty cells.
@@ -94,7 +94,7 @@ impl HeaderRow {
             if !header.field.is_some_and(|field| used.contains(&field)) {
                 let known = used
                     .iter()
-                    .map(|field| field.name())
+                    .map(|meaning| meaning.name())
                     .collect::<Vec<_>>()
                     .join(", ");
                 return Err((index, SheetErrorKind::UnusedColumn { column, known }));

@@ -79,14 +79,17 @@ mod tests {
 
     #[test]
     fn merges_spellings_and_rejects_lookalikes() {
-        let mut roster = NodeNameIndex::default();
+        let mut name_index = NodeNameIndex::default();
         let indices: Vec<usize> = ["Paris", "Oslo", "Paris\u{a0}", "**Oslo**"]
             .iter()
-            .map(|name| roster.get_or_insert(name, 2).unwrap())
+            .map(|name| name_index.get_or_insert(name, 2).unwrap())
             .collect();
         assert_eq!(indices, [0, 1, 0, 1]);
         assert_eq!(
-            roster.get_or_insert("paris", 7).unwrap_err().to_string(),
+            name_index
+                .get_or_insert("paris", 7)
+                .unwrap_err()
+                .to_string(),
             "node name `paris` is too similar to `Paris` in line 2; spell both the same way, or use clearly different names for different nodes"
         );
     }

@@ -114,7 +114,7 @@ impl NumberFormatDetector {
         let Some(parts) = NumberParts::parse(cell).filter(NumberParts::has_known_unit) else {
             return;
         };
-        match parts.shape {
+        match parts.pattern {
             SeparatorPattern::Integer => {
                 self.evidence.ungrouped |= parts.digits.len() >= 4 && !parts.grouped;
             }
@@ -140,7 +140,7 @@ impl NumberFormatDetector {
         let Some(parts) = NumberParts::parse(cell) else {
             return Ok(Some(Cow::Borrowed(cell)));
         };
-        let mark = match parts.shape {
+        let mark = match parts.pattern {
             SeparatorPattern::Integer => DecimalMark::Point,
             SeparatorPattern::Decimal(mark) => mark,
             SeparatorPattern::Ambiguous(mark) => self.mark_of(&parts, mark)?,
@@ -154,7 +154,7 @@ impl NumberFormatDetector {
     pub fn whole<'c>(&self, cell: &'c str) -> Result<Option<Cow<'c, str>>, SheetErrorKind> {
         let is_decided = self.stated.is_some() || self.evidence.point || self.evidence.comma;
         match NumberParts::parse(cell) {
-            Some(parts) if !is_decided => match parts.shape {
+            Some(parts) if !is_decided => match parts.pattern {
                 SeparatorPattern::Ambiguous(_) if parts.digits.ends_with("000") => {
                     let mut strict = Self::default();
                     strict.treat_points_as_ambiguous();
@@ -243,7 +243,7 @@ struct NumberParts<'c> {
     grouped: bool,
     exponent: i32,
     unit: &'c str,
-    shape: SeparatorPattern,
+    pattern: SeparatorPattern,
 }
 
 impl<'c> NumberParts<'c> {
@@ -261,7 +261,7 @@ impl<'c> NumberParts<'c> {
         let (exponent, unit) = exponent(rest).unwrap_or((0, rest));
         let digits = ungrouped(number)?;
         let grouped = digits.len() != number.len();
-        let shape = if exponent == 0 && unit.len() == rest.len() {
+        let pattern = if exponent == 0 && unit.len() == rest.len() {
             shape(&digits, grouped)?
         } else {
             scientific(&digits)?
@@ -277,7 +277,7 @@ impl<'c> NumberParts<'c> {
             grouped,
             exponent,
             unit,
-            shape,
+            pattern,
         })
     }
 

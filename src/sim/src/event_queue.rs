@@ -13,8 +13,8 @@ use longhaul_core::units::{Moment, Span};
 pub struct EventQueue<E> {
     heap: BinaryHeap<ScheduledEvent<E>>,
     now: Moment,
-    planned: u64,
-    taken: u64,
+    next_sequence: u64,
+    dequeued: u64,
 }
 
 /// An event with its time, and a sequence number that breaks ties.
@@ -31,8 +31,8 @@ impl<E> EventQueue<E> {
         Self {
             heap: BinaryHeap::new(),
             now: Moment::START,
-            planned: 0,
-            taken: 0,
+            next_sequence: 0,
+            dequeued: 0,
         }
     }
 
@@ -43,13 +43,13 @@ impl<E> EventQueue<E> {
 
     /// Returns the number of events dequeued so far.
     pub fn taken(&self) -> u64 {
-        self.taken
+        self.dequeued
     }
 
     /// Schedules an event. A time in the past counts as now.
     pub fn at(&mut self, at: Moment, event: E) {
-        let sequence = self.planned;
-        self.planned += 1;
+        let sequence = self.next_sequence;
+        self.next_sequence += 1;
         self.heap.push(ScheduledEvent {
             at: at.max(self.now),
             sequence,
@@ -69,7 +69,7 @@ impl<E> EventQueue<E> {
         }
         let ScheduledEvent { at, event, .. } = self.heap.pop()?;
         self.now = at;
-        self.taken += 1;
+        self.dequeued += 1;
         Some((at, event))
     }
 }

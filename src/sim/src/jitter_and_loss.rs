@@ -180,12 +180,12 @@ mod tests {
     }
 
     fn drawn(
-        disturbances: &mut JitterAndLoss,
+        jitter_and_loss: &mut JitterAndLoss,
         path: (NodeIndex, NodeIndex),
         count: usize,
     ) -> Vec<Option<i64>> {
         (0..count)
-            .map(|_| disturbances.next(path.0, path.1))
+            .map(|_| jitter_and_loss.next(path.0, path.1))
             .collect()
     }
 
@@ -213,8 +213,8 @@ mod tests {
 
     #[test]
     fn loss_and_jitter_match_settings() {
-        let mut disturbances = JitterAndLoss::new(2, |_, _| jittery(), RandomStreams::new(7));
-        let all = drawn(&mut disturbances, (0, 1), 100_000);
+        let mut jitter_and_loss = JitterAndLoss::new(2, |_, _| jittery(), RandomStreams::new(7));
+        let all = drawn(&mut jitter_and_loss, (0, 1), 100_000);
         let there: Vec<f64> = all.iter().flatten().map(|ns| *ns as f64 / 1e6).collect();
         // The tolerance of 0.5 % is five standard deviations of a binomial proportion.
         assert!(
@@ -240,24 +240,33 @@ mod tests {
                 Impairment::delay(Delay::from_millis(10))
             }
         };
-        let mut disturbances = JitterAndLoss::new(2, quiet, RandomStreams::new(7));
-        assert_eq!(drawn(&mut disturbances, (1, 0), 50), vec![Some(0); 50]);
-        assert!(disturbances.rngs[2].is_none());
+        let mut jitter_and_loss = JitterAndLoss::new(2, quiet, RandomStreams::new(7));
+        assert_eq!(drawn(&mut jitter_and_loss, (1, 0), 50), vec![Some(0); 50]);
+        assert!(jitter_and_loss.rngs[2].is_none());
         assert_eq!(JitterAndLoss::default().next(0, 1), Some(0));
     }
 
     #[test]
     fn unsupported_impairments_are_reported() {
         assert_eq!(JitterAndLoss::beyond(&jittery()), None);
-        let share = CorrelatedProbability::new("1%".parse().unwrap());
-        let reorder = Some(ReorderSettings { share, gap: 1 });
+        let probability = CorrelatedProbability::new("1%".parse().unwrap());
+        let reorder = Some(ReorderSettings {
+            share: probability,
+            gap: 1,
+        });
         for (asked, aspect) in [
             (
                 jittery().with_rate(Some("1mbit".parse().unwrap())),
                 ImpairmentField::Rate,
             ),
-            (jittery().with_duplicate(share), ImpairmentField::Duplicate),
-            (jittery().with_corrupt(share), ImpairmentField::Corrupt),
+            (
+                jittery().with_duplicate(probability),
+                ImpairmentField::Duplicate,
+            ),
+            (
+                jittery().with_corrupt(probability),
+                ImpairmentField::Corrupt,
+            ),
             (jittery().with_reorder(reorder), ImpairmentField::Reorder),
         ] {
             assert_eq!(JitterAndLoss::beyond(&asked), Some(aspect));

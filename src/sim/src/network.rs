@@ -30,8 +30,8 @@ pub struct SimulatedNetwork {
     /// Precomputed round-trip times, so that a load balancer that scans all instances reads
     /// contiguous memory.
     round_trips: Vec<Rtt>,
-    cut: Vec<bool>,
-    disturbances: JitterAndLoss,
+    is_isolated: Vec<bool>,
+    jitter_and_loss: JitterAndLoss,
 }
 
 /// Result of sending a packet.
@@ -48,15 +48,15 @@ impl SimulatedNetwork {
     /// Creates a network with the delays of `matrix`. `local` is the round trip within a node.
     pub fn new(matrix: &DelayMatrix, local: Rtt) -> Self {
         let nodes = matrix.len();
-        let disturbances = JitterAndLoss::default();
+        let jitter_and_loss = JitterAndLoss::default();
         let delays = matrix.delays().to_vec();
         let round_trips = Vec::new();
         let mut network = Self {
             nodes,
             delays,
             round_trips,
-            cut: vec![false; nodes],
-            disturbances,
+            is_isolated: vec![false; nodes],
+            jitter_and_loss,
         };
         let (there, _) = local.split_evenly();
         for node in 0..nodes {
@@ -68,9 +68,9 @@ impl SimulatedNetwork {
 
     /// Adds jitter and loss.
     #[must_use]
-    pub fn disturbed(self, disturbances: JitterAndLoss) -> Self {
+    pub fn disturbed(self, jitter_and_loss: JitterAndLoss) -> Self {
         Self {
-            disturbances,
+            jitter_and_loss,
             ..self
         }
     }
@@ -86,7 +86,7 @@ impl SimulatedNetwork {
             return SendOutcome::Cut;
         }
         let delay = self.delays[from * self.nodes + to].as_nanos();
-        match self.disturbances.next(from, to) {
+        match self.jitter_and_loss.next(from, to) {
             Some(jitter) => {
                 SendOutcome::Takes(Span::from_nanos(delay.saturating_add_signed(jitter)))
             }
@@ -97,7 +97,7 @@ impl SimulatedNetwork {
     /// Returns `true` if packets can travel from `from` to `to`. A node that is cut off reaches
     /// only itself.
     pub fn connects(&self, from: NodeIndex, to: NodeIndex) -> bool {
-        from == to || !(self.cut[from] || self.cut[to])
+        from == to || !(self.is_isolated[from] || self.is_isolated[to])
     }
 
     /// Returns the mean delay of a path.
@@ -122,7 +122,7 @@ impl SimulatedNetwork {
     /// Measures a round trip as the median of five probes, ignoring lost ones. Returns `None` if
     /// all are lost.
     pub fn measure(&mut self, from: NodeIndex, to: NodeIndex) -> Option<Rtt> {
-        if self.disturbances.spare(from, to) && self.disturbances.spare(to, from) {
+        if self.jitter_and_loss.spare(from, to) && self.jitter_and_loss.spare(to, from) {
             return self.connects(from, to).then(|| self.round_trip(from, to));
         }
         let mut back: Vec<Rtt> = (0..PROBES).filter_map(|_| self.probe(from, to)).collect();
@@ -165,7 +165,7 @@ impl SimulatedNetwork {
         streams: RandomStreams,
     ) {
         let nodes = self.nodes;
-        self.disturbances
+        self.jitter_and_loss
             .set(nodes, (from, to), impairment, streams);
         self.delays[from * nodes + to] = impairment.delay;
         let round_trip = impairment.delay.round_trip(self.delays[to * nodes + from]);
@@ -175,7 +175,7 @@ impl SimulatedNetwork {
 
     /// Cuts a node off from all others, or reconnects it.
     pub fn cut(&mut self, node: NodeIndex, apart: bool) {
-        self.cut[node] = apart;
+        self.is_isolated[node] = apart;
     }
 }
 
@@ -261,15 +261,15 @@ mod tests {
                 .with_loss(loss)
         };
         let mut network = network().disturbed(JitterAndLoss::new(2, path, RandomStreams::new(1)));
-        let passages: Vec<SendOutcome> = (0..1_000).map(|_| network.pass(0, 1)).collect();
+        let outcomes: Vec<SendOutcome> = (0..1_000).map(|_| network.pass(0, 1)).collect();
         let bounds = Span::from_millis(5)..=Span::from_millis(15);
         assert!(
-            passages.iter().all(
+            outcomes.iter().all(
                 |passage| matches!(passage, SendOutcome::Takes(span) if bounds.contains(span))
             ),
-            "{passages:?}"
+            "{outcomes:?}"
         );
-        assert!(passages.iter().any(|passage| *passage != passages[0]));
+        assert!(outcomes.iter().any(|passage| *passage != outcomes[0]));
         assert_eq!(
             (network.pass(1, 0), network.measure(0, 1)),
             (SendOutcome::Lost, None)

@@ -57,8 +57,8 @@ pub fn impair(
     abilities: &KernelCapabilities,
 ) -> Result<ApplyReport, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
-    let wanted = desired(row, backend, abilities, &before)?;
-    transition(tc, &before, &wanted)
+    let desired = desired(row, backend, abilities, &before)?;
+    transition(tc, &before, &desired)
 }
 
 /// Creates the objects for `row` that do not affect packets yet, such as the device, which is much
@@ -75,10 +75,10 @@ pub fn prepare_device(
     if !before.is_empty() {
         return Ok(before);
     }
-    let wanted = desired(row, backend, abilities, &before)?;
+    let desired = desired(row, backend, abilities, &before)?;
     // The `clsact` qdisc is deferred too: it is quick to add, may belong to another program, and is
     // only recognised as longhaul's once longhaul's rules are attached to it.
-    let passive: KernelState = wanted
+    let passive: KernelState = desired
         .iter()
         .filter(|(key, _)| !key.takes_packets() && **key != KernelObjectKey::Clsact)
         .map(|(key, setting)| (*key, setting.clone()))
@@ -103,14 +103,14 @@ pub fn prepare(
     abilities: &KernelCapabilities,
 ) -> Result<PreparedChange, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
-    let wanted = desired(row, backend, abilities, &before)?;
-    let operations = diff(&before, &wanted);
+    let desired = desired(row, backend, abilities, &before)?;
+    let operations = diff(&before, &desired);
     if !operations.is_empty() {
         tc.get_ready().map_err(ApplyError::Read)?;
     }
     Ok(PreparedChange {
         before,
-        wanted,
+        wanted: desired,
         operations,
     })
 }
@@ -196,8 +196,8 @@ fn execute_and_verify(
 
 /// Describes a kernel setting in the vocabulary of impairment files. Returns `None` for kernel
 /// details that have no equivalent there.
-fn describe(setting: Option<&KernelObjectConfig>) -> Option<String> {
-    match setting {
+fn describe(config: Option<&KernelObjectConfig>) -> Option<String> {
+    match config {
         None => Some("absent".to_owned()),
         Some(KernelObjectConfig::Present) => Some("present".to_owned()),
         Some(KernelObjectConfig::Line(impairment)) => Some(impairment.to_string()),

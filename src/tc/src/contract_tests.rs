@@ -86,27 +86,27 @@ pub(super) fn wide_row(count: u32, distinct: u32, first: u64) -> Row {
 }
 
 /// Runs the whole contract test suite. `tc` must have no longhaul objects, and is left without any.
-pub(super) fn suite(bench: &mut ContractFixture<'_>) {
-    apply_is_idempotent(bench);
-    changes_delays_in_place(bench);
-    adds_and_removes_destinations(bench);
-    longest_prefixes_and_crowded_buckets(bench);
-    handles_services_and_exclusions(bench);
-    scales_to_thousand_destinations(bench);
-    round_trips_all_impairments(bench);
-    clear(bench.tc).unwrap();
-    assert_eq!(bench.tc.current().unwrap(), KernelState::default());
-    assert_eq!(clear(bench.tc).unwrap().operations, 0);
+pub(super) fn suite(fixture: &mut ContractFixture<'_>) {
+    apply_is_idempotent(fixture);
+    changes_delays_in_place(fixture);
+    adds_and_removes_destinations(fixture);
+    longest_prefixes_and_crowded_buckets(fixture);
+    handles_services_and_exclusions(fixture);
+    scales_to_thousand_destinations(fixture);
+    round_trips_all_impairments(fixture);
+    clear(fixture.tc).unwrap();
+    assert_eq!(fixture.tc.current().unwrap(), KernelState::default());
+    assert_eq!(clear(fixture.tc).unwrap().operations, 0);
 }
 
-fn apply_is_idempotent(bench: &mut ContractFixture<'_>) {
+fn apply_is_idempotent(fixture: &mut ContractFixture<'_>) {
     let row = two_hosts(10, 25);
-    assert_eq!(bench.tc.current().unwrap(), KernelState::default());
-    assert!(bench.impair(&row) > 0);
-    let state = bench.tc.current().unwrap();
-    assert_eq!(Ok(&state), bench.desired(&row).as_ref());
-    assert_eq!(bench.impair(&row), 0);
-    assert_eq!(bench.tc.current().unwrap(), state);
+    assert_eq!(fixture.tc.current().unwrap(), KernelState::default());
+    assert!(fixture.impair(&row) > 0);
+    let state = fixture.tc.current().unwrap();
+    assert_eq!(Ok(&state), fixture.desired(&row).as_ref());
+    assert_eq!(fixture.impair(&row), 0);
+    assert_eq!(fixture.tc.current().unwrap(), state);
 }
 
 /// Builds a row with a dual-stack host and an IPv4 host, given their delays in milliseconds.
@@ -118,11 +118,11 @@ fn two_hosts(dual_stack: u64, ipv4_only: u64) -> Row {
     ])
 }
 
-fn changes_delays_in_place(bench: &mut ContractFixture<'_>) {
-    bench.impair(&two_hosts(10, 25));
-    let before = bench.tc.current().unwrap();
-    bench.impair(&two_hosts(11, 26));
-    let changes = diff(&before, &bench.tc.current().unwrap());
+fn changes_delays_in_place(fixture: &mut ContractFixture<'_>) {
+    fixture.impair(&two_hosts(10, 25));
+    let before = fixture.tc.current().unwrap();
+    fixture.impair(&two_hosts(11, 26));
+    let changes = diff(&before, &fixture.tc.current().unwrap());
     assert!(!changes.is_empty());
     for operation in changes {
         let in_place = matches!(
@@ -147,22 +147,22 @@ fn captures(state: &KernelState, program: bool, prefix: &str) -> bool {
     })
 }
 
-fn adds_and_removes_destinations(bench: &mut ContractFixture<'_>) {
+fn adds_and_removes_destinations(fixture: &mut ContractFixture<'_>) {
     let two = [("10.0.0.2/32", 10), ("10.0.0.3/32", 20)];
-    bench.impair(&row(&two));
+    fixture.impair(&row(&two));
     // Add a host to a bucket that is already in use, and a prefix that needs a new table.
     let neighbours = [("10.7.0.2/32", 20), ("10.8.0.0/16", 20)];
-    bench.impair(&row(&[two, neighbours].concat()));
+    fixture.impair(&row(&[two, neighbours].concat()));
     let four = [("10.0.0.4/32", 30), ("fd00::4/128", 30)];
-    bench.impair(&row(&[two, four].concat()));
-    let program = bench.captures_by_program();
+    fixture.impair(&row(&[two, four].concat()));
+    let program = fixture.captures_by_program();
     assert!(captures(
-        &bench.tc.current().unwrap(),
+        &fixture.tc.current().unwrap(),
         program,
         "fd00::4/128"
     ));
-    bench.impair(&row(&[two[1], four[0]]));
-    let state = bench.tc.current().unwrap();
+    fixture.impair(&row(&[two[1], four[0]]));
+    let state = fixture.tc.current().unwrap();
     for (prefix, stays) in [
         ("10.0.0.2/32", false),
         ("fd00::4/128", false),
@@ -175,7 +175,7 @@ fn adds_and_removes_destinations(bench: &mut ContractFixture<'_>) {
     assert!(!state.contains(&empty), "an empty list goes");
 }
 
-fn longest_prefixes_and_crowded_buckets(bench: &mut ContractFixture<'_>) {
+fn longest_prefixes_and_crowded_buckets(fixture: &mut ContractFixture<'_>) {
     let crowd: Vec<String> = (0..20).map(|n| format!("10.1.{n}.9/32")).collect();
     let mut paths: Vec<(&str, u64)> = crowd.iter().map(|text| (text.as_str(), 5)).collect();
     paths.extend([
@@ -185,18 +185,18 @@ fn longest_prefixes_and_crowded_buckets(bench: &mut ContractFixture<'_>) {
         ("8.0.0.0/5", 4),
         ("fd00::/64", 6),
     ]);
-    bench.impair(&row(&paths));
+    fixture.impair(&row(&paths));
     let crowded = KernelObjectKey::Capture(FilterKey::Link(
         U32HashTable::for_length(IpFamily::V4, 32)
             .below(9, 2)
             .unwrap(),
     ));
-    let filters = !bench.captures_by_program();
-    assert_eq!(bench.tc.current().unwrap().contains(&crowded), filters);
-    bench.impair(&row(&paths[10..]));
-    assert!(!bench.tc.current().unwrap().contains(&crowded));
-    bench.impair(&row(&paths));
-    assert_eq!(bench.tc.current().unwrap().contains(&crowded), filters);
+    let filters = !fixture.captures_by_program();
+    assert_eq!(fixture.tc.current().unwrap().contains(&crowded), filters);
+    fixture.impair(&row(&paths[10..]));
+    assert!(!fixture.tc.current().unwrap().contains(&crowded));
+    fixture.impair(&row(&paths));
+    assert_eq!(fixture.tc.current().unwrap().contains(&crowded), filters);
 }
 
 fn row_except(paths: &[(&str, u64)], exclusions: &[&str]) -> Row {
@@ -209,7 +209,7 @@ fn row_except(paths: &[(&str, u64)], exclusions: &[&str]) -> Row {
     }
 }
 
-fn handles_services_and_exclusions(bench: &mut ContractFixture<'_>) {
+fn handles_services_and_exclusions(fixture: &mut ContractFixture<'_>) {
     let site = [
         ("10.0.0.0/24", 10),
         ("10.0.0.0/24 udp:5000-5010", 20),
@@ -234,13 +234,13 @@ fn handles_services_and_exclusions(bench: &mut ContractFixture<'_>) {
         ),
     ];
     for row in rows.iter().chain(rows.iter().rev()) {
-        assert!(bench.impair_twice(row) > 0 || row == &rows[3]);
+        assert!(fixture.impair_twice(row) > 0 || row == &rows[3]);
     }
     // Adding and removing an exclusion changes nothing else.
-    bench.impair(&rows[0]);
-    let without = bench.tc.current().unwrap();
-    bench.impair(&row_except(&site, &["10.0.0.0/24 tcp:22"]));
-    let with = bench.tc.current().unwrap();
+    fixture.impair(&rows[0]);
+    let without = fixture.tc.current().unwrap();
+    fixture.impair(&row_except(&site, &["10.0.0.0/24 tcp:22"]));
+    let with = fixture.tc.current().unwrap();
     let added = diff(&without, &with);
     let all = added.iter().all(|operation| {
         matches!(
@@ -253,24 +253,24 @@ fn handles_services_and_exclusions(bench: &mut ContractFixture<'_>) {
         )
     });
     assert!(
-        !added.is_empty() && (bench.captures_by_program() || all),
+        !added.is_empty() && (fixture.captures_by_program() || all),
         "{added:?}"
     );
-    bench.impair(&rows[0]);
-    assert_eq!(bench.tc.current().unwrap(), without);
+    fixture.impair(&rows[0]);
+    assert_eq!(fixture.tc.current().unwrap(), without);
 }
 
-fn scales_to_thousand_destinations(bench: &mut ContractFixture<'_>) {
-    bench.impair_twice(&wide_row(1_000, 1_000, 10));
-    let before = bench.tc.current().unwrap();
+fn scales_to_thousand_destinations(fixture: &mut ContractFixture<'_>) {
+    fixture.impair_twice(&wide_row(1_000, 1_000, 10));
+    let before = fixture.tc.current().unwrap();
     // One netem serves both addresses of a host; the delay line has an entry for each.
-    let expected = if bench.backend == Backend::Netem {
+    let expected = if fixture.backend == Backend::Netem {
         1_000
     } else {
         2_000
     };
-    assert_eq!(bench.impair(&wide_row(1_000, 1_000, 40)), expected);
-    let after = bench.tc.current().unwrap();
+    assert_eq!(fixture.impair(&wide_row(1_000, 1_000, 40)), expected);
+    let after = fixture.tc.current().unwrap();
     assert_eq!(without_delays(&before), without_delays(&after));
 }
 
@@ -371,23 +371,27 @@ fn row_with(impairments: &[Impairment]) -> Row {
 
 /// Applies all kinds of impairments, together and one by one, including settings that the kernel
 /// does not report.
-fn round_trips_all_impairments(bench: &mut ContractFixture<'_>) {
+fn round_trips_all_impairments(fixture: &mut ContractFixture<'_>) {
     let delay = Impairment::delay(Delay::from_millis(10));
     let impairments = all_kinds();
     // Everything reads back as it was written.
-    bench.impair_twice(&row_with(&impairments));
+    fixture.impair_twice(&row_with(&impairments));
     for impairment in &impairments {
-        bench.impair_twice(&row_with(std::slice::from_ref(impairment)));
+        fixture.impair_twice(&row_with(std::slice::from_ref(impairment)));
     }
     let seeded = |seed| row_with(&[impairments[0].clone().with_seed(Some(seed))]);
-    if bench.desired(&seeded(1)).is_ok() {
-        bench.impair_twice(&seeded(1));
-        assert_eq!(bench.impair(&seeded(2)), 1, "another seed is another netem");
+    if fixture.desired(&seeded(1)).is_ok() {
+        fixture.impair_twice(&seeded(1));
+        assert_eq!(
+            fixture.impair(&seeded(2)),
+            1,
+            "another seed is another netem"
+        );
     }
     let double = delay.clone().with_duplicate(share("1%"));
     let double = row_with(&[double, delay]);
-    if bench.desired(&double).is_ok() {
-        clear(bench.tc).unwrap();
-        bench.impair_twice(&double);
+    if fixture.desired(&double).is_ok() {
+        clear(fixture.tc).unwrap();
+        fixture.impair_twice(&double);
     }
 }

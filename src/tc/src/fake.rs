@@ -48,7 +48,7 @@ impl FakeTc {
         &mut self,
         operation: &KernelOperation,
         key: KernelObjectKey,
-        setting: KernelObjectConfig,
+        config: KernelObjectConfig,
     ) -> Result<(), TcError> {
         let parents = key.parents();
         if let Some(missing) = parents.iter().find(|parent| !self.state.contains(parent)) {
@@ -62,7 +62,7 @@ impl FakeTc {
         {
             return Err(TcError::conflict(operation, "the name is taken"));
         }
-        if self.state.insert(key, setting).is_some() {
+        if self.state.insert(key, config).is_some() {
             return Err(TcError::conflict(operation, "it already exists"));
         }
         for parent in parents {
@@ -75,15 +75,15 @@ impl FakeTc {
         &mut self,
         operation: &KernelOperation,
         key: KernelObjectKey,
-        setting: KernelObjectConfig,
+        config: KernelObjectConfig,
     ) -> Result<(), TcError> {
         if !self.state.contains(&key) {
             return Err(TcError::missing(operation, key));
         }
-        if setting == KernelObjectConfig::Present {
+        if config == KernelObjectConfig::Present {
             return Err(TcError::conflict(operation, "it has no settings"));
         }
-        self.state.insert(key, setting);
+        self.state.insert(key, config);
         Ok(())
     }
 

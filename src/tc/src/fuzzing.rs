@@ -44,7 +44,7 @@ pub fn u32_objects(mut bytes: &[u8]) -> Result<(), String> {
         let Ok(read) = u32_filter::U32Options::parse(options) else {
             continue;
         };
-        if !matches!(&read, u32_filter::U32Options::Rule(rule) if rule.verdict == u32_filter::RuleAction::Other)
+        if !matches!(&read, u32_filter::U32Options::Rule(rule) if rule.action == u32_filter::RuleAction::Other)
         {
             same(
                 &Ok(read.clone()),

@@ -44,8 +44,8 @@ impl dyn Testbed + '_ {
         // Hold the lock until everything is applied or rolled back.
         self.reserve()?;
         let replaced = self.status().and_then(|previous| {
-            let applied = self.apply_reserved(rows, backends, &previous)?;
-            Ok((previous, applied))
+            let outcome = self.apply_reserved(rows, backends, &previous)?;
+            Ok((previous, outcome))
         });
         self.release();
         replaced
@@ -147,11 +147,11 @@ pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
 /// Describes the nodes that a change of their rows took off netem, or on which netem deviates.
 pub(crate) fn backend_note<'a>(
     before: impl Iterator<Item = (Option<Backend>, &'a (Row, Row))>,
-    applied: &[ApplyOutcome],
+    outcomes: &[ApplyOutcome],
 ) -> Option<String> {
     let noteworthy: Vec<ApplyOutcome> = before
-        .zip(applied)
-        .filter(|((before, (old, new)), applied)| match applied.backend {
+        .zip(outcomes)
+        .filter(|((before, (old, new)), outcomes)| match outcomes.backend {
             Backend::Userspace => *before == Some(Backend::Netem),
             Backend::Netem => {
                 old != new
@@ -166,9 +166,9 @@ pub(crate) fn backend_note<'a>(
 
 /// Describes the backends in use, such as "backend userspace (this kernel or user has no netem;
 /// …)". Lists each one if the nodes differ.
-pub fn backends_in_words(applied: &[ApplyOutcome]) -> String {
+pub fn backends_in_words(apply_outcomes: &[ApplyOutcome]) -> String {
     let mut seen: Vec<(String, usize)> = Vec::new();
-    for outcome in applied {
+    for outcome in apply_outcomes {
         let text = format!("{} ({})", outcome.backend, outcome.reason);
         match seen.iter_mut().find(|(known, _)| *known == text) {
             Some((_, count)) => *count += 1,

@@ -127,12 +127,12 @@ impl dyn Testbed + '_ {
     /// the others from being cleared.
     pub fn clear(&mut self) -> Result<usize, OperationError> {
         self.reserve()?;
-        let answers = self.ask_everyone(&Request::Clear);
+        let responses = self.ask_everyone(&Request::Clear);
         self.release();
         let mut cleared = 0;
         let mut operations = 0;
         let mut failures = Vec::new();
-        for (node, answer) in self.nodes().iter().zip(answers?) {
+        for (node, answer) in self.nodes().iter().zip(responses?) {
             match answer {
                 Ok(Response::Cleared { operations: own }) => {
                     cleared += 1;
@@ -153,8 +153,8 @@ impl dyn Testbed + '_ {
 
     /// Returns the status of every node, or an error message for those that do not respond.
     pub fn statuses(&mut self) -> Result<Vec<Result<NodeStatus, String>>, TestbedError> {
-        let answers = self.ask_everyone(&Request::Status)?;
-        Ok(answers
+        let responses = self.ask_everyone(&Request::Status)?;
+        Ok(responses
             .into_iter()
             .map(|answer| match answer {
                 Ok(Response::Status(status)) => Ok(*status),

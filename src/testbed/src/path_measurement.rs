@@ -143,14 +143,14 @@ impl MeasurementData {
 
 impl dyn Testbed + '_ {
     /// Measures every path between the reachable nodes, of which there must be at least two.
-    /// `started` is called beforehand with the planned duration.
+    /// `on_start` is called beforehand with the planned duration.
     pub fn measure(
         &mut self,
         options: MeasureOptions,
-        started: &dyn Fn(MeasurementStart),
+        on_start: &dyn Fn(MeasurementStart),
     ) -> Result<MeasurementData, OperationError> {
         let all = (0..self.nodes().len()).collect();
-        self.measure_among(&all, options, started)
+        self.measure_among(&all, options, on_start)
     }
 
     /// Like `measure`, but only for the paths between `nodes`.
@@ -158,7 +158,7 @@ impl dyn Testbed + '_ {
         &mut self,
         nodes: &BTreeSet<NodeIndex>,
         options: MeasureOptions,
-        started: &dyn Fn(MeasurementStart),
+        on_start: &dyn Fn(MeasurementStart),
     ) -> Result<MeasurementData, OperationError> {
         let clocks = self.clocks()?;
         let run = unique_run_id(options.run, &clocks, self.now_ns());
@@ -167,13 +167,13 @@ impl dyn Testbed + '_ {
             // Each attempt has its own ID, so that stray probes of an earlier one are ignored.
             let run = run ^ (attempt << 32);
             let options = MeasureOptions { run, ..options };
-            match self.measure_once(nodes, options, &clocks, factor, started) {
+            match self.measure_once(nodes, options, &clocks, factor, on_start) {
                 Err(error) if error.missed_start() => factor *= 4,
                 outcome => return outcome,
             }
         }
         let options = MeasureOptions { run, ..options };
-        self.measure_once(nodes, options, &clocks, factor, started)
+        self.measure_once(nodes, options, &clocks, factor, on_start)
     }
 
     fn measure_once(
@@ -182,21 +182,21 @@ impl dyn Testbed + '_ {
         options: MeasureOptions,
         clocks: &NodeClocks,
         factor: u32,
-        started: &dyn Fn(MeasurementStart),
+        on_start: &dyn Fn(MeasurementStart),
     ) -> Result<MeasurementData, OperationError> {
         // Lost nodes are left out from the start.
-        let mut present = self.present()?.only(nodes);
-        if present.places().len() < MIN_NODES {
-            return Err(OperationError::Nodes(present.failures()));
+        let mut reachable = self.present()?.only(nodes);
+        if reachable.places().len() < MIN_NODES {
+            return Err(OperationError::Nodes(reachable.failures()));
         }
-        let lead = factor * present.testbed().lead()?;
-        let start_ns = present.now_ns().saturating_add(nanos(lead));
-        started(MeasurementStart {
-            takes: lead + options.schedule(present.places().len()).as_duration(),
+        let lead = factor * reachable.testbed().lead()?;
+        let start_ns = reachable.now_ns().saturating_add(nanos(lead));
+        on_start(MeasurementStart {
+            takes: lead + options.schedule(reachable.places().len()).as_duration(),
             run: options.run,
         });
         let reports = probe(
-            &mut present,
+            &mut reachable,
             options,
             ProbePattern::Rounds,
             clocks,
@@ -310,19 +310,19 @@ struct ProbeReports {
 
 /// Makes the reachable nodes probe each other.
 fn probe(
-    present: &mut ReachableNodes<'_>,
+    reachable: &mut ReachableNodes<'_>,
     options: MeasureOptions,
     pattern: ProbePattern,
     clocks: &NodeClocks,
     start_ns: u64,
 ) -> Result<ProbeReports, OperationError> {
-    let addresses = addresses(present.nodes(), options.ipv6)?;
-    let indices = present.places().to_vec();
+    let addresses = addresses(reachable.nodes(), options.ipv6)?;
+    let indices = reachable.places().to_vec();
     let without_agent: BTreeSet<NodeIndex> = (0..indices.len())
-        .filter(|node| !present.has_agent(*node))
+        .filter(|node| !reachable.has_agent(*node))
         .map(|node| indices[node])
         .collect();
-    let testbed = present.testbed();
+    let testbed = reachable.testbed();
     let requests = indices
         .iter()
         .enumerate()
@@ -345,10 +345,10 @@ fn probe(
             (me, Request::Probe(order))
         })
         .collect();
-    let answers = present.ask(requests)?;
-    let nodes = present.whole_nodes();
+    let answers = reachable.ask(requests)?;
+    let nodes = reachable.whole_nodes();
     let mut by_node = vec![None; nodes.len()];
-    let mut missing = present.missing().clone();
+    let mut missing = reachable.missing().clone();
     let mut too_late = Vec::new();
     for (index, answer) in indices.iter().copied().zip(answers) {
         if let Ok(Response::Probed(report)) = answer {
@@ -461,15 +461,15 @@ mod tests {
 
     #[test]
     fn earlier_backlog_does_not_delay_start() {
-        let (measured, starts) = measure_busy(Duration::from_millis(400), 0);
-        measured.unwrap();
+        let (measurement, starts) = measure_busy(Duration::from_millis(400), 0);
+        measurement.unwrap();
         assert!(starts[0].1 < Duration::from_millis(800), "{starts:?}");
     }
 
     #[test]
     fn missed_start_is_retried_with_backoff() {
-        let (measured, starts) = measure_busy(Duration::ZERO, 2);
-        measured.unwrap();
+        let (measurement, starts) = measure_busy(Duration::ZERO, 2);
+        measurement.unwrap();
         assert!(starts[2].1 > 8 * starts[0].1, "{starts:?}");
         let runs: BTreeSet<u64> = starts.iter().map(|(run, _)| *run).collect();
         assert_eq!((runs.len(), starts.len()), (3, 3));
@@ -519,12 +519,12 @@ mod tests {
     fn measure(mut testbed: impl Testbed, among: &[NodeIndex]) -> Result<(String, Paths), String> {
         let testbed: &mut dyn Testbed = &mut testbed;
         let among = among.iter().copied().collect();
-        let measured = testbed
+        let measurement = testbed
             .measure_among(&among, options(), &|_| ())
             .map_err(|error| error.to_string())?;
-        let samples = measured.collected.samples.iter();
+        let samples = measurement.collected.samples.iter();
         let paths = samples.map(|sample| (sample.from, sample.to, sample.one_way.is_some()));
-        Ok((format!("{:?}", measured.missing), paths.collect()))
+        Ok((format!("{:?}", measurement.missing), paths.collect()))
     }
 
     #[test]
@@ -557,9 +557,9 @@ mod tests {
         let from = |no_more: &[NodeIndex]| {
             let mut testbed = with_failing_nodes(&[], no_more);
             let testbed: &mut dyn Testbed = &mut testbed;
-            let measured = testbed.measure_from(options(), ProbePattern::Rounds, u64::MAX);
-            measured
-                .map(|measured| measured.missing.into_keys().collect::<Vec<_>>())
+            let measurement = testbed.measure_from(options(), ProbePattern::Rounds, u64::MAX);
+            measurement
+                .map(|measurement| measurement.missing.into_keys().collect::<Vec<_>>())
                 .map_err(|error| error.to_string())
         };
         assert_eq!(

@@ -26,10 +26,12 @@ impl dyn Testbed + '_ {
                 missing.insert(node, failure_of(answer).message);
             }
         }
-        let mut present = self.all();
-        present.indices.retain(|index| !missing.contains_key(index));
-        present.missing = missing;
-        Ok(present.refresh_nodes())
+        let mut reachable = self.all();
+        reachable
+            .indices
+            .retain(|index| !missing.contains_key(index));
+        reachable.missing = missing;
+        Ok(reachable.refresh_nodes())
     }
 
     /// Returns all nodes as a subset, without contacting them.

@@ -149,8 +149,8 @@ impl dyn Testbed + '_ {
         clocks: &NodeClocks,
         start_realtime_ns: u64,
     ) -> Result<ReplayStart, OperationError> {
-        let begun = self.try_begin_replay(clocks, start_realtime_ns);
-        self.all_or_none(begun)
+        let start = self.try_begin_replay(clocks, start_realtime_ns);
+        self.all_or_none(start)
     }
 
     fn try_begin_replay(
@@ -265,11 +265,11 @@ mod tests {
         let clocks = NodeClocks::from_hosts(hosts.to_vec());
         testbed.clocks = clocks.clone();
         let testbed: &mut dyn Testbed = &mut testbed;
-        let begun = match start {
+        let start = match start {
             Some(start) => testbed.begin_replay_at(&clocks, start),
             None => testbed.begin_replay(),
         };
-        (begun, asked)
+        (start, asked)
     }
 
     #[test]

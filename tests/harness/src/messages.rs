@@ -13,7 +13,7 @@ pub fn matches(message: &str, pattern: &str) -> bool {
             .find(|start| is_boundary(message, *start) && is_boundary(message, start + part.len()));
         match found {
             Some(start) if !part.is_empty() && (index > 0 || start == 0) => {
-                end = start + part.len()
+                end = start + part.len();
             }
             _ => return false,
         }

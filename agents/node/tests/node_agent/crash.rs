@@ -1,4 +1,4 @@
-//! Kills the agent's four processes (front, keeper, worker and guardian), alone and in pairs, a
+//! Kills the agent's four processes (front, keeper, worker and watchdog), alone and in pairs, a
 //! hundred times at random points in a sequence of apply requests. No longhaul state may outlive
 //! the lease, and delays that are still wanted must be restored.
 

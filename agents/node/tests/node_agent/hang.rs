@@ -53,17 +53,17 @@ fn guardian_kills_hung_keeper() {
 }
 
 #[test]
-fn hung_guardian_is_replaced() {
+fn hung_watchdog_is_replaced() {
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(1000), 3);
-    let guardian = node.process("lh-guardian");
-    send(guardian, Signal::SIGSTOP);
+    let watchdog = node.process("lh-guardian");
+    send(watchdog, Signal::SIGSTOP);
     eventually("another guardian", || {
         session.status();
-        let guardians = node.processes("lh-guardian");
-        guardians.iter().any(|pid| *pid != guardian)
+        let watchdogs = node.processes("lh-guardian");
+        watchdogs.iter().any(|pid| *pid != watchdog)
     });
-    // The new guardian knows the worker and cleans up after the keeper.
+    // The new watchdog knows the worker and cleans up after the keeper.
     send(node.process("lh-keeper"), Signal::SIGKILL);
     assert_eq!(session.next(), None);
     assert_eq!(session.wait().0, Some(2));

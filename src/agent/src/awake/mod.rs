@@ -54,10 +54,10 @@ pub struct AwakeGuard(Child);
 
 impl AwakeGuard {
     /// Starts the keep-awake process by running `program`, which must be `longhaul`.
-    pub fn start(mut program: Command, when: AwakePolicy) -> io::Result<Self> {
+    pub fn start(mut program: Command, policy: AwakePolicy) -> io::Result<Self> {
         program
             .arg(COMMAND)
-            .args((when == AwakePolicy::Busy).then_some(WHILE_BUSY));
+            .args((policy == AwakePolicy::Busy).then_some(WHILE_BUSY));
         program
             .stdin(Stdio::piped())
             .stdout(Stdio::null())

@@ -1,15 +1,15 @@
 //! The keeper: the one process on a host that owns the delays of an interface.
 //!
 //! It admits sessions, tracks their leases and supervises the worker, and is itself supervised by a
-//! guardian.
+//! watchdog.
 //!
 //! ```text
 //! front (one per session) ──lock───► keeper ──requests, beats──► worker (traffic control, delay line, prober)
-//!                                      ▲  └──beats──► guardian
+//!                                      ▲  └──beats──► watchdog
 //!                                      └──── kills and clears when the keeper hangs or dies ────┘
 //! ```
 //!
-//! Keeper, guardian and worker all hold the lock on the interface. Whichever of them has to clear
+//! Keeper, watchdog and worker all hold the lock on the interface. Whichever of them has to clear
 //! the node, no other keeper can start before it is done.
 
 mod change_lock;
@@ -91,9 +91,9 @@ pub(crate) struct DaemonConfig {
 
 /// The state of the keeper's single-threaded event loop.
 ///
-/// The guardian starts before the worker, and learns of each worker before that gets a request. If
+/// The watchdog starts before the worker, and learns of each worker before that gets a request. If
 /// a worker is lost, the keeper clears the node, fails the requests in `pending`, and lets a new
-/// worker restore the desired state in `upkeep`.
+/// worker restore the desired state in `reconciler`.
 ///
 /// `lock` and `holds` refer only to open sessions, whereas a detached lease outlives its session.
 /// When no lease remains, the keeper clears the node and exits, unless a session joins meanwhile.
@@ -101,9 +101,9 @@ pub(crate) struct AgentDaemon<'a> {
     config: DaemonConfig,
     user: String,
     /// The keeper's start time in RFC 3339 format.
-    since: String,
+    started_at: String,
     /// The origin of every `LeaseTime`.
-    clock: Instant,
+    epoch: Instant,
     host: &'a mut dyn HostKernel,
     listener: UnixListener,
     /// True from a failed `accept` until a session closes. The listener is not polled meanwhile.
@@ -116,13 +116,13 @@ pub(crate) struct AgentDaemon<'a> {
     /// The sessions that have marked the node as in use, and since when. All have the same token.
     holds: BTreeMap<u64, (DelayHolder, SystemTime)>,
     /// Timeout for detecting a hung process: the shortest lease of any open session.
-    limit: Duration,
+    hang_timeout: Duration,
     worker: Option<SupervisedProcess>,
-    guardian: Option<WatchdogProcess>,
+    watchdog: Option<WatchdogProcess>,
     /// The requests that the worker has yet to answer, by the keeper's request ID.
     pending: BTreeMap<u64, PendingRequest>,
     next_request: u64,
-    upkeep: Reconciler,
+    reconciler: Reconciler,
     /// The reason for a requested shutdown, which happens even if leases are still active.
     shutdown_reason: Option<&'static str>,
 }
@@ -132,12 +132,12 @@ enum PollSource {
     Listener,
     Session(u64),
     Worker,
-    Guardian,
+    Watchdog,
     Events,
 }
 
 impl<'a> AgentDaemon<'a> {
-    /// Starts the guardian and then a worker. The guardian must exist before there is anything to
+    /// Starts the watchdog and then a worker. The watchdog must exist before there is anything to
     /// clear.
     pub(crate) fn start(
         config: DaemonConfig,
@@ -147,12 +147,12 @@ impl<'a> AgentDaemon<'a> {
         listener
             .set_nonblocking(true)
             .context("cannot set up the agent's socket")?;
-        let limit = config.lease;
+        let hang_timeout = config.lease;
         let mut keeper = Self {
             user: super::interface_lock::user_name(nix::unistd::Uid::effective()),
-            since: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
+            started_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
             config,
-            clock: Instant::now(),
+            epoch: Instant::now(),
             host,
             listener,
             is_out_of_files: false,
@@ -161,32 +161,32 @@ impl<'a> AgentDaemon<'a> {
             leases: LeaseTable::default(),
             lock: None,
             holds: BTreeMap::new(),
-            limit,
+            hang_timeout,
             worker: None,
-            guardian: None,
+            watchdog: None,
             pending: BTreeMap::new(),
             next_request: 0,
-            upkeep: Reconciler::default(),
+            reconciler: Reconciler::default(),
             shutdown_reason: None,
         };
-        keeper.limit = limit.max(SLOW_STEP_TIMEOUT);
+        keeper.hang_timeout = hang_timeout.max(SLOW_STEP_TIMEOUT);
         keeper
-            .watch_guardian(keeper.now())
+            .monitor_watchdog(keeper.now())
             .context("cannot start the agent's watchdog process")?;
         keeper
             .host
             .prepare()
             .context("cannot initialise the agent daemon")?;
-        keeper.upkeep.index = keeper.host.index();
+        keeper.reconciler.interface_index = keeper.host.index();
         keeper
             .start_worker()
             .context("cannot start the agent's subprocess")?;
         // Give the starting process time to open a session.
         keeper
             .leases
-            .join(FIRST_SESSION, keeper.limit, keeper.now());
-        keeper.limit = limit;
-        keeper.notify_guardian(limit);
+            .join(FIRST_SESSION, keeper.hang_timeout, keeper.now());
+        keeper.hang_timeout = hang_timeout;
+        keeper.notify_watchdog(hang_timeout);
         Ok(keeper)
     }
 
@@ -198,13 +198,13 @@ impl<'a> AgentDaemon<'a> {
                     PollSource::Listener => self.accept(),
                     PollSource::Session(session) => self.serve_session(session),
                     PollSource::Worker => self.serve_worker(),
-                    PollSource::Guardian => {}
-                    PollSource::Events => self.upkeep.needs_check |= self.host.changed(),
+                    PollSource::Watchdog => {}
+                    PollSource::Events => self.reconciler.needs_check |= self.host.changed(),
                 }
             }
             let now = self.now();
             self.expire(now);
-            self.watch_guardian(now)
+            self.monitor_watchdog(now)
                 .context("cannot restart the agent's watchdog process")?;
             self.watch_worker(now);
             self.reconcile(now);
@@ -215,15 +215,15 @@ impl<'a> AgentDaemon<'a> {
         }
     }
 
-    /// Tells the guardian the maximum time until the next heartbeat.
-    fn notify_guardian(&self, limit: Duration) {
-        if let Some(guardian) = &self.guardian {
-            guardian.beat(limit);
+    /// Tells the watchdog the maximum time until the next heartbeat.
+    fn notify_watchdog(&self, limit: Duration) {
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.beat(limit);
         }
     }
 
     fn now(&self) -> LeaseTime {
-        self.clock.elapsed()
+        self.epoch.elapsed()
     }
 
     fn wait(&mut self) -> io::Result<Vec<PollSource>> {
@@ -238,16 +238,16 @@ impl<'a> AgentDaemon<'a> {
         for (number, session) in &self.sessions {
             files.push((
                 PollSource::Session(*number),
-                session.lines.poll_fd(!session.ended),
+                session.lines.poll_fd(!session.is_input_closed),
             ));
         }
         if let Some(worker) = &self.worker {
             files.push((PollSource::Worker, worker.lines.poll_fd(true)));
             files.push((PollSource::Worker, worker.process.poll_fd()));
         }
-        if let Some(guardian) = &self.guardian {
-            files.push((PollSource::Guardian, guardian.poll_fd()));
-            files.push((PollSource::Guardian, guardian.process.poll_fd()));
+        if let Some(watchdog) = &self.watchdog {
+            files.push((PollSource::Watchdog, watchdog.poll_fd()));
+            files.push((PollSource::Watchdog, watchdog.process.poll_fd()));
         }
         if let Some(events) = self.host.events() {
             files.push((PollSource::Events, PollFd::new(events, PollFlags::POLLIN)));
@@ -263,9 +263,9 @@ impl<'a> AgentDaemon<'a> {
             .map(|worker| &mut worker.heartbeat)
             .into_iter()
             .chain(
-                self.guardian
+                self.watchdog
                     .as_mut()
-                    .map(|guardian| &mut guardian.heartbeat),
+                    .map(|watchdog| &mut watchdog.heartbeat),
             );
         let beats = watched.map(|heartbeat| match heartbeat.check(now) {
             super::heartbeat::HeartbeatStatus::Fine(until) => until,
@@ -273,20 +273,20 @@ impl<'a> AgentDaemon<'a> {
         });
         beats
             .chain(self.leases.next())
-            .chain(self.upkeep.retry_at)
+            .chain(self.reconciler.retry_at)
             .min()
-            .unwrap_or(now + self.limit)
+            .unwrap_or(now + self.hang_timeout)
     }
 
-    /// Stops the worker and the guardian, and closes the sessions. The node is already clear.
+    /// Stops the worker and the watchdog, and closes the sessions. The node is already clear.
     fn end(&mut self) {
         if let Some(worker) = self.worker.take() {
             // The worker exits when its input closes, and is killed otherwise.
             drop(worker.lines);
-            worker.process.end(self.limit);
+            worker.process.end(self.hang_timeout);
         }
-        if let Some(guardian) = self.guardian.take() {
-            guardian.shut_down();
+        if let Some(watchdog) = self.watchdog.take() {
+            watchdog.shut_down();
         }
         for number in self.sessions.keys().copied().collect::<Vec<_>>() {
             self.send_close(number, "");
@@ -294,7 +294,7 @@ impl<'a> AgentDaemon<'a> {
     }
 }
 
-/// The guardian's heartbeat timeout while the keeper starts up or clears a node that has no worker.
+/// The watchdog's heartbeat timeout while the keeper starts up or clears a node that has no worker.
 /// These steps are slow, so the timeout does not depend on the lease.
 const SLOW_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 

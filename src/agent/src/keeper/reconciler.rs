@@ -25,19 +25,19 @@ const ATTEMPTS: u32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Reconciler {
     /// The impairments that sessions have requested, if any.
-    pub(super) wanted: Option<DesiredState>,
+    pub(super) desired: Option<DesiredState>,
     /// A timeline that was accepted and is ready to start.
-    ordered: Option<String>,
+    accepted_timeline: Option<String>,
     /// The interface's index at the last check.
-    pub(super) index: Option<u32>,
+    pub(super) interface_index: Option<u32>,
     /// True if an interface has changed or an apply request has failed since the last check.
     pub(super) needs_check: bool,
-    /// The time of the next attempt to reapply `wanted`.
+    /// The time of the next attempt to reapply `desired`.
     pub(super) retry_at: Option<LeaseTime>,
     /// The reasons for the latest worker restarts, oldest first.
     restarts: Vec<String>,
     /// Progress of clearing the node before the keeper exits.
-    clearing: ClearProgress,
+    clear_progress: ClearProgress,
 }
 
 /// The desired state that sessions have requested: fixed impairments, or a timeline of them.
@@ -86,52 +86,52 @@ impl Reconciler {
         if let Some(replay) = self.timeline().filter(|_| continues_replay(&request)) {
             return replay.set_rules(request);
         }
-        self.wanted = Some(DesiredState::in_place(DesiredImpairments::Row(request)));
+        self.desired = Some(DesiredState::in_place(DesiredImpairments::Row(request)));
         self.retry_at = None;
-        self.ordered = None;
+        self.accepted_timeline = None;
     }
 
     /// Records that a timeline was accepted or refused. Either way, any earlier replay has ended.
     pub(super) fn ordered(&mut self, order: String, response: &Value) {
         self.stopped(response);
-        self.ordered = response.get("replaying").map(|_| order);
+        self.accepted_timeline = response.get("replaying").map(|_| order);
     }
 
     /// Records that the most recently accepted timeline starts or restarts.
     pub(super) fn begun(&mut self, start_ns: u64) {
-        let Some(order) = self.ordered.take() else {
+        let Some(order) = self.accepted_timeline.take() else {
             if let Some(replay) = self.timeline() {
                 replay.restart(start_ns);
             }
             return;
         };
-        let before = self.wanted.take().and_then(|wanted| match wanted.state {
+        let before = self.desired.take().and_then(|desired| match desired.state {
             DesiredImpairments::Row(request) => Some(request),
             DesiredImpairments::Timeline(_) => None,
         });
         let replay = SavedReplay::new(order, start_ns, before);
-        self.wanted = Some(DesiredState::in_place(DesiredImpairments::Timeline(replay)));
+        self.desired = Some(DesiredState::in_place(DesiredImpairments::Timeline(replay)));
         self.retry_at = None;
     }
 
     /// Records the end of a replay, if there was one. The impairments of its last applied step
     /// become the desired state.
     pub(super) fn stopped(&mut self, response: &Value) {
-        self.ordered = None;
+        self.accepted_timeline = None;
         let Some(replay) = self.timeline() else {
             return;
         };
         let row = replay.row(last_switch_ns(response).unwrap_or_else(now_ns));
-        if let (Some(request), Some(wanted)) = (row, self.wanted.as_mut()) {
-            wanted.state = DesiredImpairments::Row(request);
+        if let (Some(request), Some(desired)) = (row, self.desired.as_mut()) {
+            desired.state = DesiredImpairments::Row(request);
         } else {
-            self.wanted = None;
+            self.desired = None;
             self.retry_at = None;
         }
     }
 
     fn timeline(&mut self) -> Option<&mut SavedReplay> {
-        self.wanted.as_mut()?.timeline()
+        self.desired.as_mut()?.timeline()
     }
 
     /// Returns the reason why a replay is interrupted, if no worker has resumed it yet.
@@ -143,29 +143,29 @@ impl Reconciler {
     /// Records the result of reapplying the desired state. After a failure, the next attempt is at
     /// `next`.
     pub(super) fn reapplied(&mut self, response: &Value, next: LeaseTime) {
-        let Some(wanted) = &mut self.wanted else {
+        let Some(desired) = &mut self.desired else {
             return;
         };
         let failure = failure(response);
-        if let Some(replay) = wanted.timeline() {
+        if let Some(replay) = desired.timeline() {
             replay.resumed(response);
         }
-        wanted.attempts = 0;
+        desired.attempts = 0;
         self.retry_at = failure.is_some().then_some(next);
-        wanted.missing = failure;
+        desired.missing = failure;
     }
 
     /// Records that the node was cleared because no delays are wanted.
     pub(super) fn cleared(&mut self) {
-        self.wanted = None;
+        self.desired = None;
         self.retry_at = None;
-        self.clearing = ClearProgress::Done;
+        self.clear_progress = ClearProgress::Done;
     }
 
     /// Removes the desired state, and returns the request that would apply it.
     pub(super) fn hand_over(&mut self) -> Option<Value> {
         self.retry_at = None;
-        match self.wanted.take()?.state {
+        match self.desired.take()?.state {
             DesiredImpairments::Row(request) => Some(request),
             DesiredImpairments::Timeline(replay) => replay.row(now_ns()),
         }
@@ -181,17 +181,17 @@ impl Reconciler {
         if let Err(error) = renewed {
             note = format!("{note}; {error}");
         }
-        self.ordered = None;
-        if let Some(wanted) = &mut self.wanted {
-            if let Some(replay) = wanted.timeline() {
+        self.accepted_timeline = None;
+        if let Some(desired) = &mut self.desired {
+            if let Some(replay) = desired.timeline() {
                 replay.lost(&why, now_ns());
             }
-            wanted.attempts += u32::from(was_reapplying);
-            wanted.missing = Some(why);
+            desired.attempts += u32::from(was_reapplying);
+            desired.missing = Some(why);
             self.retry_at = Some(LeaseTime::ZERO);
-            if wanted.attempts >= ATTEMPTS {
+            if desired.attempts >= ATTEMPTS {
                 note = format!("{note}; gave up reapplying the delays after {ATTEMPTS} attempts");
-                self.wanted = None;
+                self.desired = None;
                 self.retry_at = None;
             }
         }
@@ -212,7 +212,7 @@ impl Reconciler {
 
     /// Returns why the desired state is not in place, if it is not.
     fn missing(&self) -> Option<&str> {
-        self.wanted.as_ref()?.missing.as_deref()
+        self.desired.as_ref()?.missing.as_deref()
     }
 
     /// Adds the worker restarts to a status response, and a note if the desired impairments are not
@@ -241,41 +241,42 @@ impl Reconciler {
 }
 
 impl AgentDaemon<'_> {
-    /// Sends heartbeats to the guardian, and replaces it if it is gone or hangs.
-    pub(super) fn watch_guardian(&mut self, now: LeaseTime) -> std::io::Result<()> {
-        if let Some(guardian) = &mut self.guardian {
-            let answers = guardian.read_beats(now);
-            let finding = guardian.heartbeat.check(now);
+    /// Sends heartbeats to the watchdog, and replaces it if it is gone or hangs.
+    pub(super) fn monitor_watchdog(&mut self, now: LeaseTime) -> std::io::Result<()> {
+        if let Some(watchdog) = &mut self.watchdog {
+            let answers = watchdog.read_beats(now);
+            let finding = watchdog.heartbeat.check(now);
             if answers && finding == HeartbeatStatus::Ask {
-                guardian.heartbeat.asked(now);
-                guardian.beat(self.limit);
+                watchdog.heartbeat.asked(now);
+                watchdog.beat(self.hang_timeout);
             }
             if !answers
                 || finding == HeartbeatStatus::Hangs
-                || guardian.process.ends_within(Duration::ZERO)
+                || watchdog.process.ends_within(Duration::ZERO)
             {
-                let _ = guardian.process.end(Duration::ZERO);
-                self.guardian = None;
+                let _ = watchdog.process.end(Duration::ZERO);
+                self.watchdog = None;
             }
         }
-        if self.guardian.is_none() {
-            let guardian = WatchdogProcess::start(&self.listener, self.host, self.limit, now)?;
+        if self.watchdog.is_none() {
+            let watchdog =
+                WatchdogProcess::start(&self.listener, self.host, self.hang_timeout, now)?;
             if let Some(worker) = &self.worker {
-                guardian.watch(&worker.process);
+                watchdog.watch(&worker.process);
             }
-            self.guardian = Some(guardian);
+            self.watchdog = Some(watchdog);
         }
         Ok(())
     }
 
     /// Checks for changes to the interface, and reapplies the desired state if it is due.
     pub(super) fn reconcile(&mut self, now: LeaseTime) {
-        if std::mem::take(&mut self.upkeep.needs_check) {
+        if std::mem::take(&mut self.reconciler.needs_check) {
             let index = self.host.index();
-            let before = std::mem::replace(&mut self.upkeep.index, index);
+            let before = std::mem::replace(&mut self.reconciler.interface_index, index);
             let interface = self.config.interface.clone();
             match (before, index) {
-                _ if self.upkeep.wanted.is_none() => {}
+                _ if self.reconciler.desired.is_none() => {}
                 (Some(_), _) if before != index && interface == ALL_INTERFACES => {
                     self.lose_worker(Some("the container has joined or left a network"));
                 }
@@ -287,16 +288,20 @@ impl AgentDaemon<'_> {
                 }
                 (_, None) => {}
                 // Wait before retrying, as the failed attempt may itself have caused this change.
-                _ if self.upkeep.missing().is_some() => {
-                    self.upkeep.retry_at = Some(now + self.limit / 10);
+                _ if self.reconciler.missing().is_some() => {
+                    self.reconciler.retry_at = Some(now + self.hang_timeout / 10);
                 }
                 _ => self.send_once(PendingRequest::Check, "status".into()),
             }
         }
-        if self.upkeep.retry_at.is_some_and(|retry_at| retry_at <= now) {
-            self.upkeep.retry_at = None;
-            if let Some(wanted) = &self.upkeep.wanted {
-                let request = match &wanted.state {
+        if self
+            .reconciler
+            .retry_at
+            .is_some_and(|retry_at| retry_at <= now)
+        {
+            self.reconciler.retry_at = None;
+            if let Some(desired) = &self.reconciler.desired {
+                let request = match &desired.state {
                     DesiredImpairments::Row(request) => request.clone(),
                     DesiredImpairments::Timeline(replay) => replay.request(),
                 };
@@ -315,7 +320,7 @@ impl AgentDaemon<'_> {
     /// Handles the worker's response to an integrity check, and replaces the worker if the applied
     /// delays are no longer intact.
     pub(super) fn handle_check(&mut self, response: &Value) {
-        if self.upkeep.wanted.is_none() || self.upkeep.missing().is_some() {
+        if self.reconciler.desired.is_none() || self.reconciler.missing().is_some() {
             return;
         }
         let differences = response
@@ -332,7 +337,7 @@ impl AgentDaemon<'_> {
 
     /// Clears the node once no session needs its delays. Returns `true` when the node is clear.
     pub(super) fn settle(&mut self, now: LeaseTime) -> bool {
-        let is_gone = self.config.ends_with_interface && self.upkeep.index.is_none();
+        let is_gone = self.config.ends_with_interface && self.reconciler.interface_index.is_none();
         // A session may still ask for the delays, to move them to the container's next network.
         if is_gone && self.sessions.is_empty() {
             self.leases.cleared();
@@ -342,9 +347,9 @@ impl AgentDaemon<'_> {
             .pending
             .values()
             .any(|pending| pending.session().is_some());
-        match self.upkeep.clearing {
+        match self.reconciler.clear_progress {
             ClearProgress::Done if wanted || under_way => {
-                self.upkeep.clearing = ClearProgress::No;
+                self.reconciler.clear_progress = ClearProgress::No;
                 for number in self.sessions.keys().copied().collect::<Vec<_>>() {
                     self.close_if_answered(number);
                 }
@@ -361,7 +366,7 @@ impl AgentDaemon<'_> {
                 } else if under_way {
                     return false;
                 }
-                self.upkeep.clearing = ClearProgress::UnderWay;
+                self.reconciler.clear_progress = ClearProgress::UnderWay;
                 self.send(PendingRequest::Clear, "clear".into());
             }
         }

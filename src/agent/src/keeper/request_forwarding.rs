@@ -160,7 +160,7 @@ impl AgentDaemon<'_> {
             .and_then(|until| until.checked_sub(self.now()));
         self.leases.cleared();
         self.shutdown_reason = Some("the container's networks have changed");
-        let wanted = self.upkeep.hand_over();
+        let wanted = self.reconciler.hand_over();
         Response::HandedOver {
             wanted: wanted.and_then(|request| longhaul_core::json::from_value(request).ok()),
             seconds: left.map(|left| left.as_secs()),
@@ -203,13 +203,15 @@ impl AgentDaemon<'_> {
 
     fn complete(&mut self, pending: PendingRequest, mut response: Value, now: LeaseTime) {
         match pending {
-            PendingRequest::Reapply => self.upkeep.reapplied(&response, now + self.limit),
+            PendingRequest::Reapply => self
+                .reconciler
+                .reapplied(&response, now + self.hang_timeout),
             PendingRequest::Check => self.handle_check(&response),
             PendingRequest::Clear => {
                 if failure(&response).is_some() {
                     self.clear_without_worker();
                 }
-                self.upkeep.cleared();
+                self.reconciler.cleared();
             }
             PendingRequest::Forwarded { session, id, kind } => {
                 self.track_response(kind, &mut response);
@@ -223,24 +225,26 @@ impl AgentDaemon<'_> {
     /// own information to the response.
     fn track_response(&mut self, kind: RequestKind, response: &mut Value) {
         match (kind, failure(response)) {
-            (RequestKind::Apply(request), None) => self.upkeep.applied(request),
+            (RequestKind::Apply(request), None) => self.reconciler.applied(request),
             // A failed apply may have made partial changes, so check that the delays are intact.
             (RequestKind::Apply(request), Some(_)) => {
                 if !continues_replay(&request) {
-                    self.upkeep.stopped(response);
+                    self.reconciler.stopped(response);
                 }
-                self.upkeep.needs_check = true;
+                self.reconciler.needs_check = true;
             }
             (RequestKind::Clear, None) => {
-                self.upkeep.stopped(response);
-                self.upkeep.wanted = None;
+                self.reconciler.stopped(response);
+                self.reconciler.desired = None;
                 self.leases.cleared();
             }
-            (RequestKind::Replay(order), _) => self.upkeep.ordered(order, response),
-            (RequestKind::Begin(start_ns), None) => self.upkeep.begun(start_ns),
-            (RequestKind::Stop, _) | (RequestKind::Clear, Some(_)) => self.upkeep.stopped(response),
+            (RequestKind::Replay(order), _) => self.reconciler.ordered(order, response),
+            (RequestKind::Begin(start_ns), None) => self.reconciler.begun(start_ns),
+            (RequestKind::Stop, _) | (RequestKind::Clear, Some(_)) => {
+                self.reconciler.stopped(response);
+            }
             (RequestKind::Switches, _) => {
-                if let Some(why) = self.upkeep.unresumed_replay() {
+                if let Some(why) = self.reconciler.unresumed_replay() {
                     let message = format!(
                         "{}: the replay has not resumed yet: {why}",
                         self.config.interface
@@ -248,7 +252,7 @@ impl AgentDaemon<'_> {
                     *response = serde_json::json!({ "failed": { "message": message } });
                 }
             }
-            (RequestKind::Status, _) => self.upkeep.extend_status(response),
+            (RequestKind::Status, _) => self.reconciler.extend_status(response),
             (RequestKind::Begin(_), Some(_)) | (RequestKind::Other, _) => {}
         }
     }

@@ -10,35 +10,36 @@ const MAX_GAPS: usize = 32;
 #[derive(Debug)]
 pub(super) struct SavedReplay {
     /// The timeline as unparsed JSON. It may be long, and is parsed only when needed.
-    order: String,
+    request_json: String,
     start_ns: u64,
     /// The last apply request before the replay started, if any.
-    before: Option<Value>,
+    previous_apply: Option<Value>,
     gaps: Vec<ReplayGap>,
 }
 
 impl SavedReplay {
-    /// Creates the state of a replay that starts at `start_ns`. `before` is the last apply request
-    /// before the replay.
-    pub(super) fn new(order: String, start_ns: u64, before: Option<Value>) -> Self {
+    /// Creates the state of a replay that starts at `start_ns`. `previous_apply` is the last apply
+    /// request before the replay.
+    pub(super) fn new(request_json: String, start_ns: u64, previous_apply: Option<Value>) -> Self {
         Self {
-            order,
+            request_json,
             start_ns,
-            before,
+            previous_apply,
             gaps: Vec::new(),
         }
     }
 
     /// Replaces the rules on top of the steps with those of an apply `request`.
     pub(super) fn set_rules(&mut self, mut request: Value) {
-        let mut order: Value = longhaul_core::json::from_str(&self.order).unwrap_or_default();
+        let mut order: Value =
+            longhaul_core::json::from_str(&self.request_json).unwrap_or_default();
         if let Some(Value::Object(first)) = order.pointer_mut("/steps/0/change/whole")
             && let Some(Value::Object(rules)) = request.pointer_mut("/apply/row/rules")
         {
             first.insert("rules".to_owned(), rules.clone().into());
             rules.remove("scope");
-            self.order = order.to_string();
-            self.before = Some(request);
+            self.request_json = order.to_string();
+            self.previous_apply = Some(request);
         }
     }
 
@@ -75,22 +76,22 @@ impl SavedReplay {
 
     /// Returns the request that makes a worker resume the replay.
     pub(super) fn request(&self) -> Value {
-        let order: Value = longhaul_core::json::from_str(&self.order).unwrap_or_default();
+        let order: Value = longhaul_core::json::from_str(&self.request_json).unwrap_or_default();
         json!({ "take_up": {
-            "order": order, "start_realtime_ns": self.start_ns, "before": self.before, "gaps": self.gaps,
+            "order": order, "start_realtime_ns": self.start_ns, "before": self.previous_apply, "gaps": self.gaps,
         } })
     }
 
     /// Returns an apply request for the impairments that the replay specifies at `now_ns`, or
     /// `None` if there are none.
     pub(super) fn row(&self, now_ns: u64) -> Option<Value> {
-        let order: ReplayRequest = longhaul_core::json::from_str(&self.order).ok()?;
+        let order: ReplayRequest = longhaul_core::json::from_str(&self.request_json).ok()?;
         let number = order.latest(self.start_ns, now_ns);
         if number == 0 {
-            return self.before.clone();
+            return self.previous_apply.clone();
         }
         let step = order.row(number);
-        let row = match order.overlay().ok()? {
+        let row = match order.rules().ok()? {
             Some(overlay) => overlay.on(&step),
             None => step,
         };

@@ -25,9 +25,9 @@ pub(super) struct Session {
     peer: SocketPeer,
     pub(super) joined: bool,
     /// True if the session has closed its input. Pending responses are still sent.
-    pub(super) ended: bool,
+    pub(super) is_input_closed: bool,
     /// True if the session is waiting for the keeper to exit.
-    waits: bool,
+    awaits_exit: bool,
 }
 
 impl AgentDaemon<'_> {
@@ -42,12 +42,13 @@ impl AgentDaemon<'_> {
                     lines,
                     peer,
                     joined: false,
-                    ended: false,
-                    waits: false,
+                    is_input_closed: false,
+                    awaits_exit: false,
                 };
                 self.sessions.insert(self.next_session, session);
                 // Give the connection a lease, so that it is closed soon if it sends nothing.
-                self.leases.join(self.next_session, self.limit, self.now());
+                self.leases
+                    .join(self.next_session, self.hang_timeout, self.now());
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             // Out of descriptors. The listener stays readable, so ignore it until a session closes.
@@ -60,13 +61,13 @@ impl AgentDaemon<'_> {
         let Some(session) = self.sessions.get_mut(&number) else {
             return;
         };
-        if session.ended && !session.lines.wants_to_write() {
+        if session.is_input_closed && !session.lines.wants_to_write() {
             // No events were requested, so this is the peer hanging up.
             return self.drop_session(number);
         }
         let written = session.lines.flush();
         let before = session.lines.received();
-        let (lines, end) = if session.ended {
+        let (lines, end) = if session.is_input_closed {
             (Vec::new(), None)
         } else {
             session.lines.read_lines()
@@ -121,8 +122,8 @@ impl AgentDaemon<'_> {
             return;
         };
         session.joined = welcome == HandshakeReply::Joined;
-        session.waits = welcome == HandshakeReply::Ending;
-        let stays = session.joined || session.waits;
+        session.awaits_exit = welcome == HandshakeReply::Ending;
+        let stays = session.joined || session.awaits_exit;
         let written = session.lines.write_json(&welcome);
         if !session.joined {
             self.leases.leave(number, now);
@@ -168,16 +169,16 @@ impl AgentDaemon<'_> {
             .detached_until()
             .and_then(|until| until.checked_sub(self.now()));
         let worker = self.worker.as_ref().map(|worker| &worker.process);
-        let guardian = self.guardian.as_ref().map(|guardian| &guardian.process);
+        let watchdog = self.watchdog.as_ref().map(|watchdog| &watchdog.process);
         let joined = self.sessions.values().filter(|session| session.joined);
         InterfaceOwner {
             interface: self.config.interface.clone(),
             testbed: self.config.testbed.clone(),
             user: self.user.clone(),
-            since: self.since.clone(),
+            since: self.started_at.clone(),
             keeper: nix::unistd::Pid::this().as_raw(),
             worker: worker.map(|process| process.pid().as_raw()),
-            guardian: guardian.map(|process| process.pid().as_raw()),
+            guardian: watchdog.map(|process| process.pid().as_raw()),
             sessions: joined.count(),
             detached_seconds: left.map(|left| left.as_secs()),
             greetings: SUPPORTED,
@@ -189,7 +190,7 @@ impl AgentDaemon<'_> {
     fn leave(&mut self, number: u64) {
         self.withdraw(number);
         if let Some(session) = self.sessions.get_mut(&number) {
-            session.ended = true;
+            session.is_input_closed = true;
         }
         self.close_if_answered(number);
     }
@@ -216,7 +217,12 @@ impl AgentDaemon<'_> {
             .values()
             .any(|pending| pending.session() == Some(number));
         let last = !self.leases.wanted(self.now());
-        if session.ended && !asked && !session.lines.wants_to_write() && !last && !session.waits {
+        if session.is_input_closed
+            && !asked
+            && !session.lines.wants_to_write()
+            && !last
+            && !session.awaits_exit
+        {
             self.send_close(number, "");
             self.drop_session(number);
         }
@@ -282,9 +288,9 @@ impl AgentDaemon<'_> {
 
     /// Sets the timeout for detecting hung processes to the shortest session lease.
     fn set_limit(&mut self) {
-        self.limit = self.leases.shortest().unwrap_or(self.limit);
-        if let Some(guardian) = &mut self.guardian {
-            guardian.heartbeat.set_limit(self.limit);
+        self.hang_timeout = self.leases.shortest().unwrap_or(self.hang_timeout);
+        if let Some(watchdog) = &mut self.watchdog {
+            watchdog.heartbeat.set_limit(self.hang_timeout);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The guardian: a watchdog process that clears the node if the keeper (the agent's daemon) is
+//! The watchdog: a watchdog process that clears the node if the keeper (the agent's daemon) is
 //! killed or hangs.
 
 use std::io;
@@ -19,11 +19,11 @@ use crate::process_control::{
 };
 
 /// Message type of a keeper's heartbeat. It is followed by the maximum time until the next
-/// heartbeat, in milliseconds. The guardian echoes the byte.
+/// heartbeat, in milliseconds. The watchdog echoes the byte.
 const BEAT: u8 = b'b';
 /// Message that registers a worker. It is followed by the worker's PID and has its pidfd attached.
 const WORKER: u8 = b'w';
-/// Message that makes the guardian exit, sent when the keeper exits normally.
+/// Message that makes the watchdog exit, sent when the keeper exits normally.
 const SHUT_DOWN: u8 = b'x';
 
 /// Time to wait for a killed worker process to exit. The node is cleared even if it does not exit.
@@ -36,7 +36,7 @@ pub(super) struct WatchdogProcess {
 }
 
 impl WatchdogProcess {
-    /// Forks a guardian. The guardian inherits the listener, so that no other keeper can lock the
+    /// Forks a watchdog. The watchdog inherits the listener, so that no other keeper can lock the
     /// interface until the node has been cleared.
     pub(super) fn start(
         listener: &UnixListener,
@@ -71,12 +71,12 @@ impl WatchdogProcess {
         })
     }
 
-    /// Returns a descriptor to poll for the guardian's heartbeats.
+    /// Returns a descriptor to poll for the watchdog's heartbeats.
     pub(super) fn poll_fd(&self) -> PollFd<'_> {
         PollFd::new(self.socket.as_fd(), PollFlags::POLLIN)
     }
 
-    /// Sends a heartbeat, and tells the guardian to expect the next one within `limit`.
+    /// Sends a heartbeat, and tells the watchdog to expect the next one within `limit`.
     pub(super) fn beat(&self, limit: Duration) {
         let milliseconds = u32::try_from(limit.as_millis())
             .unwrap_or(u32::MAX)
@@ -84,20 +84,20 @@ impl WatchdogProcess {
         send(&self.socket, &[&[BEAT][..], &milliseconds].concat(), &[]);
     }
 
-    /// Registers the worker with the guardian, which kills the worker if the keeper cannot.
+    /// Registers the worker with the watchdog, which kills the worker if the keeper cannot.
     pub(super) fn watch(&self, worker: &ProcessHandle) {
         let pid = worker.pid().as_raw().to_le_bytes();
         let file = worker.as_fd().as_raw_fd();
         send(&self.socket, &[&[WORKER][..], &pid].concat(), &[file]);
     }
 
-    /// Makes the guardian exit without clearing the node.
+    /// Makes the watchdog exit without clearing the node.
     pub(super) fn shut_down(&self) {
         send(&self.socket, &[SHUT_DOWN], &[]);
         let _ = self.process.end(Duration::from_secs(1));
     }
 
-    /// Reads the guardian's heartbeats. Returns `false` if the guardian has exited.
+    /// Reads the watchdog's heartbeats. Returns `false` if the watchdog has exited.
     pub(super) fn read_beats(&mut self, now: Duration) -> bool {
         loop {
             match receive_files(self.socket.as_fd(), MsgFlags::MSG_DONTWAIT) {
@@ -114,7 +114,7 @@ fn send(socket: &OwnedFd, bytes: &[u8], files: &[RawFd]) {
     let _ = send_files(socket.as_fd(), bytes, files, flags);
 }
 
-/// Main loop of the guardian. Returns when the keeper exits normally, or after clearing the node.
+/// Main loop of the watchdog. Returns when the keeper exits normally, or after clearing the node.
 fn guard(socket: &OwnedFd, keeper: &ProcessHandle, limit: Duration, host: &mut dyn HostKernel) {
     let start = Instant::now();
     let mut heartbeat = Heartbeat::new(limit, Duration::ZERO);

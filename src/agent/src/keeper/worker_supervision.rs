@@ -12,7 +12,7 @@ use crate::protocol::{HeartbeatMessage, Response};
 use crate::supervised_process::SupervisedProcess;
 
 impl AgentDaemon<'_> {
-    /// Starts a worker, and registers it with the guardian before it gets any request.
+    /// Starts a worker, and registers it with the watchdog before it gets any request.
     pub(super) fn start_worker(&mut self) -> io::Result<()> {
         let (local, remote) = UnixStream::pair()?;
         let kept = [remote.as_raw_fd(), self.listener.as_raw_fd()];
@@ -24,10 +24,10 @@ impl AgentDaemon<'_> {
             host.work(remote)
         })?;
         let process = ProcessHandle::open(pid)?;
-        if let Some(guardian) = &self.guardian {
-            guardian.watch(&process);
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.watch(&process);
         }
-        let start = self.limit.max(SLOW_STEP_TIMEOUT);
+        let start = self.hang_timeout.max(SLOW_STEP_TIMEOUT);
         self.worker = Some(SupervisedProcess::new(process, local, start, self.now())?);
         Ok(())
     }
@@ -38,7 +38,7 @@ impl AgentDaemon<'_> {
         let Some(worker) = &mut self.worker else {
             return;
         };
-        let (lines, has_ended) = worker.read(now, self.limit);
+        let (lines, has_ended) = worker.read(now, self.hang_timeout);
         for line in lines {
             if HeartbeatMessage::read(&line).is_none() {
                 self.handle_response(&line, now);
@@ -61,7 +61,7 @@ impl AgentDaemon<'_> {
         }
         if worker.hangs(now, self.next_request) {
             let since = worker.heartbeat.silence(now);
-            self.upkeep.replay_stalled(since);
+            self.reconciler.replay_stalled(since);
             self.lose_worker(Some("it did not respond within the lease timeout"));
         }
     }
@@ -72,7 +72,7 @@ impl AgentDaemon<'_> {
         if let Some(worker) = self.worker.take() {
             let _ = worker.process.end(Duration::ZERO);
         }
-        self.notify_guardian(self.limit.max(SLOW_STEP_TIMEOUT));
+        self.notify_watchdog(self.hang_timeout.max(SLOW_STEP_TIMEOUT));
         // There is nowhere to report an error, and the next keeper clears the node again.
         let _ = self.host.sweep();
         for request in std::mem::take(&mut self.pending).into_values() {
@@ -98,7 +98,7 @@ impl AgentDaemon<'_> {
             Some(why) => format!("the agent's subprocess was restarted: {why}"),
             None => format!("the agent's subprocess {end}"),
         };
-        self.notify_guardian(self.limit.max(SLOW_STEP_TIMEOUT));
+        self.notify_watchdog(self.hang_timeout.max(SLOW_STEP_TIMEOUT));
         let swept = self.host.sweep().map_err(anyhow::Error::from);
         let pending = std::mem::take(&mut self.pending);
         for (session, id) in pending
@@ -115,12 +115,12 @@ impl AgentDaemon<'_> {
             .values()
             .any(|request| *request == PendingRequest::Reapply);
         if clearing {
-            self.upkeep.cleared();
+            self.reconciler.cleared();
         }
         let started = self.start_worker().map_err(anyhow::Error::from);
-        self.upkeep
+        self.reconciler
             .lost(reason, &swept.and(started), was_reapplying);
-        self.notify_guardian(self.limit);
+        self.notify_watchdog(self.hang_timeout);
         let ended: Vec<u64> = self.sessions.keys().copied().collect();
         for session in ended {
             self.close_if_answered(session);

@@ -66,9 +66,9 @@ impl BackendSelector<'_> {
     /// Returns the delay line if it runs and the choice is free. Returning to netem would lose its
     /// queues and its random state.
     fn running_line(&self) -> Option<BackendDecision> {
-        let (_, chosen) = self.current?;
-        (self.choice == BackendChoice::Auto && chosen.backend == Backend::Userspace)
-            .then(|| chosen.clone())
+        let (_, decision) = self.current?;
+        (self.choice == BackendChoice::Auto && decision.backend == Backend::Userspace)
+            .then(|| decision.clone())
     }
 
     fn complete(&self, (backend, reason): (Backend, String)) -> BackendDecision {

@@ -32,7 +32,7 @@ struct AppliedImpairments {
 /// How rows are installed.
 #[derive(Clone)]
 struct InstallMode {
-    chosen: BackendDecision,
+    decision: BackendDecision,
     /// True for the steps of a timeline.
     is_replayed: bool,
 }
@@ -51,10 +51,10 @@ pub(super) struct ShapedInterface {
     open: OpenTcFn,
     /// Opened on first use.
     tc: Option<KernelTc>,
-    abilities: Option<KernelCapabilities>,
+    capabilities: Option<KernelCapabilities>,
     applied: Option<AppliedImpairments>,
     /// Kernel objects prepared for a replay whose first step is not due yet.
-    device: KernelState,
+    prepared_device: KernelState,
     replay_mode: Option<InstallMode>,
     /// True if netem's drop counters include intended losses of any row since the last clear.
     drops_unknown: bool,
@@ -84,16 +84,20 @@ fn unknown_hardware(interface: &str, lab: &LabLink) -> Result<Vec<String>, NodeE
 }
 
 impl ShapedInterface {
-    /// Creates the interface. If `abilities` is `None`, the kernel is probed on first use.
-    pub(super) fn new(name: String, open: OpenTcFn, abilities: Option<KernelCapabilities>) -> Self {
+    /// Creates the interface. If `capabilities` is `None`, the kernel is probed on first use.
+    pub(super) fn new(
+        name: String,
+        open: OpenTcFn,
+        capabilities: Option<KernelCapabilities>,
+    ) -> Self {
         Self {
             name,
             link: None,
             open,
             tc: None,
-            abilities,
+            capabilities,
             applied: None,
-            device: KernelState::default(),
+            prepared_device: KernelState::default(),
             replay_mode: None,
             drops_unknown: false,
             prepared: None,
@@ -102,11 +106,11 @@ impl ShapedInterface {
 
     /// Returns `true` if no impairments are applied or prepared for a replay.
     pub(super) fn is_unused(&self) -> bool {
-        self.applied.is_none() && self.device.is_empty()
+        self.applied.is_none() && self.prepared_device.is_empty()
     }
 
     pub(super) fn abilities(&mut self) -> KernelCapabilities {
-        self.abilities
+        self.capabilities
             .get_or_insert_with(tc::abilities::probe)
             .clone()
     }
@@ -115,13 +119,13 @@ impl ShapedInterface {
         if row.has_common_queue() {
             MAY_BATCH.store(false, Ordering::Relaxed);
         }
-        if mode.chosen.backend == Backend::Netem {
+        if mode.decision.backend == Backend::Netem {
             self.drops_unknown |= row
                 .paths
                 .iter()
                 .any(|path| path.impairment.collapsed().expected_loss() > 0.0);
         } else {
-            self.drops_unknown &= mode.chosen.is_automatic;
+            self.drops_unknown &= mode.decision.is_automatic;
         }
         self.applied = Some(AppliedImpairments { row, mode });
     }
@@ -133,9 +137,9 @@ impl ShapedInterface {
             .link
             .as_ref()
             .map_or_else(|| row.clone(), |link| link.extend(row));
-        row.local.keeps_device = mode.chosen.is_automatic;
+        row.local.keeps_device = mode.decision.is_automatic;
         let keeps_line = mode.is_replayed || self.link.as_ref().is_some_and(|link| link.keeps_line);
-        row.local.keeps_line = keeps_line && mode.chosen.backend == Backend::Userspace;
+        row.local.keeps_line = keeps_line && mode.decision.backend == Backend::Userspace;
         row
     }
 
@@ -158,30 +162,30 @@ impl ShapedInterface {
             current: self
                 .applied
                 .as_ref()
-                .map(|last| (&last.row, &last.mode.chosen)),
+                .map(|last| (&last.row, &last.mode.decision)),
         };
-        let chosen = choose(&chooser)?;
-        if chosen.is_automatic
-            && chosen.backend == Backend::Userspace
+        let decision = choose(&chooser)?;
+        if decision.is_automatic
+            && decision.backend == Backend::Userspace
             && abilities.lacks(Backend::Netem).is_empty()
             && tc::examine_for_line(&self.name).is_err()
         {
             chooser.choice = BackendChoice::Netem;
             return Ok(choose(&chooser)?);
         }
-        Ok(chosen)
+        Ok(decision)
     }
 
     fn mode_for_row(&mut self, row: &Row, choice: BackendChoice) -> Result<InstallMode, NodeError> {
         Ok(InstallMode {
-            chosen: self.choose(choice, |chooser| chooser.for_row(row))?,
+            decision: self.choose(choice, |chooser| chooser.for_row(row))?,
             is_replayed: false,
         })
     }
 
     fn mode_for_timeline(&mut self, order: &ReplayRequest) -> Result<InstallMode, NodeError> {
         Ok(InstallMode {
-            chosen: self.choose(order.backend, |chooser| chooser.for_timeline(order))?,
+            decision: self.choose(order.backend, |chooser| chooser.for_timeline(order))?,
             is_replayed: true,
         })
     }
@@ -237,12 +241,12 @@ impl ShapedInterface {
                 let row = self.extend(&last.row, &last.mode);
                 Ok(desired(
                     &row,
-                    last.mode.chosen.backend,
+                    last.mode.decision.backend,
                     &abilities,
                     current,
                 )?)
             }
-            None => Ok(self.device.clone()),
+            None => Ok(self.prepared_device.clone()),
         }
     }
 
@@ -254,8 +258,8 @@ impl ShapedInterface {
             ..NodeStatus::default()
         };
         if let Some(last) = &self.applied {
-            status.backend = Some(last.mode.chosen.backend);
-            status.is_backend_automatic = last.mode.chosen.is_automatic;
+            status.backend = Some(last.mode.decision.backend);
+            status.is_backend_automatic = last.mode.decision.is_automatic;
             if let Some(link) = &self.link {
                 status
                     .differences
@@ -293,16 +297,16 @@ impl ShapedInterface {
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {
             backend, reason, ..
-        } = mode.chosen.clone();
+        } = mode.decision.clone();
         let extended = self.extend(row, &mode);
-        let applied = self.with_links(row, &mode, |tc| {
+        let outcome = self.with_links(row, &mode, |tc| {
             tc::impair(tc, &extended, backend, &abilities)
         })?;
         self.set_applied(row.clone(), mode);
         Ok(ApplyOutcome {
             backend,
             reason,
-            operations: applied.operations,
+            operations: outcome.operations,
         })
     }
 
@@ -315,7 +319,7 @@ impl ShapedInterface {
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {
             backend, reason, ..
-        } = mode.chosen.clone();
+        } = mode.decision.clone();
         self.check_backend(backend)?;
         let current = self.tc()?.current()?;
         let target = desired(&self.extend(row, &mode), backend, &abilities, &current)?;
@@ -335,7 +339,7 @@ impl ShapedInterface {
     pub(super) fn clear(&mut self) -> Result<usize, NodeError> {
         self.applied = None;
         self.drops_unknown = false;
-        self.device = KernelState::default();
+        self.prepared_device = KernelState::default();
         Ok(tc::clear(self.tc()?)?.operations)
     }
 
@@ -351,7 +355,7 @@ impl ShapedInterface {
         let operations = self.dry_run(order, &mode)?;
         self.replay_mode = Some(mode.clone());
         self.prepare_device(order)?;
-        Ok((mode.chosen.backend, mode.chosen.reason, operations))
+        Ok((mode.decision.backend, mode.decision.reason, operations))
     }
 
     /// Prepares to resume a timeline that another agent started.
@@ -380,11 +384,11 @@ impl ShapedInterface {
     fn prepare_device(&mut self, order: &ReplayRequest) -> Result<(), NodeError> {
         let abilities = self.abilities();
         let mode = self.replay_mode()?;
-        let backend = mode.chosen.backend;
+        let backend = mode.decision.backend;
         if let Some(first) = order.steps.first().filter(|_| self.applied.is_none()) {
             let row = first.change.on(&Row::default());
             let row = self.extend(&row, &mode);
-            self.device = self.with_links(&row, &mode, |tc| {
+            self.prepared_device = self.with_links(&row, &mode, |tc| {
                 tc::prepare_device(tc, &row, backend, &abilities)
             })?;
         }
@@ -402,7 +406,7 @@ impl ShapedInterface {
         if order.steps.is_empty() {
             return Err(NodeError::EmptyTimeline);
         }
-        let backend = mode.chosen.backend;
+        let backend = mode.decision.backend;
         self.check_backend(backend)?;
         let mut state = self.tc()?.current()?;
         let mut row = Row::default();
@@ -434,7 +438,7 @@ impl ShapedInterface {
     pub(super) fn prepare(&mut self, row: &Row) -> Result<usize, NodeError> {
         let abilities = self.abilities();
         let mode = self.replay_mode()?;
-        let backend = mode.chosen.backend;
+        let backend = mode.decision.backend;
         let extended = self.extend(row, &mode);
         let prepared = tc::prepare(self.tc()?, &extended, backend, &abilities)?;
         let operations = prepared.operations();
@@ -442,14 +446,14 @@ impl ShapedInterface {
         Ok(operations)
     }
 
-    /// Applies `overlay` to the current step of a replay. Discards any prepared step.
-    pub(super) fn overlay(&mut self, overlay: &ReplayRules) -> Result<ApplyOutcome, NodeError> {
+    /// Applies `rules` to the current step of a replay. Discards any prepared step.
+    pub(super) fn overlay(&mut self, rules: &ReplayRules) -> Result<ApplyOutcome, NodeError> {
         let step = self.applied.as_ref().map(|last| last.row.clone());
-        let operations = self.prepare(&overlay.on(&step.unwrap_or_default()))?;
+        let operations = self.prepare(&rules.on(&step.unwrap_or_default()))?;
         self.switch()?;
         let BackendDecision {
             backend, reason, ..
-        } = self.replay_mode()?.chosen;
+        } = self.replay_mode()?.decision;
         Ok(ApplyOutcome {
             backend,
             reason,

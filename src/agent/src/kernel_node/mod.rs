@@ -95,12 +95,12 @@ impl NodeControl for KernelNode {
 
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
         let phase = self.replay.progress().map(|progress| progress.phase);
-        if let Some(overlay) = ReplayRules::read(row).map_err(NodeError::Rules)? {
+        if let Some(rules) = ReplayRules::read(row).map_err(NodeError::Rules)? {
             return match phase {
                 Some(ReplayPhase::Running | ReplayPhase::Finished) => {
-                    Ok(self.kernel().set_overlay(row, overlay)?)
+                    Ok(self.kernel().set_overlay(row, rules)?)
                 }
-                _ => self.apply(&overlay.on(row), backend),
+                _ => self.apply(&rules.on(row), backend),
             };
         }
         self.replay.stop();

@@ -49,7 +49,7 @@ pub(super) struct NodeInterfaces {
     abilities: Option<KernelCapabilities>,
     all: Vec<ShapedInterface>,
     /// The rules on top of the steps of the replay.
-    overlay: Option<ReplayRules>,
+    rules: Option<ReplayRules>,
     /// The step of the replay that is prepared, without the rules.
     next_step: Option<Row>,
 }
@@ -63,7 +63,7 @@ impl NodeInterfaces {
             ),
             name,
             abilities,
-            overlay: None,
+            rules: None,
             next_step: None,
         }
     }
@@ -138,16 +138,16 @@ impl NodeInterfaces {
         self.each(|interface| interface.apply(row, backend), merge_applied)
     }
 
-    /// Replaces the rules of a running replay with `overlay`, which `row` has brought.
+    /// Replaces the rules of a running replay with `rules`, which `row` has brought.
     pub(super) fn set_overlay(
         &mut self,
         row: &Row,
-        overlay: ReplayRules,
+        rules: ReplayRules,
     ) -> Result<ApplyOutcome, NodeError> {
         self.check(row)?;
-        let applied = self.each(|interface| interface.overlay(&overlay), merge_applied);
+        let applied = self.each(|interface| interface.overlay(&rules), merge_applied);
         if applied.is_ok() {
-            self.overlay = Some(overlay);
+            self.rules = Some(rules);
         }
         if let Some(step) = self.next_step.take() {
             // A step that cannot be prepared is recorded as failed when it is due.
@@ -196,7 +196,7 @@ impl NodeInterfaces {
     /// Checks a timeline and prepares for its first step.
     pub(super) fn accept(&mut self, order: &ReplayRequest) -> Result<Response, NodeError> {
         self.refresh()?;
-        self.overlay = order.overlay()?;
+        self.rules = order.rules()?;
         self.next_step = None;
         order
             .steps
@@ -221,7 +221,7 @@ impl NodeInterfaces {
 
     pub(super) fn take_up(&mut self, taken: &ReplayResumption) -> Result<(), NodeError> {
         self.refresh()?;
-        self.overlay = taken.order.overlay()?;
+        self.rules = taken.order.rules()?;
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
 
@@ -233,7 +233,7 @@ impl NodeInterfaces {
 impl ImpairmentSwitcher for NodeInterfaces {
     fn prepare(&mut self, row: &Row) -> Result<usize, String> {
         self.next_step = Some(row.clone());
-        let ruled = self.overlay.as_ref().map(|overlay| overlay.on(row));
+        let ruled = self.rules.as_ref().map(|rules| rules.on(row));
         let row = ruled.as_ref().unwrap_or(row);
         self.each(|interface| interface.prepare(row), usize::saturating_add)
             .map_err(|error| error.to_string())

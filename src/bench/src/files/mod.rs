@@ -43,7 +43,7 @@ pub(super) fn run(args: &FilesBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     let idle = resource_usage::measure(&["--version".to_owned()])?;
     let mut lines = Vec::new();
     for (name, input) in selected(&args.only) {
-        let growth = measure(&name, *input, run.effort.repeat, idle, &progress);
+        let growth = measure(&name, *input, run.durations.repeat, idle, &progress);
         lines.push((
             name.clone(),
             growth

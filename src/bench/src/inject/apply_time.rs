@@ -38,27 +38,27 @@ struct ApplyTimeResults {
 
 /// Measures the time that longhaul, tc and tcconfig take to apply delays, at every benchmark size.
 pub(super) fn measure(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     tcset: Option<&Tcset>,
 ) -> anyhow::Result<Vec<ResultRow>> {
-    let is_quick = setup.effort.quick;
-    let mut figures: Vec<ApplyTimeResults> = SIZES
+    let is_quick = context.durations.quick;
+    let mut results: Vec<ApplyTimeResults> = SIZES
         .into_iter()
         .filter(|size| !is_quick || *size != (100, 50))
-        .map(|(count, delays)| ApplyTimeResults::new(setup, count, delays))
+        .map(|(count, delays)| ApplyTimeResults::new(context, count, delays))
         .collect();
-    let mut lab = setup.lab(NAME, uniform(2, Delay::ZERO)?)?;
-    warm_up(setup, &mut lab)?;
-    for _ in setup.repetitions("apply delays") {
-        for size in &mut figures {
-            size.measure(setup, &mut lab)?;
+    let mut lab = context.lab(NAME, uniform(2, Delay::ZERO)?)?;
+    warm_up(context, &mut lab)?;
+    for _ in context.repetitions("apply delays") {
+        for size in &mut results {
+            size.measure(context, &mut lab)?;
         }
     }
-    for size in &mut figures {
-        size.measure_tcconfig(setup, tcset, &lab);
+    for size in &mut results {
+        size.measure_tcconfig(context, tcset, &lab);
     }
     lab.stop()?;
-    let rows = figures.into_iter().flat_map(|size| {
+    let rows = results.into_iter().flat_map(|size| {
         let first = [size.fresh, size.same, size.root];
         let last = [size.again, size.writes];
         first.into_iter().chain(size.tcconfig).chain(last)
@@ -68,9 +68,9 @@ pub(super) fn measure(
 
 /// Warms up before measuring: lets the agent open its sockets, and loads all programs into the page
 /// cache.
-fn warm_up(setup: &BenchContext<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
+fn warm_up(context: &BenchContext<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
     let few = destinations(lab.address(1), 10, 10, Span::ZERO);
-    lab.apply_row(destinations::row(&few), setup.chosen())?;
+    lab.apply_row(destinations::row(&few), context.chosen())?;
     lab.clear()?;
     if tc_runner::missing().is_none() {
         tc_runner::batch(lab, &tc_batch::root(&few, false))?;
@@ -80,8 +80,8 @@ fn warm_up(setup: &BenchContext<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
 }
 
 impl ApplyTimeResults {
-    fn new(setup: &BenchContext<'_>, count: usize, delays: usize) -> Self {
-        let same = match setup.chosen() {
+    fn new(context: &BenchContext<'_>, count: usize, delays: usize) -> Self {
+        let same = match context.chosen() {
             Backend::Netem => millis_row("  beside tc -batch of the same objects")
                 .with_label("  vs. tc -batch creating the same qdiscs and filters"),
             Backend::Userspace => {
@@ -101,7 +101,7 @@ impl ApplyTimeResults {
             delays,
             fresh,
             same: with_speedup_target(count, same, 1.0).unless(tc_runner::missing()),
-            root: with_speedup_target(count, root, 1.0).unless(tc_runner::cannot_delay(setup)),
+            root: with_speedup_target(count, root, 1.0).unless(tc_runner::cannot_delay(context)),
             tcconfig: (delays == count).then(|| with_speedup_target(count, tcconfig, 50.0)),
             again: millis_row("  applied again unchanged")
                 .with_label("  time to reapply the same delays"),
@@ -111,9 +111,9 @@ impl ApplyTimeResults {
         }
     }
 
-    fn measure(&mut self, setup: &BenchContext<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
+    fn measure(&mut self, context: &BenchContext<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
         let all = destinations(lab.address(1), self.count, self.delays, Span::ZERO);
-        let backend = setup.chosen();
+        let backend = context.chosen();
         let (fresh, _) = timed(lab, destinations::row(&all), backend)?;
         self.fresh.longhaul.push(fresh);
         let (again, writes) = timed(lab, destinations::row(&all), backend)?;
@@ -122,11 +122,11 @@ impl ApplyTimeResults {
         lab.clear()?;
         if tc_runner::missing().is_none() {
             tc_runner::make_device(lab, backend)?;
-            let took = tc_runner::batch(lab, &tc_batch::detour(&all, backend))?;
+            let took = tc_runner::batch(lab, &tc_batch::redirect(&all, backend))?;
             self.same.push(fresh, took);
-            tc_runner::remove_detour(lab)?;
+            tc_runner::remove_redirect(lab)?;
         }
-        if tc_runner::cannot_delay(setup).is_none() {
+        if tc_runner::cannot_delay(context).is_none() {
             let took = tc_runner::batch(lab, &tc_batch::root(&all, true))?;
             self.root.push(fresh, took);
             tc_runner::expect_netems(lab, all.len())?;
@@ -137,7 +137,7 @@ impl ApplyTimeResults {
 
     fn measure_tcconfig(
         &mut self,
-        setup: &BenchContext<'_>,
+        context: &BenchContext<'_>,
         tcset: Option<&Tcset>,
         lab: &BenchLab,
     ) {
@@ -149,11 +149,11 @@ impl ApplyTimeResults {
             *row = row.clone().unless(tc_runner::missing().or(Some(no_tcset)));
             return;
         };
-        setup.set_step(&format!(
+        context.set_step(&format!(
             "apply {} delays with tcconfig (up to three minutes)",
             self.count
         ));
-        match beside_tcconfig(setup, tcset, lab, self.count) {
+        match beside_tcconfig(context, tcset, lab, self.count) {
             Ok(estimate) => {
                 row.what = format!("  beside {}", estimate.how);
                 row.label = Some(format!("  vs. {}", estimate.how));
@@ -195,19 +195,19 @@ fn timed(
 /// Returns the time that tcconfig takes to apply the delays, using one call per destination or a
 /// file import, whichever is faster.
 fn beside_tcconfig(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     tcset: &Tcset,
     lab: &BenchLab,
     count: usize,
 ) -> anyhow::Result<TcsetTiming> {
     let all = destinations(lab.address(1), count, count, Span::ZERO);
     tcset.warm_up(lab)?;
-    let timeout = if setup.effort.quick {
+    let timeout = if context.durations.quick {
         TIMEOUT / 6
     } else {
         TIMEOUT
     };
-    let mode = if setup.has_netem() {
+    let mode = if context.has_netem() {
         TcsetMode::Set
     } else {
         TcsetMode::Print

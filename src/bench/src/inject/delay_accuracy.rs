@@ -44,12 +44,12 @@ struct DelayAccuracyResults {
 }
 
 /// Measures every delay on the idle path and immediately afterwards under load.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let mut rows = Vec::new();
     let no_iperf = iperf::missing();
-    for backend in &setup.backends {
+    for backend in &context.backends {
         // Use the longest delay, so that the prober waits long enough for replies.
-        let mut lab = setup.lab(NAME, uniform(2, Delay::from_millis(200))?)?;
+        let mut lab = context.lab(NAME, uniform(2, Delay::from_millis(200))?)?;
         if no_iperf.is_none() {
             raise_buffers(&lab)?;
         }
@@ -61,15 +61,15 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
             };
             DelayAccuracyResults {
                 delay: Delay::from_millis(millis),
-                has_load: no_iperf.is_none() && (is_quick || !setup.effort.quick),
+                has_load: no_iperf.is_none() && (is_quick || !context.durations.quick),
                 rows: [row("p50").at_most(100.0), row("p99").at_most(500.0)],
                 gigabits: Vec::new(),
             }
         });
         let mut timers = LatenessMeter::rows(NAME);
-        for _ in setup.repetitions(&format!("measure delay precision with {backend}")) {
+        for _ in context.repetitions(&format!("measure delay precision with {backend}")) {
             for path in &mut paths {
-                path.measure(setup, &mut lab, *backend, &mut timers)?;
+                path.measure(context, &mut lab, *backend, &mut timers)?;
             }
         }
         lab.stop()?;
@@ -87,7 +87,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
 impl DelayAccuracyResults {
     fn measure(
         &mut self,
-        setup: &BenchContext<'_>,
+        context: &BenchContext<'_>,
         lab: &mut BenchLab,
         backend: Backend,
         timers: &mut [ResultRow],
@@ -97,7 +97,7 @@ impl DelayAccuracyResults {
             delay: self.delay,
         };
         lab.apply_row(destinations::row(&[destination]), backend)?;
-        let probes = 10 * setup.effort.probes;
+        let probes = 10 * context.durations.probes;
         let meter = LatenessMeter::start();
         let idle = self.errors(lab, probes)?;
         meter.stop(timers);

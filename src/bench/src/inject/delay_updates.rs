@@ -30,25 +30,25 @@ struct DelayUpdateResults {
 }
 
 /// Measures a packet stream while the delays are repeatedly changed, by longhaul and by tc in turn.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
-    let mut lab = setup.lab(NAME, uniform(2, Delay::ZERO)?)?;
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+    let mut lab = context.lab(NAME, uniform(2, Delay::ZERO)?)?;
     let sets = [Span::ZERO, LONGER]
         .map(|longer| destinations(lab.address(1), DESTINATIONS, DESTINATIONS, longer));
     let mut longhaul = Vec::new();
     let mut change = Vec::new();
     let mut rebuild = Vec::new();
-    for _ in setup.repetitions("update delays while packets flow") {
-        timed_apply(setup, &mut lab, &sets[0])?;
-        longhaul.push(changes(setup, &mut lab, &sets, |lab, all| {
-            timed_apply(setup, lab, all)
+    for _ in context.repetitions("update delays while packets flow") {
+        timed_apply(context, &mut lab, &sets[0])?;
+        longhaul.push(changes(context, &mut lab, &sets, |lab, all| {
+            timed_apply(context, lab, all)
         })?);
         lab.clear()?;
-        if tc_runner::cannot_delay(setup).is_none() {
+        if tc_runner::cannot_delay(context).is_none() {
             tc_runner::batch(&lab, &tc_batch::root(&sets[0], true))?;
-            change.push(changes(setup, &mut lab, &sets, |lab, all| {
+            change.push(changes(context, &mut lab, &sets, |lab, all| {
                 tc_runner::batch(lab, &tc_batch::change(all))
             })?);
-            rebuild.push(changes(setup, &mut lab, &sets, |lab, all| {
+            rebuild.push(changes(context, &mut lab, &sets, |lab, all| {
                 tc_runner::batch(lab, &tc_batch::rebuild(all))
             })?);
             tc_runner::remove_root(&lab)?;
@@ -95,7 +95,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
             &rebuild,
         ),
     ] {
-        match tc_runner::cannot_delay(setup) {
+        match tc_runner::cannot_delay(context) {
             Some(why) => rows.push(
                 ResultRow::not_measured(NAME, format!("beside {peer}"), why)
                     .with_label(format!("vs. {baseline}")),
@@ -108,13 +108,13 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
 
 /// Applies the delays to `all` destinations and returns the time taken, in milliseconds.
 fn timed_apply(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     lab: &mut BenchLab,
     all: &[DelayedDestination],
 ) -> anyhow::Result<f64> {
     let row = destinations::row(all);
     let clock = Instant::now();
-    lab.apply_row(row, setup.chosen())?;
+    lab.apply_row(row, context.chosen())?;
     Ok(clock.elapsed().as_secs_f64() * 1e3)
 }
 
@@ -153,12 +153,12 @@ fn beside(
 
 /// Sends a packet stream, and alternates between the two sets of delays while it runs.
 fn changes(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     lab: &mut BenchLab,
     sets: &[Vec<DelayedDestination>; 2],
     set: impl Fn(&mut BenchLab, &[DelayedDestination]) -> anyhow::Result<f64>,
 ) -> anyhow::Result<DelayUpdateResults> {
-    let flow = RunningStream::start(lab, RATE, 3 * setup.effort.stream, MIN_DELAY)?;
+    let flow = RunningStream::start(lab, RATE, 3 * context.durations.stream, MIN_DELAY)?;
     let mut times = Vec::new();
     while !flow.is_sent() {
         times.push(set(lab, &sets[(times.len() + 1) % 2])?);
@@ -174,8 +174,8 @@ fn changes(
 fn figures(all: &[DelayUpdateResults]) -> [Vec<f64>; 4] {
     [
         series(all, |run| run.stream.lost),
-        series(all, |run| run.stream.received.early.into()),
-        series(all, |run| run.stream.received.reordered.into()),
+        series(all, |run| run.stream.report.early.into()),
+        series(all, |run| run.stream.report.reordered.into()),
         series(all, |run| median(&run.times)),
     ]
 }

@@ -84,16 +84,16 @@ pub(super) fn run(args: &InjectBenchArgs, out: &mut dyn Write) -> anyhow::Result
     let tcset = Tcset::find(args.tcconfig.as_deref())?;
     let mut run = BenchRun::start(&args.options, 3)?;
     let progress = Progress::new();
-    let setup = BenchContext::survey(run.effort, args.backend.choice(), &progress)?;
+    let context = BenchContext::survey(run.durations, args.backend.choice(), &progress)?;
     for (name, measurement) in selected(&args.only) {
         let rows = match measurement {
-            InjectBenchmark::Apply => apply_time::measure(&setup, tcset.as_ref()),
-            InjectBenchmark::Cost => packet_overhead::measure(&setup),
-            InjectBenchmark::Update => delay_updates::measure(&setup),
-            InjectBenchmark::Precision => delay_accuracy::measure(&setup),
+            InjectBenchmark::Apply => apply_time::measure(&context, tcset.as_ref()),
+            InjectBenchmark::Cost => packet_overhead::measure(&context),
+            InjectBenchmark::Update => delay_updates::measure(&context),
+            InjectBenchmark::Precision => delay_accuracy::measure(&context),
         };
         run.add(&name, rows);
     }
     progress.finish();
-    run.finish("BASELINE", setup.backend(), out)
+    run.finish("BASELINE", context.backend(), out)
 }

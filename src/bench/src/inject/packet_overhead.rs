@@ -23,7 +23,7 @@ const INTERVAL: Span = Span::from_millis(5);
 
 /// The result rows for one and for 1,000 destinations.
 struct OverheadResults<'a> {
-    setup: &'a BenchContext<'a>,
+    context: &'a BenchContext<'a>,
     lists: [Vec<DelayedDestination>; 2],
     has_iperf: bool,
     trips: [ResultRow; 2],
@@ -32,9 +32,9 @@ struct OverheadResults<'a> {
 
 /// Measures the per-packet cost of each traffic control configuration back to back, in rotating
 /// order.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
-    let mut lab = setup.lab(NAME, uniform(2, SHORTEST)?)?;
-    let mut figures = OverheadResults::new(setup, &lab);
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+    let mut lab = context.lab(NAME, uniform(2, SHORTEST)?)?;
+    let mut figures = OverheadResults::new(context, &lab);
     if figures.has_iperf {
         raise_buffers(&lab)?;
     }
@@ -54,8 +54,8 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     let mut cpu_time = ResultRow::new(NAME, what, ResultUnit::NanosPerKilobyte)
         .with_label("  CPU time per kB transferred");
     let shaping_rows = [0, 1].map(|index| destinations::row(&figures.lists[index]));
-    for repetition in setup.repetitions("measure the overhead of 1,000 delayed destinations") {
-        for round in 0..if setup.effort.quick { 1 } else { 2 } {
+    for repetition in context.repetitions("measure the overhead of 1,000 delayed destinations") {
+        for round in 0..if context.durations.quick { 1 } else { 2 } {
             // Each of the two destination counts, applied once by longhaul and once by tc.
             let mut layouts = [(true, 0), (true, 1), (false, 0), (false, 1)];
             layouts.rotate_left(((repetition + round) % 4) as usize);
@@ -67,15 +67,15 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         // difference.
         for pair in 0..PAIRS {
             for index in if pair % 2 == 0 { [0, 1] } else { [1, 0] } {
-                lab.apply_row(shaping_rows[index].clone(), setup.chosen())?;
+                lab.apply_row(shaping_rows[index].clone(), context.chosen())?;
                 let trip = figures.added_trip(&mut lab, true)?;
                 added.side(index == 1).extend(trip);
             }
         }
         if figures.has_iperf {
-            let pairs = if setup.effort.quick { 1 } else { 2 } * PAIRS;
+            let pairs = if context.durations.quick { 1 } else { 2 } * PAIRS;
             tcp_time_slices::measure(
-                setup,
+                context,
                 &mut lab,
                 &shaping_rows,
                 pairs,
@@ -116,8 +116,8 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
 }
 
 impl<'a> OverheadResults<'a> {
-    fn new(setup: &'a BenchContext<'a>, lab: &BenchLab) -> Self {
-        let (root, baseline) = if setup.has_netem() {
+    fn new(context: &'a BenchContext<'a>, lab: &BenchLab) -> Self {
+        let (root, baseline) = if context.has_netem() {
             ("HTB, netem, u32 on the root by tc", "tc with HTB and netem")
         } else {
             (
@@ -132,7 +132,7 @@ impl<'a> OverheadResults<'a> {
                 .with_label(format!("{label}, vs. {baseline}{missing}"))
         };
         Self {
-            setup,
+            context,
             lists: COUNTS.map(|count| destinations(lab.address(1), count, 1, Span::ZERO)),
             has_iperf: iperf::missing().is_none(),
             trips: [
@@ -165,10 +165,10 @@ impl<'a> OverheadResults<'a> {
         is_longhaul: bool,
         index: usize,
     ) -> anyhow::Result<()> {
-        let has_netem = self.setup.has_netem();
+        let has_netem = self.context.has_netem();
         let list = &self.lists[index];
         if is_longhaul {
-            lab.apply_row(destinations::row(list), self.setup.chosen())?;
+            lab.apply_row(destinations::row(list), self.context.chosen())?;
         } else if tc_runner::missing().is_none() {
             tc_runner::batch(lab, &tc_batch::root(list, has_netem))?;
         } else {
@@ -177,7 +177,7 @@ impl<'a> OverheadResults<'a> {
         let trip = self.added_trip(lab, is_longhaul || has_netem)?;
         self.trips[index].side(is_longhaul).extend(trip);
         if self.has_iperf {
-            let transfer = transfer(lab, 0, 1, self.setup.effort.tcp, SETTLE)?;
+            let transfer = transfer(lab, 0, 1, self.context.durations.tcp, SETTLE)?;
             let throughput = &mut self.throughputs[index];
             throughput.side(is_longhaul).push(transfer.gigabits);
         }
@@ -190,7 +190,11 @@ impl<'a> OverheadResults<'a> {
 
     /// Returns the number of microseconds by which the measured RTT exceeds the configured delay.
     fn added_trip(&self, lab: &mut BenchLab, is_delayed: bool) -> anyhow::Result<Option<f64>> {
-        let trip = round_trip(&lab.probe(10 * self.setup.effort.probes, INTERVAL)?, 0, 1);
+        let trip = round_trip(
+            &lab.probe(10 * self.context.durations.probes, INTERVAL)?,
+            0,
+            1,
+        );
         let delay = if is_delayed { SHORTEST.as_nanos() } else { 0 };
         Ok(trip.map(|trip| ((trip * 1e3).round() - delay as f64) / 1e3))
     }

@@ -22,7 +22,7 @@ const LIST: &str = "protocol ip prio 19528";
 /// The userspace backend needs only capturing filters, although longhaul captures with a BPF
 /// program where the kernel allows. Netem also needs classes and a second filter list to select
 /// them.
-pub(super) fn detour(destinations: &[DelayedDestination], backend: Backend) -> String {
+pub(super) fn redirect(destinations: &[DelayedDestination], backend: Backend) -> String {
     let mut lines = Vec::new();
     if backend == Backend::Netem {
         lines.push(format!("qdisc add dev {DEVICE} root handle 6c68: htb"));
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn longhaul_layout_shares_classes_and_hashes_filters() {
-        insta::assert_snapshot!(detour(&few(), Backend::Userspace), @r"
+        insta::assert_snapshot!(redirect(&few(), Backend::Userspace), @r"
         qdisc add dev eth0 clsact
         filter add dev eth0 egress protocol ip prio 19528 handle 120: u32 divisor 256
         filter add dev eth0 egress protocol ip prio 19528 handle 120:2:1 u32 ht 120:2: match ip dst 10.77.0.2/32 action mirred egress redirect dev lh0
@@ -192,7 +192,7 @@ mod tests {
         filter add dev eth0 egress protocol ip prio 19528 handle 120:11:1 u32 ht 120:11: match ip dst 10.77.0.17/32 action mirred egress redirect dev lh0
         filter add dev eth0 egress protocol ip prio 19528 handle 800::10 u32 ht 800:: match u32 0 0 at 0 link 120: hashkey mask 0x000000ff at 16
         ");
-        insta::assert_snapshot!(detour(&few(), Backend::Netem), @r"
+        insta::assert_snapshot!(redirect(&few(), Backend::Netem), @r"
         qdisc add dev lh0 root handle 6c68: htb
         class add dev lh0 parent 6c68: classid 6c68:10 htb rate 100gbit ceil 100gbit burst 1250000b cburst 1250000b quantum 60000
         qdisc add dev lh0 parent 6c68:10 handle 1001: netem delay 10000us limit 100000
@@ -329,7 +329,7 @@ mod tests {
                     };
                     run(&format!("ip link add lh0 type {device}"), "");
                     run("ip link set lh0 up", "");
-                    run("tc -batch -", &detour(&all, backend));
+                    run("tc -batch -", &redirect(&all, backend));
                     assert!(from_longhaul.len() > 300, "{}", from_longhaul.len());
                     assert_eq!(from_longhaul, tc_objects());
                     run("ip link del lh0", "");

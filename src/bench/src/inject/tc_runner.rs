@@ -20,15 +20,15 @@ pub(super) fn missing() -> Option<&'static str> {
 }
 
 /// Returns the reason why tc cannot add delays, if any.
-pub(super) fn cannot_delay(setup: &BenchContext<'_>) -> Option<&'static str> {
+pub(super) fn cannot_delay(context: &BenchContext<'_>) -> Option<&'static str> {
     let no_netem = "tc needs netem to delay packets, and this kernel does not have it";
-    missing().or((!setup.has_netem()).then_some(no_netem))
+    missing().or((!context.has_netem()).then_some(no_netem))
 }
 
 /// Runs `tc -batch` with `commands` and returns its duration in milliseconds.
 pub(super) fn batch(lab: &BenchLab, commands: &str) -> anyhow::Result<f64> {
-    let timed = stopwatch(lab, &["--", "tc", "-batch", "-"], commands, TIMEOUT);
-    Ok(timed.context("`tc -batch` failed")?.nanos as f64 / 1e6)
+    let report = stopwatch(lab, &["--", "tc", "-batch", "-"], commands, TIMEOUT);
+    Ok(report.context("`tc -batch` failed")?.nanos as f64 / 1e6)
 }
 
 /// Runs `longhaul bench stopwatch` in the first node, with `input` on standard input.
@@ -58,7 +58,7 @@ pub(super) fn make_device(lab: &BenchLab, backend: Backend) -> anyhow::Result<()
 
 /// Removes the objects created by [`make_device`] and by the tc commands that imitate longhaul's
 /// setup.
-pub(super) fn remove_detour(lab: &BenchLab) -> anyhow::Result<()> {
+pub(super) fn remove_redirect(lab: &BenchLab) -> anyhow::Result<()> {
     let commands = format!("tc qdisc del dev {INTERFACE} clsact; ip link del {DEVICE}");
     shell(lab, &commands).context("cannot remove the redirect device and filters that tc used")?;
     Ok(())

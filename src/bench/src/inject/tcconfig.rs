@@ -76,13 +76,13 @@ impl Tcset {
         let program = self.program.to_string_lossy();
         let args = ["--each", "--limit", &seconds, "--", &program];
         let timeout = 2 * limit + Duration::from_secs(60);
-        let timed = tc_runner::stopwatch(lab, &args, &calls(row, mode), timeout)?;
+        let report = tc_runner::stopwatch(lab, &args, &calls(row, mode), timeout)?;
         if mode == TcsetMode::Set {
-            let checked = tc_runner::expect_netems(lab, timed.calls);
+            let checked = tc_runner::expect_netems(lab, report.calls);
             tc_runner::remove_root(lab)?;
             checked?;
         }
-        estimate(timed, row.len(), mode)
+        estimate(report, row.len(), mode)
     }
 
     /// Times importing all destinations from a settings file.
@@ -106,11 +106,11 @@ impl Tcset {
         let checked = tc_runner::expect_netems(lab, row.len());
         // A failed call may have left a partial layout, or nothing to remove.
         let removed = tc_runner::remove_root(lab);
-        let timed = imported?;
+        let report = imported?;
         checked?;
         removed?;
         Ok(TcsetTiming {
-            whole: Duration::from_nanos(timed.nanos),
+            whole: Duration::from_nanos(report.nanos),
             how: "tcset --import-setting".to_owned(),
         })
     }
@@ -152,25 +152,25 @@ fn delay(destination: &DelayedDestination) -> String {
 
 /// Extrapolates the time for all destinations from the average duration of the calls made so far.
 fn estimate(
-    timed: StopwatchReport,
+    report: StopwatchReport,
     destinations: usize,
     mode: TcsetMode,
 ) -> anyhow::Result<TcsetTiming> {
-    ensure!(timed.calls > 0, "tcset was never called");
-    let measured = Duration::from_nanos(timed.nanos);
+    ensure!(report.calls > 0, "tcset was never called");
+    let measured = Duration::from_nanos(report.nanos);
     let mut how = match mode {
         TcsetMode::Set => "tcset, one call each".to_owned(),
         TcsetMode::Print => "tcset --tc-command, which only prints, one call each".to_owned(),
     };
-    if timed.calls < destinations {
+    if report.calls < destinations {
         let _ = write!(
             how,
             " (extrapolated from {} calls in {:.0} s)",
-            timed.calls,
+            report.calls,
             measured.as_secs_f64()
         );
     }
-    let whole = measured.mul_f64(destinations as f64 / timed.calls as f64);
+    let whole = measured.mul_f64(destinations as f64 / report.calls as f64);
     Ok(TcsetTiming { whole, how })
 }
 

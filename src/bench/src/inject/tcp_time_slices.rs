@@ -45,14 +45,14 @@ struct CounterSnapshot {
 /// Measures `pairs` pairs of time slices, and records their throughput and CPU time per kilobyte.
 /// The first destination list is the baseline.
 pub(super) fn measure(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     lab: &mut BenchLab,
     few_and_many: &[longhaul_shaping::Row; 2],
     pairs: u32,
     throughput: &mut ResultRow,
     cpu_time: &mut ResultRow,
 ) -> anyhow::Result<()> {
-    let backend = setup.chosen();
+    let backend = context.chosen();
     lab.apply_row(few_and_many[0].clone(), backend)?;
     let length = (PAUSE + SLICE_LENGTH + MAX_CHANGE_TIME) * 2 * pairs;
     let mut shell = lab.command(1, "sh");

@@ -28,24 +28,24 @@ pub(super) fn trade() -> anyhow::Result<DelayMatrix> {
 /// Measures the delay accuracy of every backend that works on this machine. If `longhaul verify`
 /// would keep the CPUs awake, each repetition runs twice: first with idle CPUs, then with CPUs kept
 /// awake.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let keeps_awake = awake::is_wanted()?;
     let mut rows = Vec::new();
-    for backend in &setup.backends {
+    for backend in &context.backends {
         let mut delayed = error_rows(&format!("{backend}: one-way |error| {{}}, 9 nodes"));
         let mut asleep = error_rows("  {} with idle processors");
         for (row, (name, _)) in asleep.iter_mut().zip(PERCENTILES) {
             row.label = Some(format!("  {name} without keeping CPUs awake"));
         }
         let mut timers = LatenessMeter::rows(NAME);
-        let mut lab = setup.lab(NAME, trade()?)?;
-        for _ in setup.repetitions(&format!("measure delay accuracy with {backend}")) {
+        let mut lab = context.lab(NAME, trade()?)?;
+        for _ in context.repetitions(&format!("measure delay accuracy with {backend}")) {
             if keeps_awake {
-                repeat(setup, &mut lab, *backend, &mut asleep, Some(&mut timers))?;
+                repeat(context, &mut lab, *backend, &mut asleep, Some(&mut timers))?;
                 let _awake = keep_awake()?;
-                repeat(setup, &mut lab, *backend, &mut delayed, None)?;
+                repeat(context, &mut lab, *backend, &mut delayed, None)?;
             } else {
-                repeat(setup, &mut lab, *backend, &mut delayed, Some(&mut timers))?;
+                repeat(context, &mut lab, *backend, &mut delayed, Some(&mut timers))?;
             }
         }
         lab.stop()?;
@@ -73,17 +73,19 @@ fn error_rows(what: &str) -> [ResultRow; PERCENTILES.len()] {
 
 /// Measures once without and once with delays, and adds the results to the row of each percentile.
 fn repeat(
-    setup: &BenchContext<'_>,
+    context: &BenchContext<'_>,
     lab: &mut BenchLab,
     backend: Backend,
     rows: &mut [ResultRow; 3],
     timers: Option<&mut [ResultRow; 3]>,
 ) -> anyhow::Result<()> {
     // Where no delay is intended, the error is the delay itself.
-    let bare = errors(&lab.probe(setup.effort.probes, INTERVAL)?, |_| Delay::ZERO);
+    let bare = errors(&lab.probe(context.durations.probes, INTERVAL)?, |_| {
+        Delay::ZERO
+    });
     lab.apply_by(asking_for(backend))?;
     let meter = timers.map(|timers| (LatenessMeter::start(), timers));
-    let samples = lab.probe(setup.effort.probes, INTERVAL)?;
+    let samples = lab.probe(context.durations.probes, INTERVAL)?;
     if let Some((meter, timers)) = meter {
         meter.stop(timers);
     }

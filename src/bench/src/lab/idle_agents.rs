@@ -14,7 +14,7 @@ const NAME: &str = "rest";
 const WATCH: Duration = Duration::from_secs(2);
 
 /// Measures the memory and CPU use of a lab's idle agents before and after delays are applied.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let mut rows = [
         difference_row(
             "largest agent, resident (plain: no delays)",
@@ -31,8 +31,8 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
             .with_label("total CPU use of 9 idle agents")
             .at_most(0.0),
     ];
-    for _ in setup.repetitions("measure idle agents") {
-        let mut lab = setup.lab(NAME, trade()?)?;
+    for _ in context.repetitions("measure idle agents") {
+        let mut lab = context.lab(NAME, trade()?)?;
         // Send a request first, so that the agents are warmed up in both measurements.
         lab.clear()?;
         let without = watch(&lab)?;

@@ -15,7 +15,7 @@ const PROBES: u32 = 10;
 /// Interval between two probes of a path.
 const INTERVAL: Span = Span::from_millis(5);
 
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let what = format!("{NODES} nodes × {PROBES} probes every {INTERVAL}, less the delays");
     let mut duration = ResultRow::new(NAME, what, ResultUnit::Seconds)
         .with_label(format!(
@@ -33,7 +33,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     )
     .with_label("measurement noise (one-way p50 without delays)")
     .at_most(20.0);
-    let mut lab = setup.lab(NAME, varied(NODES)?)?;
+    let mut lab = context.lab(NAME, varied(NODES)?)?;
     // The last reply cannot arrive sooner than the longest RTT.
     let longest = lab
         .matrix
@@ -41,7 +41,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         .map(|(a, b)| lab.matrix.round_trip(a, b))
         .max()
         .map_or(0.0, |trip: Rtt| trip.as_duration().as_secs_f64());
-    for _ in setup.repetitions("probe all paths of 30 nodes") {
+    for _ in context.repetitions("probe all paths of 30 nodes") {
         let (bare, samples) = timed(&mut lab)?;
         let bare_lost = count_lost(&samples);
         noise

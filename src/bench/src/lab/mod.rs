@@ -75,7 +75,7 @@ enum LabBenchmark {
 pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut run = BenchRun::start(&args.options, 3)?;
     let progress = Progress::new();
-    let setup = BenchContext::survey(run.effort, args.backend.choice(), &progress)?;
+    let context = BenchContext::survey(run.durations, args.backend.choice(), &progress)?;
     for (name, measurement) in selected(&args.only) {
         let measure = match measurement {
             LabBenchmark::Accuracy => delay_accuracy::measure,
@@ -89,10 +89,10 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
             LabBenchmark::Unmatched => undelayed_overhead::measure,
             LabBenchmark::Rattan => rattan_comparison::measure,
         };
-        run.add(&name, measure(&setup));
+        run.add(&name, measure(&context));
     }
     progress.finish();
-    run.finish_with(table, setup.backend(), out)
+    run.finish_with(table, context.backend(), out)
 }
 
 /// Formats two result tables: longhaul compared with undelayed kernel networking, and with the

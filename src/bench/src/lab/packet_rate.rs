@@ -24,9 +24,9 @@ const TRIES: u32 = 2;
 const MIN_SENDER_PACE: f64 = 0.95;
 
 /// Measures packet loss and the highest lossless rate with delays, and again after removing them.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let mut at_rates = RATES.map(|rate| {
-        let sent = u128::from(rate) * setup.effort.stream.as_millis() / 1_000;
+        let sent = u128::from(rate) * context.durations.stream.as_millis() / 1_000;
         let row = |what: &str, label: &str| {
             let what = format!("{what} of {sent} at {} k/s", rate / 1_000);
             ResultRow::new(NAME, what, ResultUnit::Packets)
@@ -48,8 +48,8 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         .with_label("packets dropped by the backend at the two fixed rates")
         .at_most(0.0);
 
-    let mut lab = setup.lab(NAME, uniform(2, DELAY)?)?;
-    for _ in setup.repetitions("send small packets over a 10 ms path") {
+    let mut lab = context.lab(NAME, uniform(2, DELAY)?)?;
+    for _ in context.repetitions("send small packets over a 10 ms path") {
         for is_delayed in [true, false] {
             if is_delayed {
                 lab.apply()?;
@@ -58,20 +58,19 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
             }
             for (rate, [lost, reordered, no_room]) in RATES.into_iter().zip(&mut at_rates) {
                 let stream =
-                    RunningStream::start(&lab, rate, setup.effort.stream, Span::ZERO)?.finish()?;
+                    RunningStream::start(&lab, rate, context.durations.stream, Span::ZERO)?
+                        .finish()?;
                 lost.side(is_delayed).push(stream.lost);
                 reordered
                     .side(is_delayed)
-                    .push(stream.received.reordered.into());
-                no_room
-                    .side(is_delayed)
-                    .push(stream.received.no_room.into());
+                    .push(stream.report.reordered.into());
+                no_room.side(is_delayed).push(stream.report.no_room.into());
             }
             if is_delayed {
                 dropped.longhaul.push(lab.dropped()?);
             }
             let rate = search(|rate| {
-                RunningStream::start(&lab, rate, setup.effort.trial, Span::ZERO)?.finish()
+                RunningStream::start(&lab, rate, context.durations.trial, Span::ZERO)?.finish()
             })?;
             highest.side(is_delayed).push(rate / 1e3);
         }
@@ -135,7 +134,7 @@ mod tests {
                 sent: 1_000.0,
                 rate,
                 lost: f64::from(rate > path),
-                received: ReceiverReport::default(),
+                report: ReceiverReport::default(),
             })
         })
         .unwrap()

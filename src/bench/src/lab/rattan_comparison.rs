@@ -26,7 +26,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// Target factor by which longhaul should beat Rattan in each measurement.
 const GOAL: f64 = 2.0;
 
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let what = format!("TCP, 1 stream through {DELAY} each way, default windows");
     let label = format!("TCP throughput at {DELAY} one-way delay, default buffers");
     if let Some(problem) = missing() {
@@ -45,20 +45,20 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     let what = "highest rate of small packets without loss";
     let mut packets = ResultRow::new(NAME, what, ResultUnit::KiloPackets).relation_at_least(GOAL);
 
-    let mut lab = setup.lab(NAME, uniform(2, DELAY)?)?;
-    for _ in setup.repetitions("comparison with Rattan") {
+    let mut lab = context.lab(NAME, uniform(2, DELAY)?)?;
+    for _ in context.repetitions("comparison with Rattan") {
         let plain = round_trip(&lab)?;
         lab.apply()?;
         let delays = 2.0 * DELAY.as_nanos() as f64 / 1e3;
         let rattan = RattanPath::start()?;
         for is_longhaul in [true, false] {
             let path: &dyn BenchNodes = if is_longhaul { &lab } else { &rattan };
-            let found = transfer(path, 0, 1, setup.effort.tcp, SETTLE)?;
+            let found = transfer(path, 0, 1, context.durations.tcp, SETTLE)?;
             stream.side(is_longhaul).push(found.gigabits);
             let added = round_trip(path)? - delays - plain;
             trip.side(is_longhaul).push(added);
             let highest = search(|rate| {
-                RunningStream::start(path, rate, setup.effort.trial, Span::ZERO)?.finish()
+                RunningStream::start(path, rate, context.durations.trial, Span::ZERO)?.finish()
             })?;
             packets.side(is_longhaul).push(highest / 1e3);
         }

@@ -22,7 +22,7 @@ links:
   third: {between: [right, n2], delay: 1ms, rate: 10gbit}
 ";
 
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let what = "TCP, 1 stream through 3 shared links";
     let label = "TCP throughput over 3 shared links";
     if let Some(problem) = iperf::missing() {
@@ -36,13 +36,13 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     let network = IntendedNetwork::load(Path::new("links.yaml"), ReadOptions::default(), |_| {
         Ok(NETWORK.into())
     })?;
-    let mut lab = setup.lab(NAME, network.matrix().clone())?;
+    let mut lab = context.lab(NAME, network.matrix().clone())?;
     raise_buffers(&lab)?;
-    for _ in setup.repetitions("measure TCP throughput over shared links") {
+    for _ in context.repetitions("measure TCP throughput over shared links") {
         apply_intended(&mut lab.lab, &network, &[])?;
-        let shared = transfer(&lab, 0, 1, setup.effort.tcp, SETTLE)?;
+        let shared = transfer(&lab, 0, 1, context.durations.tcp, SETTLE)?;
         lab.clear()?;
-        let bare = transfer(&lab, 0, 1, setup.effort.tcp, SETTLE)?;
+        let bare = transfer(&lab, 0, 1, context.durations.tcp, SETTLE)?;
         row.push(shared.gigabits, bare.gigabits);
     }
     lab.stop()?;

@@ -10,7 +10,7 @@ const NAME: &str = "life";
 
 const NODES: usize = 50;
 
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let mut up = seconds_row(format!("{NODES} nodes up, all delays applied"))
         .with_label(format!("time to start {NODES} nodes and apply all delays"))
         .beside(BaselineComparison::Difference, [])
@@ -24,9 +24,9 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         .with_label(format!("time to stop {NODES} nodes"))
         .beside(BaselineComparison::Difference, [])
         .at_most(1.0);
-    for _ in setup.repetitions("start and stop a lab of 50 nodes") {
+    for _ in context.repetitions("start and stop a lab of 50 nodes") {
         let clock = Instant::now();
-        let mut lab = setup.lab(NAME, varied(NODES)?)?;
+        let mut lab = context.lab(NAME, varied(NODES)?)?;
         let started = clock.elapsed().as_secs_f64();
         lab.apply()?;
         let applied = clock.elapsed().as_secs_f64();
@@ -37,7 +37,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         let clock = Instant::now();
         lab.stop()?;
         let delayed = clock.elapsed().as_secs_f64();
-        let bare = setup.lab(NAME, uniform(NODES, Delay::ZERO)?)?;
+        let bare = context.lab(NAME, uniform(NODES, Delay::ZERO)?)?;
         let clock = Instant::now();
         bare.stop()?;
         down.push(delayed, clock.elapsed().as_secs_f64());

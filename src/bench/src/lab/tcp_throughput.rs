@@ -24,7 +24,7 @@ const NEAR: usize = 2;
 
 /// Measures TCP on a delayed path, on an undelayed path in the same lab, and on the first path
 /// after its delay is cleared.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
     let what = format!("1 stream through {DELAY} each way");
     let label = format!("throughput of 1 stream at {DELAY} one-way delay");
     if let Some(problem) = iperf::missing() {
@@ -51,10 +51,10 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
         .with_label("packets dropped by the backend")
         .at_most(0.0);
 
-    let mut lab = setup.lab(NAME, near_last(3, DELAY)?)?;
+    let mut lab = context.lab(NAME, near_last(3, DELAY)?)?;
     raise_buffers(&lab)?;
-    let length = setup.effort.tcp;
-    for _ in setup.repetitions("measure TCP throughput over a 10 ms path") {
+    let length = context.durations.tcp;
+    for _ in context.repetitions("measure TCP throughput over a 10 ms path") {
         lab.apply()?;
         let far = transfer(&lab, SENDER, FAR, length, SETTLE)?;
         if has_ethtool {

@@ -23,8 +23,8 @@ const INTERVAL: Span = Span::from_millis(2);
 
 /// Measures with and without delays in pairs of alternating order, which cancels drift and order
 /// effects.
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
-    let pairs = setup.effort.repeat * setup.effort.rounds;
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+    let pairs = context.durations.repeat * context.durations.rounds;
     let what = format!("TCP, delays to {} others, {pairs} pairs", NODES - 2);
     let no_iperf = iperf::missing();
     let mut throughput = ResultRow::new(NAME, what, ResultUnit::Gigabits)
@@ -36,12 +36,12 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     let mut ping = ResultRow::new(NAME, "ping round trip p50", ResultUnit::Micros)
         .with_label("median ping RTT on an undelayed path")
         .beside(BaselineComparison::Difference, []);
-    let mut lab = setup.lab(NAME, near_last(NODES, DELAY)?)?;
+    let mut lab = context.lab(NAME, near_last(NODES, DELAY)?)?;
     if no_iperf.is_none() {
         raise_buffers(&lab)?;
     }
-    for repetition in setup.repetitions("measure the overhead for undelayed traffic") {
-        for round in 0..setup.effort.rounds {
+    for repetition in context.repetitions("measure the overhead for undelayed traffic") {
+        for round in 0..context.durations.rounds {
             let delays_first = (repetition + round) % 2 == 0;
             for is_delayed in [delays_first, !delays_first] {
                 if is_delayed {

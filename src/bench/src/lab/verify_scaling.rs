@@ -16,8 +16,8 @@ const NODES: [usize; 4] = [30, 50, 100, 200];
 /// The largest lab that is also measured with a line per node.
 const MAX_PER_NODE: usize = 100;
 
-pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
-    let sizes = if setup.effort.quick {
+pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+    let sizes = if context.durations.quick {
         &NODES[..1]
     } else {
         &NODES
@@ -31,7 +31,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
             let mut errors = PERCENTILES.map(|(name, _)| {
                 ResultRow::new(NAME, format!("  |error| {name}"), ResultUnit::Micros)
             });
-            for _ in setup.repetitions(&what) {
+            for _ in context.repetitions(&what) {
                 let (seconds, result) = verify(*nodes, line)?;
                 time.longhaul.push(seconds);
                 for (row, (name, _)) in errors.iter_mut().zip(PERCENTILES) {

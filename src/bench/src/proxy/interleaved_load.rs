@@ -14,12 +14,12 @@ pub(super) fn in_turns(schedules: &[RequestSchedule], first: u64) -> Vec<Request
     let turn = TURN.as_nanos();
     let mut traces = Vec::new();
     for (load, schedule) in (0..).zip(schedules) {
-        let slots = schedule.slots().map(|slot| {
-            let round = slot.at.as_nanos() / turn;
+        let slots = schedule.slots().map(|request| {
+            let round = request.at.as_nanos() / turn;
             let position = (load + first + round) % loads;
             let start = (round * loads + position) * turn;
-            let at = Moment::from_nanos(start + slot.at.as_nanos() % turn);
-            ScheduledRequest { at, ..slot }
+            let at = Moment::from_nanos(start + request.at.as_nanos() % turn);
+            ScheduledRequest { at, ..request }
         });
         traces.push(RequestTrace::new(slots.collect()));
     }
@@ -42,8 +42,8 @@ mod tests {
         }
     }
 
-    fn turn_index(slot: &ScheduledRequest) -> u64 {
-        slot.at.as_nanos() / TURN.as_nanos()
+    fn turn_index(request: &ScheduledRequest) -> u64 {
+        request.at.as_nanos() / TURN.as_nanos()
     }
 
     #[test]
@@ -54,9 +54,9 @@ mod tests {
         let mut positions = std::collections::BTreeSet::new();
         for (load, trace) in traces.iter().enumerate() {
             assert_eq!(trace.slots().len(), schedules[load].slots().count());
-            for slot in trace.slots() {
-                assert_eq!(*owners.entry(turn_index(slot)).or_insert(load), load);
-                positions.insert((load, turn_index(slot) % 3));
+            for request in trace.slots() {
+                assert_eq!(*owners.entry(turn_index(request)).or_insert(load), load);
+                positions.insert((load, turn_index(request) % 3));
             }
             let within_turn = trace
                 .slots()

@@ -86,7 +86,7 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
         output_directory::check(folder, OutputCommand::Bench)?;
     }
     let mut run = BenchRun::start(&args.options, 7)?;
-    let repeat = run.effort.repeat;
+    let repeat = run.durations.repeat;
     let progress = Progress::new();
     let mut footprint = None;
     for (name, measurement) in selected(&args.only) {
@@ -95,8 +95,9 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
                 run.add(&name, balancer_decision_time::measure(policy, repeat));
             }
             ProxyBenchmark::Footprint => {
-                let slices = measure_footprint(args, policy, repeat, &progress);
-                let rows = slices.map(|slices| resource_usage::rows(footprint.insert(slices)));
+                let measurements = measure_footprint(args, policy, repeat, &progress);
+                let rows =
+                    measurements.map(|slices| resource_usage::rows(footprint.insert(slices)));
                 run.add(&name, rows);
             }
             ProxyBenchmark::Costs => {
@@ -108,18 +109,18 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
                 let proxies = ProxyTestbed::start(policy.name, setting)?;
                 for (rate, name) in RATES {
                     let slices = proxies.turns(repeat, rate, &progress);
-                    let rows = slices.map(|slices| cost_rows(name, &slices));
+                    let rows = slices.map(|measurements| cost_rows(name, &measurements));
                     run.add_with_heading(name, &format!("{rate} requests/s"), rows);
                 }
             }
         }
     }
-    for peer in ProxyKind::ALL
+    for kind in ProxyKind::ALL
         .into_iter()
-        .filter(|peer| !peer.is_installed())
+        .filter(|kind| !kind.is_installed())
     {
-        let problem = format!("{0} is not installed (Debian: {0})", peer.program());
-        let row = ResultRow::not_measured("beside", peer.name(), problem);
+        let problem = format!("{0} is not installed (Debian: {0})", kind.program());
+        let row = ResultRow::not_measured("beside", kind.name(), problem);
         run.add_with_heading("beside", "baseline", Ok(vec![row]));
     }
     progress.finish();
@@ -131,8 +132,8 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     let backend = format!("none; policy {}; the proxy is {program}", policy.name);
     let code = run.finish("BASELINE", backend, out);
     // Write the footprint even if the JSON file could not be written.
-    if let (Some(folder), Some(slices)) = (&args.out, &footprint) {
-        let moved = resource_usage::write(folder, slices, policy.name)?;
+    if let (Some(folder), Some(measurements)) = (&args.out, &footprint) {
+        let moved = resource_usage::write(folder, measurements, policy.name)?;
         let mut text = args.options.json.text(out);
         write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
     }
@@ -162,17 +163,17 @@ fn measure_footprint(
 }
 
 /// Returns the rows for CPU time and added latency at one rate.
-fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
-    let direct = &slices[&ProxyKind::Direct];
-    let longhaul = &slices[&ProxyKind::Longhaul];
+fn cost_rows(name: &str, measurements: &ProxyMeasurements) -> Vec<ResultRow> {
+    let direct = &measurements[&ProxyKind::Direct];
+    let longhaul = &measurements[&ProxyKind::Longhaul];
     let mut rows = Vec::new();
-    for peer in [ProxyKind::Nginx, ProxyKind::Haproxy] {
-        let Some(theirs) = slices.get(&peer) else {
+    for kind in [ProxyKind::Nginx, ProxyKind::Haproxy] {
+        let Some(theirs) = measurements.get(&kind) else {
             continue;
         };
         let row = |what: &str, label: &str, unit| {
-            ResultRow::new(name, format!("{what}, beside {}", peer.name()), unit)
-                .with_label(format!("{label}, vs. {}", peer.name()))
+            ResultRow::new(name, format!("{what}, beside {}", kind.name()), unit)
+                .with_label(format!("{label}, vs. {}", kind.name()))
         };
         let latency = |what: &str, label: &str, latency: fn(&ProxyMeasurement) -> f64| {
             row(what, label, ResultUnit::Micros)
@@ -191,7 +192,7 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
         .beside(BaselineComparison::Ratio, kilo_requests_per_core(theirs));
         let p50 = latency("added p50", "added latency p50", |slice| slice.p50_us);
         let p99 = latency("added p99", "added latency p99", |slice| slice.p99_us);
-        rows.extend(match peer {
+        rows.extend(match kind {
             ProxyKind::Nginx => [
                 requests.relation_at_least(0.8),
                 p50,
@@ -218,18 +219,21 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
     rows
 }
 
-fn kilo_requests_per_core(slices: &[ProxyMeasurement]) -> Vec<f64> {
-    slices.iter().map(|slice| slice.per_core / 1e3).collect()
+fn kilo_requests_per_core(measurements: &[ProxyMeasurement]) -> Vec<f64> {
+    measurements
+        .iter()
+        .map(|slice| slice.per_core / 1e3)
+        .collect()
 }
 
 /// Returns the latency that a proxy adds in each repetition, compared with direct requests to the
 /// service.
 fn added_latency(
     direct: &[ProxyMeasurement],
-    slices: &[ProxyMeasurement],
+    measurements: &[ProxyMeasurement],
     latency: fn(&ProxyMeasurement) -> f64,
 ) -> Vec<f64> {
-    slices
+    measurements
         .iter()
         .zip(direct)
         .map(|(slice, direct)| latency(slice) - latency(direct))

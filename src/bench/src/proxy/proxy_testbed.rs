@@ -40,7 +40,7 @@ pub(super) struct LoadSettings {
 
 #[derive(Debug)]
 pub(super) struct ProxyTestbed {
-    peers: BTreeMap<ProxyKind, ServerProcess>,
+    proxies: BTreeMap<ProxyKind, ServerProcess>,
     services: Vec<ServerProcess>,
     _folder: TempFolder,
     setting: LoadSettings,
@@ -60,7 +60,7 @@ pub(super) struct ProxyMeasurement {
     pub(super) resident_mb: f64,
     /// Number of requests sent, which the services' own counts confirm.
     pub(super) requests: u64,
-    pub(super) observations: Vec<UsageSample>,
+    pub(super) samples: Vec<UsageSample>,
 }
 
 /// A proxy's resource usage since the previous sample, or since the first request for the first
@@ -99,15 +99,15 @@ impl ProxyTestbed {
             services.push(ServerProcess::service(&format!("i{number}"))?);
         }
         let addresses: Vec<_> = services.iter().map(|service| service.address).collect();
-        let mut peers = BTreeMap::new();
-        for peer in ProxyKind::ALL
+        let mut proxies = BTreeMap::new();
+        for kind in ProxyKind::ALL
             .into_iter()
-            .filter(|peer| peer.is_installed())
+            .filter(|kind| kind.is_installed())
         {
-            peers.insert(peer, peer.start(&folder.0, &addresses, policy)?);
+            proxies.insert(kind, kind.start(&folder.0, &addresses, policy)?);
         }
         Ok(Self {
-            peers,
+            proxies,
             services,
             _folder: folder,
             setting,
@@ -122,23 +122,23 @@ impl ProxyTestbed {
         rate: u32,
         progress: &Progress,
     ) -> anyhow::Result<ProxyMeasurements> {
-        let mut slices = ProxyMeasurements::new();
-        let mut peers: Vec<(&ProxyKind, &ServerProcess)> = self.peers.iter().collect();
+        let mut measurements = ProxyMeasurements::new();
+        let mut proxies: Vec<(&ProxyKind, &ServerProcess)> = self.proxies.iter().collect();
         for repetition in 0..=repeat {
-            for (peer, process) in &peers {
+            for (kind, process) in &proxies {
                 progress.set_step(&format!(
                     "{rate} requests/s, repetition {} of {repeat}: {}",
                     repetition.max(1),
-                    peer.name()
+                    kind.name()
                 ));
-                let slice = self.slice(**peer, process, rate, u64::from(repetition))?;
+                let slice = self.slice(**kind, process, rate, u64::from(repetition))?;
                 if repetition > 0 {
-                    slices.entry(**peer).or_default().push(slice);
+                    measurements.entry(**kind).or_default().push(slice);
                 }
             }
-            peers.rotate_left(1);
+            proxies.rotate_left(1);
         }
-        Ok(slices)
+        Ok(measurements)
     }
 
     /// Like [`slices`](Self::slices), but interleaves the loads in turns of 100 ms.
@@ -148,7 +148,7 @@ impl ProxyTestbed {
         rate: u32,
         progress: &Progress,
     ) -> anyhow::Result<ProxyMeasurements> {
-        let mut slices = ProxyMeasurements::new();
+        let mut measurements = ProxyMeasurements::new();
         for repetition in 0..=repeat {
             let number = repetition.max(1);
             progress.set_step(&format!(
@@ -157,23 +157,23 @@ impl ProxyTestbed {
             let round = self.round(rate, u64::from(repetition))?;
             if repetition > 0 {
                 for (peer, slice) in round {
-                    slices.entry(peer).or_default().push(slice);
+                    measurements.entry(peer).or_default().push(slice);
                 }
             }
         }
-        Ok(slices)
+        Ok(measurements)
     }
 
     /// Runs one repetition in which the proxies take turns receiving load, and returns each proxy's
     /// result.
     fn round(&self, rate: u32, seed: u64) -> anyhow::Result<BTreeMap<ProxyKind, ProxyMeasurement>> {
-        let schedules = vec![self.schedule(rate, seed)?; self.peers.len()];
+        let schedules = vec![self.schedule(rate, seed)?; self.proxies.len()];
         let mut loads = Vec::new();
-        for (process, trace) in self.peers.values().zip(in_turns(&schedules, seed)) {
+        for (process, trace) in self.proxies.values().zip(in_turns(&schedules, seed)) {
             loads.push(options(process, RequestSource::Traced(trace))?);
         }
-        let answered = [ProxyKind::Direct, ProxyKind::Longhaul].map(|peer| self.answered(peer));
-        let used: Vec<Duration> = self.peers.values().map(ServerProcess::used).collect();
+        let answered = [ProxyKind::Direct, ProxyKind::Longhaul].map(|kind| self.answered(kind));
+        let used: Vec<Duration> = self.proxies.values().map(ServerProcess::used).collect();
         let started = Instant::now();
         let clock = Clock::start();
         let start = clock.now() + LEAD;
@@ -186,48 +186,48 @@ impl ProxyTestbed {
         });
         let elapsed = started.elapsed();
         let used: Vec<Duration> = self
-            .peers
+            .proxies
             .values()
             .zip(used)
             .map(|(process, before)| process.used().saturating_sub(before))
             .collect();
         let mut slices = BTreeMap::new();
-        for (((peer, process), records), used) in self.peers.iter().zip(records).zip(used) {
+        for (((kind, process), records), used) in self.proxies.iter().zip(records).zip(used) {
             let records =
                 records.map_err(|_| anyhow::anyhow!("a load generator thread panicked"))??;
-            let slice = evaluate(&records, used, elapsed).context(peer.name())?;
+            let slice = evaluate(&records, used, elapsed).context(kind.name())?;
             let resident_mb = process.resident_mb()?;
             slices.insert(
-                *peer,
+                *kind,
                 ProxyMeasurement {
                     resident_mb,
                     ..slice
                 },
             );
         }
-        for (peer, before) in [ProxyKind::Direct, ProxyKind::Longhaul]
+        for (kind, before) in [ProxyKind::Direct, ProxyKind::Longhaul]
             .into_iter()
             .zip(answered)
         {
             let sent = slices
                 .iter()
-                .filter(|(other, _)| (**other == ProxyKind::Direct) == (peer == ProxyKind::Direct))
+                .filter(|(other, _)| (**other == ProxyKind::Direct) == (kind == ProxyKind::Direct))
                 .map(|(_, slice)| slice.requests)
                 .sum();
-            ensure_counted(sent, self.answered(peer)? - before?)?;
+            ensure_counted(sent, self.answered(kind)? - before?)?;
         }
         Ok(slices)
     }
 
     fn slice(
         &self,
-        peer: ProxyKind,
+        kind: ProxyKind,
         process: &ServerProcess,
         rate: u32,
         seed: u64,
     ) -> anyhow::Result<ProxyMeasurement> {
         let options = options(process, RequestSource::Drawn(self.schedule(rate, seed)?))?;
-        let answered = self.answered(peer)?;
+        let answered = self.answered(kind)?;
         let before = process.used();
         let started = Instant::now();
         let (records, observations) = std::thread::scope(|scope| {
@@ -236,21 +236,21 @@ impl ProxyTestbed {
         });
         let elapsed = started.elapsed();
         let used = process.used().saturating_sub(before);
-        let slice = evaluate(&records?, used, elapsed).context(peer.name())?;
-        ensure_counted(slice.requests, self.answered(peer)? - answered).context(peer.name())?;
+        let slice = evaluate(&records?, used, elapsed).context(kind.name())?;
+        ensure_counted(slice.requests, self.answered(kind)? - answered).context(kind.name())?;
         Ok(ProxyMeasurement {
             resident_mb: process.resident_mb()?,
-            observations: observations.map_err(|_| {
+            samples: observations.map_err(|_| {
                 anyhow::anyhow!("the thread that samples CPU and memory use panicked")
             })??,
             ..slice
         })
     }
 
-    /// Returns how many requests the services behind `peer` have answered, by their own count.
-    fn answered(&self, peer: ProxyKind) -> anyhow::Result<u64> {
-        match self.peers.get(&peer) {
-            Some(alone) if peer == ProxyKind::Direct => alone.answered(),
+    /// Returns how many requests the services behind `kind` have answered, by their own count.
+    fn answered(&self, kind: ProxyKind) -> anyhow::Result<u64> {
+        match self.proxies.get(&kind) {
+            Some(alone) if kind == ProxyKind::Direct => alone.answered(),
             _ => self.services.iter().map(ServerProcess::answered).sum(),
         }
     }

@@ -28,18 +28,18 @@ const NAME: &str = "footprint";
 
 /// Returns the result rows: memory and CPU use compared with nginx and HAProxy, and the request
 /// count.
-pub(super) fn rows(slices: &ProxyMeasurements) -> Vec<ResultRow> {
-    let longhaul = &slices[&ProxyKind::Longhaul];
+pub(super) fn rows(measurements: &ProxyMeasurements) -> Vec<ResultRow> {
+    let longhaul = &measurements[&ProxyKind::Longhaul];
     let mut rows = Vec::new();
-    for peer in [ProxyKind::Nginx, ProxyKind::Haproxy] {
-        let theirs = slices.get(&peer);
-        if theirs.is_none() && peer == ProxyKind::Haproxy {
+    for kind in [ProxyKind::Nginx, ProxyKind::Haproxy] {
+        let theirs = measurements.get(&kind);
+        if theirs.is_none() && kind == ProxyKind::Haproxy {
             continue;
         }
         let row = |what: &str, label: &str, unit, value: fn(&ProxyMeasurement) -> f64| {
-            let what = format!("{what} at {RATE} requests/s, beside {}", peer.name());
+            let what = format!("{what} at {RATE} requests/s, beside {}", kind.name());
             ResultRow::new(NAME, what, unit)
-                .with_label(format!("{label} at {RATE} requests/s, vs. {}", peer.name()))
+                .with_label(format!("{label} at {RATE} requests/s, vs. {}", kind.name()))
                 .with_values(longhaul.iter().map(value))
                 .beside(
                     BaselineComparison::Ratio,
@@ -52,7 +52,7 @@ pub(super) fn rows(slices: &ProxyMeasurements) -> Vec<ResultRow> {
         let core = row("of a core", "CPU use", ResultUnit::CpuPercent, |slice| {
             slice.core_share * 100.0
         });
-        rows.extend(match peer {
+        rows.extend(match kind {
             ProxyKind::Nginx => [memory.at_most(15.0), core.at_most(2.0)],
             _ => [memory, core],
         });
@@ -69,12 +69,12 @@ pub(super) fn rows(slices: &ProxyMeasurements) -> Vec<ResultRow> {
 
 /// Returns the measured proxies, each with its plot colour index and its results.
 fn proxies(
-    slices: &ProxyMeasurements,
+    measurements: &ProxyMeasurements,
 ) -> impl Iterator<Item = (usize, ProxyKind, &Vec<ProxyMeasurement>)> {
     [ProxyKind::Longhaul, ProxyKind::Nginx, ProxyKind::Haproxy]
         .into_iter()
         .enumerate()
-        .filter_map(|(category, peer)| Some((category, peer, slices.get(&peer)?)))
+        .filter_map(|(category, peer)| Some((category, peer, measurements.get(&peer)?)))
 }
 
 /// Writes `footprint.csv` and plots of CPU and memory over time (SVG, PNG and PDF) into `folder`.
@@ -82,14 +82,14 @@ fn proxies(
 /// Returns where an earlier measurement was moved to, if there was one.
 pub(super) fn write(
     folder: &Path,
-    slices: &ProxyMeasurements,
+    measurements: &ProxyMeasurements,
     policy: &str,
 ) -> anyhow::Result<Option<PathBuf>> {
     let moved = output_directory::begin(folder, OutputCommand::Bench)?;
-    storage::write(&folder.join("footprint.csv"), csv(slices))?;
+    storage::write(&folder.join("footprint.csv"), csv(measurements))?;
     for (name, picture) in [
-        ("footprint-core", cpu_picture(slices, policy)),
-        ("footprint-memory", memory_picture(slices, policy)),
+        ("footprint-core", cpu_picture(measurements, policy)),
+        ("footprint-memory", memory_picture(measurements, policy)),
     ] {
         let svg = lines(&picture);
         for ending in ENDINGS {
@@ -100,12 +100,12 @@ pub(super) fn write(
     Ok(moved)
 }
 
-fn csv(slices: &ProxyMeasurements) -> String {
+fn csv(measurements: &ProxyMeasurements) -> String {
     let mut text = format!("{}\n", output_directory::FOOTPRINT);
-    for (_, peer, slices) in proxies(slices) {
+    for (_, kind, slices) in proxies(measurements) {
         for (repetition, slice) in (1..).zip(slices) {
-            text.extend(slice.observations.iter().map(|observation| {
-                let name = peer.name();
+            text.extend(slice.samples.iter().map(|observation| {
+                let name = kind.name();
                 let at_s = observation.at_s;
                 let core = observation.core;
                 let mb = observation.resident_mb;
@@ -116,36 +116,39 @@ fn csv(slices: &ProxyMeasurements) -> String {
     text
 }
 
-fn cpu_picture(slices: &ProxyMeasurements, policy: &str) -> LineChart {
-    let lines = median_lines(slices, |observation| observation.core);
+fn cpu_picture(measurements: &ProxyMeasurements, policy: &str) -> LineChart {
+    let lines = median_lines(measurements, |observation| observation.core);
     let title = "Proxy CPU use";
     let unit = "CPU (cores, log scale)";
-    picture(slices, policy, title, unit, PAPER.0, lines)
+    picture(measurements, policy, title, unit, PAPER.0, lines)
 }
 
-fn memory_picture(slices: &ProxyMeasurements, policy: &str) -> LineChart {
-    let lines = median_lines(slices, |observation| observation.resident_mb);
+fn memory_picture(measurements: &ProxyMeasurements, policy: &str) -> LineChart {
+    let lines = median_lines(measurements, |observation| observation.resident_mb);
     let title = "Proxy memory use";
     let unit = "resident memory (MB, log scale)";
-    picture(slices, policy, title, unit, PAPER.1, lines)
+    picture(measurements, policy, title, unit, PAPER.1, lines)
 }
 
 /// Returns one plot line per proxy: the median over all repetitions, with the minimum and maximum.
-fn median_lines(slices: &ProxyMeasurements, value: impl Fn(&UsageSample) -> f64) -> Vec<Line> {
+fn median_lines(
+    measurements: &ProxyMeasurements,
+    value: impl Fn(&UsageSample) -> f64,
+) -> Vec<Line> {
     let mut lines = Vec::new();
-    for (category, peer, runs) in proxies(slices) {
-        let count = runs.iter().map(|run| run.observations.len()).min();
+    for (category, kind, runs) in proxies(measurements) {
+        let count = runs.iter().map(|run| run.samples.len()).min();
         let points = (0..count.unwrap_or(0)).map(|at| {
-            let values = runs.iter().map(|run| value(&run.observations[at]));
+            let values = runs.iter().map(|run| value(&run.samples[at]));
             let ascending = sorted(&values.collect::<Vec<f64>>());
             LinePoint::upright(
-                runs[0].observations[at].at_s,
+                runs[0].samples[at].at_s,
                 median(&ascending),
                 (ascending[0], ascending[ascending.len() - 1]),
             )
         });
         lines.push(Line {
-            name: peer.name().to_owned(),
+            name: kind.name().to_owned(),
             category,
             points: points.collect(),
         });
@@ -154,7 +157,7 @@ fn median_lines(slices: &ProxyMeasurements, value: impl Fn(&UsageSample) -> f64)
 }
 
 fn picture(
-    slices: &ProxyMeasurements,
+    measurements: &ProxyMeasurements,
     policy: &str,
     title: &str,
     unit: &str,
@@ -164,7 +167,7 @@ fn picture(
     let points = || lines.iter().flat_map(|line| &line.points);
     let times = points().map(|point| point.at.0).chain([0.0]);
     let values = points().flat_map(|point| [point.edges.0.1, point.edges.1.1]);
-    let spread = match slices[&ProxyKind::Longhaul].len() {
+    let spread = match measurements[&ProxyKind::Longhaul].len() {
         1 => "one run".to_owned(),
         runs => format!("line: median of {runs} runs, band: min to max"),
     };
@@ -203,7 +206,7 @@ mod tests {
         };
         ProxyMeasurement {
             core_share: core,
-            observations: vec![observation(1.0), observation(2.0)],
+            samples: vec![observation(1.0), observation(2.0)],
             ..ProxyMeasurement::default()
         }
     }

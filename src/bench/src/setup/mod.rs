@@ -73,7 +73,7 @@ impl BenchDurations {
 }
 
 pub(super) struct BenchContext<'a> {
-    pub(super) effort: BenchDurations,
+    pub(super) durations: BenchDurations,
     choice: BackendChoice,
     abilities: KernelCapabilities,
     /// The default backend, and the reason for choosing it.
@@ -86,7 +86,7 @@ pub(super) struct BenchContext<'a> {
 impl<'a> BenchContext<'a> {
     /// Probes which backends work here. Fails if the requested one does not.
     pub(super) fn survey(
-        effort: BenchDurations,
+        durations: BenchDurations,
         choice: BackendChoice,
         progress: &'a Progress,
     ) -> anyhow::Result<Self> {
@@ -105,7 +105,7 @@ impl<'a> BenchContext<'a> {
             _ => vec![chosen.0],
         };
         Ok(Self {
-            effort,
+            durations,
             choice,
             abilities,
             chosen,
@@ -134,7 +134,7 @@ impl<'a> BenchContext<'a> {
 
     /// Returns an iterator over the repetition numbers that reports progress as it advances.
     pub(super) fn repetitions(&self, what: &str) -> impl Iterator<Item = u32> {
-        let total = self.effort.repeat;
+        let total = self.durations.repeat;
         (1..=total).inspect(move |number| {
             self.set_step(&format!("{what}, repetition {number} of {total}"));
         })

@@ -17,7 +17,7 @@ pub(crate) struct StreamResult {
     pub(crate) rate: f64,
     /// Packets lost in the network, excluding overflows of the receiver's socket buffer.
     pub(crate) lost: f64,
-    pub(crate) received: ReceiverReport,
+    pub(crate) report: ReceiverReport,
 }
 
 /// A running stream.
@@ -64,18 +64,18 @@ impl RunningStream {
         let Ok(report) = self.sender.join() else {
             bail!("the packet sender thread panicked")
         };
-        let sent: SenderReport =
+        let report: SenderReport =
             longhaul_core::json::from_str(&report?).context("cannot parse the sender's report")?;
         self.receiver.close_input();
-        let received: ReceiverReport =
+        let receiver_report: ReceiverReport =
             longhaul_core::json::from_str(&self.receiver.line(|_| true)?)
                 .context("cannot parse the receiver's report")?;
-        let arrived = received.packets + received.no_room;
+        let arrived = receiver_report.packets + receiver_report.no_room;
         Ok(StreamResult {
-            sent: f64::from(sent.packets),
-            rate: f64::from(sent.packets) * 1e9 / sent.nanos.max(1) as f64,
-            lost: f64::from(sent.packets.saturating_sub(arrived)),
-            received,
+            sent: f64::from(report.packets),
+            rate: f64::from(report.packets) * 1e9 / report.nanos.max(1) as f64,
+            lost: f64::from(report.packets.saturating_sub(arrived)),
+            report: receiver_report,
         })
     }
 }

@@ -14,14 +14,14 @@ const FRAME: f64 = 1_514.0;
 
 const ROUND_TRIP_SECONDS: f64 = 0.1;
 
-pub(super) fn mesh(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
-    let nodes = if effort.quick { 20 } else { 200 };
-    let workspace = BenchWorkDir::new(&[("net.csv", &matrix(nodes))])?;
+pub(super) fn mesh(name: &str, durations: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
+    let nodes = if durations.quick { 20 } else { 200 };
+    let work_dir = BenchWorkDir::new(&[("net.csv", &matrix(nodes))])?;
     // With this wide tolerance, a wrong delay is only reported as a result. The command fails only
     // if a path does not answer.
     let command = "verify net.csv --virtual --memory 4096 --probes 3 --tolerance 0%,1s --json";
     let result: Value = longhaul_core::json::from_str(
-        &workspace.longhaul(&command.split(' ').collect::<Vec<_>>())?,
+        &work_dir.longhaul(&command.split(' ').collect::<Vec<_>>())?,
     )?;
     let paths = result["paths"]
         .as_array()
@@ -57,8 +57,8 @@ fn matrix(nodes: usize) -> String {
     csv
 }
 
-pub(super) fn tcp(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
-    let (fast, lossy) = if effort.quick { (1, 30) } else { (4, 600) };
+pub(super) fn tcp(name: &str, durations: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
+    let (fast, lossy) = if durations.quick { (1, 30) } else { (4, 600) };
     let full = 10e9 * SEGMENT / FRAME;
     // The throughput model of Mathis, Semke, Mahdavi and Ott (1997), assuming that every segment is
     // acknowledged.
@@ -85,7 +85,7 @@ pub(super) fn tcp(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<Resu
     ];
     let mut rows = Vec::new();
     for ((what, label), impairment, options, (expected, tolerance)) in cases {
-        let rates = (1..=effort.repeat)
+        let rates = (1..=durations.repeat)
             .map(|seed| transfer(impairment, &options, seed))
             .collect::<anyhow::Result<Vec<_>>>()?;
         rows.push(
@@ -114,7 +114,7 @@ pub(super) fn tcp(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<Resu
 fn transfer(impairment: &str, options: &str, seed: u32) -> anyhow::Result<f64> {
     let network =
         format!("apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{{from: a, {impairment}}}]\n");
-    let workspace = BenchWorkDir::new(&[("net.csv", "a,b\n0,50\n50,0\n"), ("net.yaml", &network)])?;
+    let work_dir = BenchWorkDir::new(&[("net.csv", "a,b\n0,50\n50,0\n"), ("net.yaml", &network)])?;
     let script = format!(
         "for node in a b; do for side in rmem wmem; do
            longhaul lab exec $node -- sh -c \"echo 4096 131072 536870912 > /proc/sys/net/ipv4/tcp_$side\"
@@ -124,7 +124,7 @@ fn transfer(impairment: &str, options: &str, seed: u32) -> anyhow::Result<f64> {
          longhaul lab exec a -- iperf3 -4 --client b --json {options}"
     );
     let result: Value =
-        longhaul_core::json::from_str(&workspace.script("net.yaml", seed, &script)?)?;
+        longhaul_core::json::from_str(&work_dir.script("net.yaml", seed, &script)?)?;
     result["end"]["sum_received"]["bits_per_second"]
         .as_f64()
         .context("iperf3's report has no throughput")

@@ -65,7 +65,7 @@ impl VirtualTimeBenchmark {
         }
     }
 
-    fn measure(self, name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
+    fn measure(self, name: &str, durations: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
         if let Some(missing) = self
             .programs()
             .iter()
@@ -75,15 +75,19 @@ impl VirtualTimeBenchmark {
             return Ok(vec![ResultRow::not_measured(name, "-", problem)]);
         }
         match self {
-            Self::Etcd => repeatability::measure(name, include_str!("plans/etcd.yaml"), effort),
-            Self::Redis => repeatability::measure(name, include_str!("plans/redis.yaml"), effort),
-            Self::Postgres => {
-                repeatability::measure(name, include_str!("plans/postgres.yaml"), effort)
+            Self::Etcd => repeatability::measure(name, include_str!("plans/etcd.yaml"), durations),
+            Self::Redis => {
+                repeatability::measure(name, include_str!("plans/redis.yaml"), durations)
             }
-            Self::Python => repeatability::measure(name, include_str!("plans/python.yaml"), effort),
-            Self::Mesh => accuracy::mesh(name, effort),
-            Self::Tcp => accuracy::tcp(name, effort),
-            Self::Idle => speed::idle_etcd(name, effort),
+            Self::Postgres => {
+                repeatability::measure(name, include_str!("plans/postgres.yaml"), durations)
+            }
+            Self::Python => {
+                repeatability::measure(name, include_str!("plans/python.yaml"), durations)
+            }
+            Self::Mesh => accuracy::mesh(name, durations),
+            Self::Tcp => accuracy::tcp(name, durations),
+            Self::Idle => speed::idle_etcd(name, durations),
         }
     }
 }
@@ -94,7 +98,7 @@ pub(super) fn run(args: &VirtualBenchArgs, out: &mut dyn Write) -> anyhow::Resul
     let progress = Progress::new();
     for (name, measurement) in selected(&args.only) {
         progress.set_step(&name);
-        run.add(&name, measurement.measure(&name, run.effort));
+        run.add(&name, measurement.measure(&name, run.durations));
     }
     progress.finish();
     let backend = format!("Linux {} in virtual time", kernel.release());

@@ -15,16 +15,16 @@ const PCAP_HEADER: usize = 24;
 
 /// The packet capture of a run, and the run's working directory.
 struct CapturedRun {
-    workspace: BenchWorkDir,
+    work_dir: BenchWorkDir,
     packets: Vec<u8>,
 }
 
 pub(super) fn measure(
     name: &str,
     plan: &str,
-    effort: BenchDurations,
+    durations: BenchDurations,
 ) -> anyhow::Result<Vec<ResultRow>> {
-    let runs: u32 = if effort.quick { 2 } else { 20 };
+    let runs: u32 = if durations.quick { 2 } else { 20 };
     let reference = capture(plan, 0)?;
     let started = AtomicU32::new(1);
     // Run more kernels than there are CPUs, to keep the machine busy.
@@ -48,7 +48,7 @@ pub(super) fn measure(
     if let Some(other) = differing.into_iter().next() {
         eprintln!(
             "{name}: runs with the same seed sent different packets; two of them are kept in {} and {}",
-            reference.workspace.keep().display(),
+            reference.work_dir.keep().display(),
             other.keep().display()
         );
     }
@@ -77,7 +77,7 @@ fn find_differing(
     while started.fetch_add(1, Ordering::Relaxed) < runs {
         let other = capture(plan, 0)?;
         if other.packets != reference.packets {
-            differing.push(other.workspace);
+            differing.push(other.work_dir);
         }
     }
     Ok(differing)
@@ -86,11 +86,11 @@ fn find_differing(
 /// Runs one repetition of `plan` and returns its packet capture. The repetition number determines
 /// the seed.
 fn capture(plan: &str, repetition: u32) -> anyhow::Result<CapturedRun> {
-    let workspace = BenchWorkDir::new(&[("plan.yaml", plan)])?;
+    let work_dir = BenchWorkDir::new(&[("plan.yaml", plan)])?;
     let trial = format!("p0-t0-r{repetition}-s0");
     let command = format!("run plan.yaml --record --output run --trial {trial}");
-    workspace.longhaul(&command.split(' ').collect::<Vec<_>>())?;
-    let packets = workspace.read(&format!("run/trials/{trial}/packets.pcap"))?;
+    work_dir.longhaul(&command.split(' ').collect::<Vec<_>>())?;
+    let packets = work_dir.read(&format!("run/trials/{trial}/packets.pcap"))?;
     ensure!(packets.len() > PCAP_HEADER, "no packet was captured");
-    Ok(CapturedRun { workspace, packets })
+    Ok(CapturedRun { work_dir, packets })
 }

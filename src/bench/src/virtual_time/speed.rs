@@ -8,9 +8,9 @@ use crate::results::{ResultRow, ResultUnit};
 use crate::setup::BenchDurations;
 
 /// Measures three etcd nodes without clients, including the start of the kernel and the lab.
-pub(super) fn idle_etcd(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
-    let seconds: u32 = if effort.quick { 30 } else { 600 };
-    let workspace = BenchWorkDir::new(&[("net.csv", "a,b,c\n0,10,10\n10,0,10\n10,10,0\n")])?;
+pub(super) fn idle_etcd(name: &str, durations: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
+    let seconds: u32 = if durations.quick { 30 } else { 600 };
+    let work_dir = BenchWorkDir::new(&[("net.csv", "a,b,c\n0,10,10\n10,0,10\n10,10,0\n")])?;
     let script = format!(
         "for node in a b c; do
            longhaul lab exec $node -- etcd --name $node --data-dir /run/etcd-$node \\
@@ -21,9 +21,9 @@ pub(super) fn idle_etcd(name: &str, effort: BenchDurations) -> anyhow::Result<Ve
          for node in a b c; do grep -q 'elected leader' /run/$node.log; done"
     );
     let mut speeds = Vec::new();
-    for seed in 1..=effort.repeat {
+    for seed in 1..=durations.repeat {
         let before = children_seconds()?;
-        workspace.script("net.csv", seed, &script)?;
+        work_dir.script("net.csv", seed, &script)?;
         speeds.push(f64::from(seconds) / (children_seconds()? - before));
     }
     Ok(vec![

@@ -18,8 +18,8 @@ impl DomainManager {
     /// Returns the services whose committed migrations do not match this manager's application
     /// definition, each with the reason.
     pub fn unmatched(&self) -> impl Iterator<Item = (&String, String)> {
-        self.agreed.services().filter_map(|service| {
-            match self.agreed.fit(service, &self.settings.domains)? {
+        self.committed.services().filter_map(|service| {
+            match self.committed.fit(service, &self.settings.domains)? {
                 ServiceLookupResult::Not(message) => Some((service, message)),
                 ServiceLookupResult::At(..) => None,
             }
@@ -34,7 +34,9 @@ impl DomainManager {
             return self.apply_step(entry.index, step, out);
         }
         match NamedMigration::read(&entry.data) {
-            Some(moved) if self.agreed.apply(&moved) => self.settle(&moved.service, out),
+            Some(named) if self.committed.apply(&named) => {
+                self.settle(&named.service, out);
+            }
             Some(_) => {}
             None => {
                 let index = entry.index;
@@ -47,12 +49,12 @@ impl DomainManager {
     /// Restores the replicated state from a snapshot. Returns `false` if the snapshot cannot be
     /// parsed.
     pub(super) fn restore(&mut self, snapshot: &LogEntry, out: &mut Vec<ManagerOutput>) -> bool {
-        let Some((agreed, ledger)) = CommittedMigrations::read(&snapshot.data) else {
+        let Some((committed, ledger)) = CommittedMigrations::read(&snapshot.data) else {
             return false;
         };
-        self.agreed = agreed;
+        self.committed = committed;
         self.ledger = ledger;
-        let services: Vec<String> = self.agreed.services().cloned().collect();
+        let services: Vec<String> = self.committed.services().cloned().collect();
         for service in services {
             self.settle(&service, out);
         }
@@ -63,15 +65,15 @@ impl DomainManager {
     /// match this manager's application definition.
     pub(super) fn settle(&mut self, service: &str, out: &mut Vec<ManagerOutput>) {
         let domains = &self.settings.domains;
-        let contradiction = self.agreed.contradiction(service, domains);
-        match self.agreed.fit(service, domains) {
-            Some(ServiceLookupResult::At(service, to)) if self.homes.real[service] != to => {
+        let contradiction = self.committed.contradiction(service, domains);
+        match self.committed.fit(service, domains) {
+            Some(ServiceLookupResult::At(service, to)) if self.locations.real[service] != to => {
                 let migration = Migration {
                     service,
-                    from: self.homes.real[service],
+                    from: self.locations.real[service],
                     to,
                 };
-                self.homes.apply(&domains.links, migration);
+                self.locations.apply(&domains.links, migration);
                 self.vetoed.clear();
                 out.push(ManagerOutput::Event(ManagerEvent::Committed(migration)));
             }
@@ -86,16 +88,16 @@ impl DomainManager {
     /// Compacts the log if enough entries were applied since the last snapshot.
     pub(super) fn take_snapshot(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
         let is_understood =
-            self.codec.all_support_latest(self.settings.own) || self.consensus.snapshot().index > 0;
+            self.codec.all_support_latest(self.settings.own) || self.raft.snapshot().index > 0;
         let interval = if is_understood {
             SNAPSHOT_INTERVAL
         } else {
             LEGACY_SNAPSHOT_INTERVAL
         };
-        if self.consensus.applied() >= self.consensus.snapshot().index + interval {
+        if self.raft.applied() >= self.raft.snapshot().index + interval {
             let mut raft_outputs = Vec::new();
-            self.consensus
-                .compact(self.agreed.write(&self.ledger), &mut raft_outputs);
+            self.raft
+                .compact(self.committed.write(&self.ledger), &mut raft_outputs);
             self.handle_raft_outputs(now, raft_outputs, out);
         }
     }

@@ -28,9 +28,9 @@ pub(super) struct StepExecutor {
     epoch: u64,
     /// At most one step runs at a time. Its outcome is kept to answer the leader's repeated
     /// requests.
-    job: LocalStepProgress,
+    progress: LocalStepProgress,
     /// Valid for one step in one term, so each new leader starts the step's timeout afresh.
-    supervision: Option<LeaderStepState>,
+    leader_step: Option<LeaderStepState>,
     /// Committed steps that [`DomainManager::take_steps`] has not returned yet.
     committed: Vec<MigrationStep>,
 }
@@ -55,7 +55,7 @@ struct LeaderStepState {
     key: StepKey,
     term: u64,
     since: Moment,
-    next_order: Moment,
+    next_request: Moment,
     outcome: Option<bool>,
     /// True once Raft has accepted the entry for the next stage, which ends the requests.
     is_proposed: bool,
@@ -66,11 +66,11 @@ impl DomainManager {
     /// `timeout` limits each step.
     #[doc(hidden)]
     pub fn execute(&mut self, timeout: Span, now: Moment, unix_seconds: u64) {
-        self.execution = Some(StepExecutor {
+        self.executor = Some(StepExecutor {
             timeout,
             epoch: unix_seconds.saturating_sub(now.as_nanos() / 1_000_000_000),
-            job: LocalStepProgress::None,
-            supervision: None,
+            progress: LocalStepProgress::None,
+            leader_step: None,
             committed: Vec::new(),
         });
     }
@@ -79,12 +79,12 @@ impl DomainManager {
     /// is called.
     #[doc(hidden)]
     pub fn take_job(&mut self) -> Option<MigrationStep> {
-        let job = &mut self.execution.as_mut()?.job;
-        let LocalStepProgress::Ordered(step) = job else {
+        let progress = &mut self.executor.as_mut()?.progress;
+        let LocalStepProgress::Ordered(step) = progress else {
             return None;
         };
         let step = Some(step.clone()).filter(|step| self.ledger.open.as_ref() == Some(step));
-        *job = step.as_ref().map_or(LocalStepProgress::None, |step| {
+        *progress = step.as_ref().map_or(LocalStepProgress::None, |step| {
             LocalStepProgress::Running(step.key())
         });
         step
@@ -94,10 +94,10 @@ impl DomainManager {
     /// next repeats its request.
     #[doc(hidden)]
     pub fn finish_job(&mut self, now: Moment, is_success: bool) {
-        if let Some(StepExecutor { job, .. }) = &mut self.execution
-            && let LocalStepProgress::Running(key) = *job
+        if let Some(StepExecutor { progress, .. }) = &mut self.executor
+            && let LocalStepProgress::Running(key) = *progress
         {
-            *job = LocalStepProgress::Finished {
+            *progress = LocalStepProgress::Finished {
                 key,
                 is_success,
                 at: now,
@@ -108,9 +108,9 @@ impl DomainManager {
     /// Returns the steps that were committed since the last call.
     #[doc(hidden)]
     pub fn take_steps(&mut self) -> Vec<MigrationStep> {
-        self.execution
+        self.executor
             .as_mut()
-            .map(|execution| std::mem::take(&mut execution.committed))
+            .map(|executor| std::mem::take(&mut executor.committed))
             .unwrap_or_default()
     }
 
@@ -126,7 +126,7 @@ impl DomainManager {
         if links != domains.links {
             self.vetoed.clear();
         }
-        self.homes = ServiceLocations::accurate(&links, self.homes.real.clone());
+        self.locations = ServiceLocations::accurate(&links, self.locations.real.clone());
         domains.links = links;
         domains.fixed = fixed;
     }
@@ -141,17 +141,17 @@ impl DomainManager {
     /// Returns the total affinity between services in different domains.
     #[doc(hidden)]
     pub fn cut(&self) -> u64 {
-        self.settings.domains.cut(&self.homes)
+        self.settings.domains.cut(&self.locations)
     }
 
     pub(super) fn is_barred(&self, now: Moment, migration: Migration) -> bool {
         let domains = &self.settings.domains;
-        self.execution.as_ref().is_some_and(|execution| {
+        self.executor.as_ref().is_some_and(|executor| {
             let service = &domains.services[migration.service];
             self.ledger.is_barred(
                 service,
                 &domains.names[migration.to],
-                execution.unix_seconds(now),
+                executor.unix_seconds(now),
             )
         })
     }
@@ -165,22 +165,22 @@ impl DomainManager {
         let Some(step) = self.ledger.apply(index, entry) else {
             return;
         };
-        if step.stage == MigrationStage::Done && self.agreed.apply(&step.moved) {
+        if step.stage == MigrationStage::Done && self.committed.apply(&step.moved) {
             self.settle(&step.moved.service, out);
         }
-        if let Some(execution) = &mut self.execution {
-            execution.committed.push(step);
+        if let Some(executor) = &mut self.executor {
+            executor.committed.push(step);
         }
     }
 
     /// On the leader, requests that the current migration step be run, or commits the transition to
     /// the next stage.
     pub(super) fn drive_migration(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
-        let Some(step) = self.ledger.open.clone().filter(|_| self.consensus.leads()) else {
+        let Some(step) = self.ledger.open.clone().filter(|_| self.raft.leads()) else {
             return;
         };
         let MigrationStep { id, stage, .. } = step;
-        let Some(execution) = &mut self.execution else {
+        let Some(executor) = &mut self.executor else {
             let service = &step.moved.service;
             return self.warn(
                 format!(
@@ -190,24 +190,24 @@ impl DomainManager {
                 out,
             );
         };
-        let term = self.consensus.term();
-        let at = execution.unix_seconds(now);
-        execution
-            .supervision
+        let term = self.raft.term();
+        let at = executor.unix_seconds(now);
+        executor
+            .leader_step
             .take_if(|old| (old.key, old.term) != (step.key(), term));
-        let supervision = execution.supervision.get_or_insert(LeaderStepState {
+        let leader_step = executor.leader_step.get_or_insert(LeaderStepState {
             key: step.key(),
             term,
             since: now,
-            next_order: now,
+            next_request: now,
             outcome: None,
             is_proposed: false,
         });
-        if supervision.is_proposed {
+        if leader_step.is_proposed {
             return;
         }
-        let is_late = now.since(supervision.since) >= execution.timeout;
-        let next = match supervision.outcome.take() {
+        let is_late = now.since(leader_step.since) >= executor.timeout;
+        let next = match leader_step.outcome.take() {
             Some(true) => Some(stage.after_success()),
             Some(false) => stage.after_failure(),
             None => stage.after_timeout().filter(|_| is_late),
@@ -220,10 +220,10 @@ impl DomainManager {
                 to,
                 at,
             };
-            supervision.is_proposed = self.consensus.propose(entry.write(), &mut raft_outputs);
+            leader_step.is_proposed = self.raft.propose(entry.write(), &mut raft_outputs);
             self.handle_raft_outputs(now, raft_outputs, out);
-        } else if supervision.next_order <= now {
-            supervision.next_order = now + ORDER_INTERVAL;
+        } else if leader_step.next_request <= now {
+            leader_step.next_request = now + ORDER_INTERVAL;
             match self.settings.domains.domain(step.actor()) {
                 Some(actor) if actor == self.settings.own => {
                     self.handle_order(now, actor, step.key(), term, out);
@@ -254,15 +254,15 @@ impl DomainManager {
         out: &mut Vec<ManagerOutput>,
     ) {
         let own = self.settings.own;
-        let is_current = self.leader == Some(from) && self.consensus.term() == term;
+        let is_current = self.leader == Some(from) && self.raft.term() == term;
         let step = self.ledger.open.as_ref().filter(|step| {
             is_current && step.key() == key && step.actor() == self.settings.domains.names[own]
         });
-        let (Some(step), Some(execution)) = (step, &mut self.execution) else {
+        let (Some(step), Some(executor)) = (step, &mut self.executor) else {
             return;
         };
         let (id, stage) = key;
-        match execution.job {
+        match executor.progress {
             LocalStepProgress::Running(_) => {}
             LocalStepProgress::Finished {
                 key: finished,
@@ -287,7 +287,7 @@ impl DomainManager {
                     );
                 }
             }
-            _ => execution.job = LocalStepProgress::Ordered(step.clone()),
+            _ => executor.progress = LocalStepProgress::Ordered(step.clone()),
         }
     }
 
@@ -298,13 +298,13 @@ impl DomainManager {
             .open
             .as_ref()
             .is_some_and(|step| step.key() == key && step.actor() == sender)
-            && let Some(execution) = &mut self.execution
-            && let Some(supervision) = execution
-                .supervision
+            && let Some(executor) = &mut self.executor
+            && let Some(leader_step) = executor
+                .leader_step
                 .as_mut()
-                .filter(|supervision| supervision.key == key)
+                .filter(|leader_step| leader_step.key == key)
         {
-            supervision.outcome = Some(is_success);
+            leader_step.outcome = Some(is_success);
         }
     }
 }

@@ -20,7 +20,7 @@ pub(super) struct VoteTally {
     migration: Migration,
     yes: BTreeSet<DomainIndex>,
     no: BTreeSet<DomainIndex>,
-    pub(super) until: Moment,
+    pub(super) deadline: Moment,
 }
 
 /// The current activity of a manager in its role as leader.
@@ -43,11 +43,11 @@ impl DomainManager {
     }
 
     pub(super) fn advance_task(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
-        match &self.task {
+        match &self.leader_activity {
             LeaderActivity::Wait(at)
-                if *at <= now && self.execution.is_some() && self.ledger.open.is_some() =>
+                if *at <= now && self.executor.is_some() && self.ledger.open.is_some() =>
             {
-                self.task = LeaderActivity::Wait(now + self.settings.every);
+                self.leader_activity = LeaderActivity::Wait(now + self.settings.every);
             }
             LeaderActivity::Wait(at) if *at <= now => self.begin_turn(now, out),
             LeaderActivity::Vote(round) => {
@@ -55,12 +55,12 @@ impl DomainManager {
                 let needed = self.settings.rules.needed(managers);
                 let migration = round.migration;
                 // An earlier leader's migration may fill the target while this one is voted on.
-                let is_current = self.limits.is_empty() || !self.consensus.has_pending_entries();
-                let fits = self.limits.admission(&self.homes)(migration);
+                let is_current = self.limits.is_empty() || !self.raft.has_pending_entries();
+                let fits = self.limits.admission(&self.locations)(migration);
                 // The yes votes include the leader's own.
                 if round.yes.len() > needed && fits && is_current {
                     self.commit(now, migration, out);
-                } else if !fits || round.no.len() + needed >= managers || round.until <= now {
+                } else if !fits || round.no.len() + needed >= managers || round.deadline <= now {
                     self.vetoed.insert(migration);
                     out.push(ManagerOutput::Event(ManagerEvent::Rejected(migration)));
                     self.end_turn(now, true, out);
@@ -69,7 +69,7 @@ impl DomainManager {
             // The migration was committed, rolled back, or superseded by another migration of the
             // same service.
             LeaderActivity::Commit(migration)
-                if self.homes.real[migration.service] != migration.from
+                if self.locations.real[migration.service] != migration.from
                     || self.is_barred(now, *migration) =>
             {
                 self.end_turn(
@@ -90,10 +90,10 @@ impl DomainManager {
             rules,
             ..
         } = &self.settings;
-        let admits = self.limits.admission(&self.homes);
+        let admits = self.limits.admission(&self.locations);
         let best = propose(
             domains,
-            &self.homes,
+            &self.locations,
             *own,
             &|from, to| self.distance(from, to),
             rules,
@@ -110,12 +110,12 @@ impl DomainManager {
         };
         self.rounds += 1;
         let migration = best.migration;
-        self.task = LeaderActivity::Vote(VoteTally {
+        self.leader_activity = LeaderActivity::Vote(VoteTally {
             number: self.rounds,
             migration,
             yes: BTreeSet::from([*own]),
             no: BTreeSet::new(),
-            until: now + self.settings.timeout,
+            deadline: now + self.settings.timeout,
         });
         out.push(ManagerOutput::Event(ManagerEvent::Proposed(migration)));
         let proposal = ManagerPacket::Propose {
@@ -129,7 +129,7 @@ impl DomainManager {
     pub(super) fn vote(
         &mut self,
         from: DomainIndex,
-        moved: &NamedMigration,
+        named: &NamedMigration,
         out: &mut Vec<ManagerOutput>,
     ) -> bool {
         let ManagerSettings {
@@ -138,12 +138,12 @@ impl DomainManager {
             rules,
             ..
         } = &self.settings;
-        let service = domains.service(&moved.service);
-        let Some((service, to)) = service.zip(domains.domain(&moved.to)) else {
+        let service = domains.service(&named.service);
+        let Some((service, to)) = service.zip(domains.domain(&named.to)) else {
             let message = format!(
                 "the manager of {} proposes to move `{}` to {}, but this manager does not know \
                  that service or domain; give all managers the same application",
-                domains.names[from], moved.service, moved.to
+                domains.names[from], named.service, named.to
             );
             self.warn(message, out);
             return false;
@@ -151,14 +151,14 @@ impl DomainManager {
         let migration = Migration {
             service,
             from: domains
-                .domain(&moved.from)
-                .unwrap_or(self.homes.real[service]),
+                .domain(&named.from)
+                .unwrap_or(self.locations.real[service]),
             to,
         };
-        self.limits.admission(&self.homes)(migration)
+        self.limits.admission(&self.locations)(migration)
             && agrees(
                 domains,
-                &self.homes,
+                &self.locations,
                 *own,
                 migration,
                 &|from, to| self.distance(from, to),
@@ -173,7 +173,7 @@ impl DomainManager {
         yes: bool,
         out: &mut Vec<ManagerOutput>,
     ) {
-        let LeaderActivity::Vote(round) = &mut self.task else {
+        let LeaderActivity::Vote(round) = &mut self.leader_activity else {
             return;
         };
         let votes = if yes { &mut round.yes } else { &mut round.no };
@@ -186,24 +186,24 @@ impl DomainManager {
     /// according to the committed log, even if that domain currently has no manager, because a
     /// migration from any other source would be ignored as stale.
     fn named(&self, migration: Migration) -> NamedMigration {
-        let moved = NamedMigration::new(&self.settings.domains, migration);
-        let home = self.agreed.home(&moved.service).cloned();
+        let named = NamedMigration::new(&self.settings.domains, migration);
+        let home = self.committed.home(&named.service).cloned();
         NamedMigration {
-            from: home.unwrap_or(moved.from),
-            ..moved
+            from: home.unwrap_or(named.from),
+            ..named
         }
     }
 
     fn commit(&mut self, now: Moment, migration: Migration, out: &mut Vec<ManagerOutput>) {
-        self.task = LeaderActivity::Commit(migration);
+        self.leader_activity = LeaderActivity::Commit(migration);
         let mut raft_outputs = Vec::new();
-        let moved = self.named(migration);
-        let data = match self.execution {
-            Some(_) => LedgerEntry::Open(moved).write(),
-            None => moved.write(),
+        let named = self.named(migration);
+        let data = match self.executor {
+            Some(_) => LedgerEntry::Open(named).write(),
+            None => named.write(),
         };
-        if !self.consensus.propose(data, &mut raft_outputs) {
-            self.task = LeaderActivity::None;
+        if !self.raft.propose(data, &mut raft_outputs) {
+            self.leader_activity = LeaderActivity::None;
         }
         self.handle_raft_outputs(now, raft_outputs, out);
     }
@@ -211,7 +211,7 @@ impl DomainManager {
     /// Ends this leader's round of proposing and voting. If `hand_over` is set, also transfers
     /// leadership to the next domain.
     fn end_turn(&mut self, now: Moment, hand_over: bool, out: &mut Vec<ManagerOutput>) {
-        self.task = LeaderActivity::Wait(now + self.settings.every);
+        self.leader_activity = LeaderActivity::Wait(now + self.settings.every);
         let order = &self.settings.order;
         let Some(position) = order.iter().position(|domain| *domain == self.settings.own) else {
             return;
@@ -223,7 +223,7 @@ impl DomainManager {
         let next = order[(position + 1 + self.transfer_attempts % (order.len() - 1)) % order.len()];
         self.transfer_attempts += 1;
         let mut raft_outputs = Vec::new();
-        self.consensus.transfer(member(next), &mut raft_outputs);
+        self.raft.transfer(member(next), &mut raft_outputs);
         self.handle_raft_outputs(now, raft_outputs, out);
     }
 }

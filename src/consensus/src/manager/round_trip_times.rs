@@ -58,7 +58,7 @@ impl DomainManager {
     /// Scales Raft's timeouts to the measured RTTs, and warns if the RTTs are too long.
     pub(super) fn adapt_to_distances(&mut self, out: &mut Vec<ManagerOutput>) {
         let mut known: Vec<Rtt> = self
-            .distances
+            .round_trips
             .iter()
             .filter_map(RoundTripSamples::shortest)
             .collect();
@@ -66,7 +66,7 @@ impl DomainManager {
         let Some(longest) = known.last().copied() else {
             return;
         };
-        self.consensus.stretch(stretch(longest));
+        self.raft.stretch(stretch(longest));
         if longest > MAX_ROUND_TRIP {
             let message = format!(
                 "the round-trip time to another manager exceeds {MAX_ROUND_TRIP}, so managers \
@@ -77,7 +77,7 @@ impl DomainManager {
         let timeout = self.settings.timeout;
         // Half of all domains must answer, in addition to this one.
         let needed = self.settings.domains.names.len() / 2;
-        if known.len() + 1 == self.distances.len()
+        if known.len() + 1 == self.round_trips.len()
             && needed > 0
             && Span::from(known[needed - 1]) >= timeout
         {
@@ -92,7 +92,7 @@ impl DomainManager {
     /// longest RTT.
     pub(super) fn attempt_interval(&self) -> Span {
         let longest = self
-            .distances
+            .round_trips
             .iter()
             .filter_map(RoundTripSamples::shortest)
             .max()
@@ -105,7 +105,7 @@ impl DomainManager {
     pub(super) fn distance(&self, from: DomainIndex, to: DomainIndex) -> Rtt {
         match (
             from == to,
-            self.distances.get(to).and_then(RoundTripSamples::mean),
+            self.round_trips.get(to).and_then(RoundTripSamples::mean),
         ) {
             (true, _) => Rtt::ZERO,
             (false, known) => known.unwrap_or(self.settings.rules.longest),

@@ -135,7 +135,7 @@ impl Trio {
         self.managers
             .iter()
             .flatten()
-            .map(|manager| manager.consensus.applied())
+            .map(|manager| manager.raft.applied())
             .max()
             .unwrap()
     }

@@ -11,14 +11,14 @@ use crate::{DomainIndex, DomainModel};
 pub(super) struct VersionedCodec {
     /// The highest protocol version that each manager is known to support.
     versions: Vec<Option<u8>>,
-    parts: Vec<SnapshotAssembler>,
+    assemblers: Vec<SnapshotAssembler>,
 }
 
 impl VersionedCodec {
     pub(super) fn new(domains: usize) -> Self {
         Self {
             versions: vec![None; domains],
-            parts: (0..domains).map(|_| SnapshotAssembler::default()).collect(),
+            assemblers: (0..domains).map(|_| SnapshotAssembler::default()).collect(),
         }
     }
 
@@ -55,9 +55,9 @@ impl VersionedCodec {
     pub(super) fn add_part(
         &mut self,
         from: DomainIndex,
-        part: SnapshotChunk,
+        chunk: SnapshotChunk,
     ) -> Option<RaftPacket> {
-        self.parts[from].add(part)
+        self.assemblers[from].add(chunk)
     }
 
     pub(super) fn all_support_latest(&self, own: DomainIndex) -> bool {

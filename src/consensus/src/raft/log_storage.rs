@@ -23,19 +23,19 @@ pub(super) struct RaftLogStorage {
 }
 
 impl RaftLogStorage {
-    pub(super) fn new(members: &[RaftMemberId], kept: PersistentState) -> Self {
+    pub(super) fn new(members: &[RaftMemberId], persistent: PersistentState) -> Self {
         let hard = HardState {
-            term: kept.term,
-            vote: kept.vote,
-            commit: kept.snapshot.index,
+            term: persistent.term,
+            vote: persistent.vote,
+            commit: persistent.snapshot.index,
             ..HardState::default()
         };
         let members = ConfState::from((members.to_vec(), Vec::new()));
         Self {
             hard,
             members,
-            snapshot: kept.snapshot,
-            entries: kept.entries,
+            snapshot: persistent.snapshot,
+            entries: persistent.entries,
         }
     }
 

@@ -11,8 +11,8 @@ const EFFORT: usize = 60_000_000;
 pub(super) fn optimise(known: ServicePartition) -> ServicePartition {
     let services = known.set_of.len();
     let mut search = MinCutSearch {
-        links: known.links,
-        order: by_affinity(known.links),
+        affinities: known.affinities,
+        order: by_affinity(known.affinities),
         capacity: known.sizes.clone(),
         pulls: vec![vec![0; known.sizes.len()]; services],
         set_of: known.set_of.clone(),
@@ -29,8 +29,8 @@ pub(super) fn optimise(known: ServicePartition) -> ServicePartition {
 
 /// Orders services greedily by their affinity with the preceding ones, so that pruning starts
 /// early.
-fn by_affinity(links: &AffinityLists) -> Vec<ServiceIndex> {
-    let mut pulls: Vec<(u64, u64)> = links
+fn by_affinity(affinities: &AffinityLists) -> Vec<ServiceIndex> {
+    let mut pulls: Vec<(u64, u64)> = affinities
         .iter()
         .map(|links| {
             (
@@ -39,11 +39,11 @@ fn by_affinity(links: &AffinityLists) -> Vec<ServiceIndex> {
             )
         })
         .collect();
-    let mut left: Vec<ServiceIndex> = (0..links.len()).collect();
+    let mut left: Vec<ServiceIndex> = (0..affinities.len()).collect();
     let mut order = Vec::new();
     while let Some(index) = (0..left.len()).max_by_key(|index| pulls[left[*index]]) {
         let next = left.swap_remove(index);
-        for (other, strength) in &links[next] {
+        for (other, strength) in &affinities[next] {
             pulls[*other].0 += u64::from(*strength);
         }
         order.push(next);
@@ -52,7 +52,7 @@ fn by_affinity(links: &AffinityLists) -> Vec<ServiceIndex> {
 }
 
 struct MinCutSearch<'a> {
-    links: &'a AffinityLists,
+    affinities: &'a AffinityLists,
     order: Vec<ServiceIndex>,
     /// Remaining capacity of each set.
     capacity: Vec<usize>,
@@ -118,7 +118,7 @@ impl MinCutSearch<'_> {
         } else {
             self.capacity[set] += 1;
         }
-        for (other, strength) in &self.links[service] {
+        for (other, strength) in &self.affinities[service] {
             let pull = &mut self.pulls[*other][set];
             let strength = u64::from(*strength);
             *pull = if is_in {
@@ -155,13 +155,13 @@ mod tests {
 
     /// Returns the minimum cut over all assignments to sets with the given capacities.
     fn brute_force(
-        links: &AffinityLists,
+        affinities: &AffinityLists,
         capacity: &mut Vec<usize>,
         set_of: &mut Vec<usize>,
     ) -> u64 {
-        if set_of.len() == links.len() {
+        if set_of.len() == affinities.len() {
             let parts = ServicePartition {
-                links,
+                affinities,
                 sizes: Vec::new(),
                 set_of: set_of.clone(),
             };
@@ -172,7 +172,7 @@ mod tests {
             if capacity[set] > 0 {
                 capacity[set] -= 1;
                 set_of.push(set);
-                min_cut = min_cut.min(brute_force(links, capacity, set_of));
+                min_cut = min_cut.min(brute_force(affinities, capacity, set_of));
                 set_of.pop();
                 capacity[set] += 1;
             }

@@ -7,22 +7,22 @@ pub(super) type AffinityLists = [Vec<(ServiceIndex, u32)>];
 
 #[derive(Debug, Clone)]
 pub(super) struct ServicePartition<'a> {
-    pub(super) links: &'a AffinityLists,
+    pub(super) affinities: &'a AffinityLists,
     pub(super) sizes: Vec<usize>,
     /// Index of the set that each service belongs to.
     pub(super) set_of: Vec<usize>,
 }
 
 impl<'a> ServicePartition<'a> {
-    pub(super) fn new(links: &'a AffinityLists, sets: &[Vec<ServiceIndex>]) -> Self {
-        let mut set_of = vec![0; links.len()];
+    pub(super) fn new(affinities: &'a AffinityLists, sets: &[Vec<ServiceIndex>]) -> Self {
+        let mut set_of = vec![0; affinities.len()];
         for (index, set) in sets.iter().enumerate() {
             for service in set {
                 set_of[*service] = index;
             }
         }
         Self {
-            links,
+            affinities,
             sizes: sets.iter().map(Vec::len).collect(),
             set_of,
         }
@@ -42,8 +42,8 @@ impl<'a> ServicePartition<'a> {
     /// Returns the total affinity between services in different sets.
     pub(super) fn cut(&self) -> u64 {
         let mut cut = 0;
-        for (service, links) in self.links.iter().enumerate() {
-            let apart = links.iter().filter(|(other, _)| {
+        for (service, affinities) in self.affinities.iter().enumerate() {
+            let apart = affinities.iter().filter(|(other, _)| {
                 service < *other && self.set_of[service] != self.set_of[*other]
             });
             cut += apart.map(|(_, strength)| u64::from(*strength)).sum::<u64>();
@@ -54,7 +54,7 @@ impl<'a> ServicePartition<'a> {
     /// Swaps services between sets, best pair first, until no swap reduces the cut.
     pub(super) fn improve(&mut self) {
         let mut pulls = vec![vec![0i64; self.sizes.len()]; self.set_of.len()];
-        for (pulls, links) in pulls.iter_mut().zip(self.links) {
+        for (pulls, links) in pulls.iter_mut().zip(self.affinities) {
             for (other, strength) in links {
                 pulls[self.set_of[*other]] += i64::from(*strength);
             }
@@ -63,7 +63,7 @@ impl<'a> ServicePartition<'a> {
             let from = self.set_of[a];
             let to = self.set_of[b];
             for (service, from, to) in [(a, from, to), (b, to, from)] {
-                for (linked, strength) in &self.links[service] {
+                for (linked, strength) in &self.affinities[service] {
                     pulls[*linked][from] -= i64::from(*strength);
                     pulls[*linked][to] += i64::from(*strength);
                 }
@@ -86,7 +86,7 @@ impl<'a> ServicePartition<'a> {
                 if upper_bound <= best.0 {
                     continue;
                 }
-                let between = self.links[a].iter().find(|(linked, _)| *linked == b);
+                let between = self.affinities[a].iter().find(|(linked, _)| *linked == b);
                 let gain =
                     upper_bound - 2 * between.map_or(0, |(_, strength)| i64::from(*strength));
                 if gain > best.0 {

@@ -106,11 +106,11 @@ pub fn check(path: &Path) -> Result<(), WriteError> {
     })
 }
 
-/// Returns `true` if output of type `content` may overwrite `path`. Pipes, devices and new files
+/// Returns `true` if output of type `kind` may overwrite `path`. Pipes, devices and new files
 /// can always be written.
 pub fn may_replace(
     path: &Path,
-    content: overwrite_policy::OutputKind,
+    kind: overwrite_policy::OutputKind,
     force: bool,
 ) -> Result<bool, WriteError> {
     let WriteTarget::File { target, existing } =
@@ -124,9 +124,9 @@ pub fn may_replace(
     }
     let mut bytes = Vec::new();
     File::open(&target)
-        .and_then(|file| file.take(content.sniff_len()).read_to_end(&mut bytes))
+        .and_then(|file| file.take(kind.sniff_len()).read_to_end(&mut bytes))
         .map_err(|error| WriteError::new(path, error))?;
-    Ok(overwrite_policy::may_replace(&bytes, content, force))
+    Ok(overwrite_policy::may_replace(&bytes, kind, force))
 }
 
 /// Returns `true` if `path` refers to standard output under any name.

@@ -85,13 +85,13 @@ pub enum OutputDirectoryError {
     System(PathBuf, #[source] io::Error),
 }
 
-/// Checks that the command `maker` may use `folder` as its output directory and can write to it.
+/// Checks that the command `command` may use `folder` as its output directory and can write to it.
 /// The directory need not exist.
-pub fn check(folder: &Path, maker: OutputCommand) -> Result<(), OutputDirectoryError> {
+pub fn check(folder: &Path, command: OutputCommand) -> Result<(), OutputDirectoryError> {
     match is_empty(folder) {
         Ok(is_empty) => {
-            if !is_empty && made_by(folder) != Some(maker) {
-                return Err(OutputDirectoryError::Foreign(folder.to_path_buf(), maker));
+            if !is_empty && made_by(folder) != Some(command) {
+                return Err(OutputDirectoryError::Foreign(folder.to_path_buf(), command));
             }
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -120,9 +120,12 @@ fn check_permissions(folder: &Path) -> Result<(), OutputDirectoryError> {
 }
 
 /// Like [`check`], but if no directory is given, checks that [`given_or_new`] could create one.
-pub fn check_given(given: Option<&Path>, maker: OutputCommand) -> Result<(), OutputDirectoryError> {
+pub fn check_given(
+    given: Option<&Path>,
+    command: OutputCommand,
+) -> Result<(), OutputDirectoryError> {
     match given {
-        Some(folder) => check(folder, maker),
+        Some(folder) => check(folder, command),
         None => check_permissions(Path::new(RUNS)),
     }
 }
@@ -167,17 +170,20 @@ pub fn make(folder: &Path) -> Result<(), OutputDirectoryError> {
 
 /// Prepares `folder` for new results. If it holds earlier results, moves them aside and returns
 /// their new path.
-pub fn begin(folder: &Path, maker: OutputCommand) -> Result<Option<PathBuf>, OutputDirectoryError> {
+pub fn begin(
+    folder: &Path,
+    command: OutputCommand,
+) -> Result<Option<PathBuf>, OutputDirectoryError> {
     make(folder)?;
     super::sweep(folder);
-    if made_by(folder) != Some(maker) {
+    if made_by(folder) != Some(command) {
         return Ok(None);
     }
     let moved = match move_beside(folder) {
         Ok(moved) => moved,
         // The directory is a mount point, contains the working directory, or has a read-only
         // parent.
-        Err(_) => move_inside(folder, maker)
+        Err(_) => move_inside(folder, command)
             .map_err(|error| OutputDirectoryError::System(folder.to_path_buf(), error))?,
     };
     Ok(Some(moved))
@@ -208,14 +214,14 @@ fn move_beside(folder: &Path) -> io::Result<PathBuf> {
 }
 
 /// Moves the earlier measurement's files into a subdirectory `earlier-1` (or the next free number).
-fn move_inside(folder: &Path, maker: OutputCommand) -> io::Result<PathBuf> {
+fn move_inside(folder: &Path, command: OutputCommand) -> io::Result<PathBuf> {
     let files: Vec<PathBuf> = fs::read_dir(folder)?
         .flatten()
         .map(|entry| entry.path())
         .collect();
     let moved = free_name(folder, OsStr::new("earlier"), "-");
     fs::create_dir(&moved)?;
-    for file in files.iter().filter(|file| maker.wrote(file)) {
+    for file in files.iter().filter(|file| command.wrote(file)) {
         fs::rename(file, moved.join(file.file_name().unwrap_or_default()))?;
     }
     Ok(moved)
@@ -345,8 +351,8 @@ mod tests {
         let empty = base.path().join("empty");
         fs::create_dir(&empty).unwrap();
         let killed = with("killed", ".longhaul-x1.part", "");
-        for free in [empty, base.path().join("new/deep"), killed] {
-            check(&free, Verify).unwrap();
+        for movable in [empty, base.path().join("new/deep"), killed] {
+            check(&movable, Verify).unwrap();
         }
         let file = with("thesis", "text", "").join("text");
         assert!(matches!(

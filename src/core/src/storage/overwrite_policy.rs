@@ -87,15 +87,15 @@ const UNNAMED: [(&str, &[&str]); 6] = [
     (formats::MANAGER, &["leader", "manager", "services"]),
 ];
 
-/// Returns `true` if an output of type `content` may replace `existing`. `force` always allows it.
-pub fn may_replace(existing: &[u8], content: OutputKind, force: bool) -> bool {
-    force || existing.trim_ascii().is_empty() || is_own(existing, content)
+/// Returns `true` if an output of type `kind` may replace `existing`. `force` always allows it.
+pub fn may_replace(existing: &[u8], kind: OutputKind, force: bool) -> bool {
+    force || existing.trim_ascii().is_empty() || is_own(existing, kind)
 }
 
-/// Returns `true` if `bytes` is an output of type `content` written by longhaul.
-fn is_own(bytes: &[u8], content: OutputKind) -> bool {
+/// Returns `true` if `bytes` is an output of type `kind` written by longhaul.
+fn is_own(bytes: &[u8], kind: OutputKind) -> bool {
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD)]);
-    match content {
+    match kind {
         // A matrix is an input, even if longhaul wrote it.
         OutputKind::Json => format_of(bytes).is_some_and(|format| format != formats::MATRIX),
         OutputKind::Matrix(sources) => {
@@ -244,12 +244,12 @@ impl<'de> Visitor<'de> for JsonFieldsVisitor {
 mod tests {
     use super::*;
 
-    /// Asserts whether an output of type `content` may replace each of `files`.
-    fn check(content: OutputKind, allowed: bool, files: &[&str]) {
+    /// Asserts whether an output of type `kind` may replace each of `files`.
+    fn check(kind: OutputKind, allowed: bool, files: &[&str]) {
         for existing in files {
-            let replaces = may_replace(existing.as_bytes(), content, false);
-            assert_eq!(replaces, allowed, "{content:?}: {existing}");
-            assert!(may_replace(existing.as_bytes(), content, true));
+            let replaces = may_replace(existing.as_bytes(), kind, false);
+            assert_eq!(replaces, allowed, "{kind:?}: {existing}");
+            assert!(may_replace(existing.as_bytes(), kind, true));
         }
     }
 

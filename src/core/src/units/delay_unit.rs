@@ -21,7 +21,7 @@ pub enum DelayUnit {
 
 /// An unrecognized delay unit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown unit `{0}`; {}", unit_remedy(.0))]
+#[error("unknown unit `{0}`; {remedy}", remedy = unit_remedy(.0))]
 pub struct UnknownUnit(pub String);
 
 fn unit_remedy(unit: &str) -> &'static str {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_saphyr::Error;
 use serde_saphyr::options::DuplicateKeyPolicy;
 
-use super::error_messages::{cause, complaint};
+use super::error_messages::{cause, describe_error};
 use super::path_tracking::{ParsePass, Position, ValuePath};
 use super::{YamlError, options};
 use crate::decode::{self, Seed, with_source};
@@ -44,44 +44,44 @@ pub fn check<T: DeserializeOwned>(bytes: &[u8]) -> ParseOutcome<T> {
 fn search<T: DeserializeOwned>(bytes: &[u8], first: YamlError) -> ParseOutcome<T> {
     let mut excluded: Vec<ValuePath> = Vec::new();
     let mut invalid_fields: Vec<ValuePath> = Vec::new();
-    let mut complaints: Vec<YamlError> = Vec::new();
+    let mut errors: Vec<YamlError> = Vec::new();
     let mut allow_duplicates = false;
     for _ in 0..=MAX_TOTAL_BYTES / bytes.len().max(MAX_TOTAL_BYTES / 200) {
-        let (outcome, reading) = read::<T>(bytes, &excluded, allow_duplicates);
+        let (outcome, pass) = read::<T>(bytes, &excluded, allow_duplicates);
         let Err(error) = outcome else {
             break;
         };
-        let next = complaint(&error, bytes);
-        let path = reading.failed.into_inner().unwrap_or_default();
+        let next = describe_error(&error, bytes);
+        let path = pass.failed.into_inner().unwrap_or_default();
         if matches!(cause(&error), Error::DuplicateMappingKey { .. }) && !allow_duplicates {
             // From now on, the parser skips duplicate keys.
             allow_duplicates = true;
-            complaints.push(next);
+            errors.push(next);
             continue;
         }
         let is_follow_up = excluded
             .iter()
             .any(|excluded_path| excluded_path.starts_with(&path))
-            && !misses_other_field(&error, &reading.skipped.into_inner());
+            && !misses_other_field(&error, &pass.skipped.into_inner());
         if !is_follow_up {
-            if complaints.contains(&next) {
+            if errors.contains(&next) {
                 // The syntax is malformed here, so the value cannot be skipped.
                 break;
             }
             invalid_fields.extend(path.first().map(|field| vec![*field]));
-            complaints.push(next);
+            errors.push(next);
         }
-        if path.is_empty() || complaints.len() == MAX_ERRORS {
+        if path.is_empty() || errors.len() == MAX_ERRORS {
             break;
         }
         excluded.push(path);
     }
-    if complaints.is_empty() {
-        complaints.push(first);
+    if errors.is_empty() {
+        errors.push(first);
     }
     ParseOutcome {
         value: read(bytes, &invalid_fields, allow_duplicates).0.ok(),
-        complaints,
+        complaints: errors,
     }
 }
 
@@ -100,15 +100,15 @@ pub(super) fn read<'a, T: DeserializeOwned>(
     excluded: &'a [ValuePath],
     allow_duplicates: bool,
 ) -> (Result<T, Error>, ParsePass<'a>) {
-    let reading = ParsePass::without(excluded);
-    let result = decode::run(&mut |seed| run_parser(bytes, &reading, allow_duplicates, seed));
-    (result, reading)
+    let pass = ParsePass::without(excluded);
+    let result = decode::run(&mut |seed| run_parser(bytes, &pass, allow_duplicates, seed));
+    (result, pass)
 }
 
 /// Runs the non-generic part of [`read`].
 fn run_parser(
     bytes: &[u8],
-    reading: &ParsePass,
+    pass: &ParsePass,
     allow_duplicates: bool,
     seed: Seed<'_>,
 ) -> Result<(), Error> {
@@ -118,7 +118,7 @@ fn run_parser(
     }
     serde_saphyr::with_deserializer_from_slice_with_options(bytes, options, |deserializer| {
         with_source(deserializer, &mut |source| {
-            seed(&mut Position::root(reading).track(source))
+            seed(&mut Position::root(pass).track(source))
         })
     })
 }
@@ -164,7 +164,7 @@ mod tests {
         let words = checked
             .complaints
             .iter()
-            .map(|complaint| format!("{} {}", complaint.spot, complaint.words));
+            .map(|error| format!("{} {}", error.spot, error.words));
         (checked.value.is_some(), words.collect())
     }
 

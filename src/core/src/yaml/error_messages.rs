@@ -8,27 +8,27 @@ use super::error_collection::read;
 use super::remedies::remedy;
 use super::{MAX_DEPTH, MAX_VALUES, YamlError, YamlLocation};
 
-/// Like [`complaint`], but prefers a syntax error that may have caused `error`. After a missing
-/// comma or a wrong indentation, a value runs into the next key, as in `1% jitter`, and is rejected
-/// before the parser sees the colon.
-pub(super) fn first_complaint(error: &Error, bytes: &[u8]) -> YamlError {
-    let first = complaint(error, bytes);
+/// Like [`describe_error`], but prefers a syntax error that may have caused `error`. After a
+/// missing comma or a wrong indentation, a value runs into the next key, as in `1% jitter`, and is
+/// rejected before the parser sees the colon.
+pub(super) fn first_error(error: &Error, bytes: &[u8]) -> YamlError {
+    let first = describe_error(error, bytes);
     let value = first.words.split('`').nth(1).unwrap_or_default();
     if value.contains(' ')
         && let Err(later) = read::<IgnoredAny>(bytes, &[], false).0
         && matches!(cause(&later), Error::ExternalMessage { .. })
     {
-        return complaint(&later, bytes);
+        return describe_error(&later, bytes);
     }
     first
 }
 
 /// Converts a parser error into a user-facing message with its position. `bytes` is the file's
 /// contents.
-pub(super) fn complaint(error: &Error, bytes: &[u8]) -> YamlError {
+pub(super) fn describe_error(error: &Error, bytes: &[u8]) -> YamlError {
     let location = error.location();
-    if let Some(complaint) = location.and_then(|at| special_space(bytes, at.line())) {
-        return complaint;
+    if let Some(error) = location.and_then(|at| special_space(bytes, at.line())) {
+        return error;
     }
     YamlError {
         spot: location.map_or(YamlLocation::File, YamlLocation::from_location),
@@ -242,21 +242,21 @@ mod tests {
             ("name: a\n---\nname: b", ":3:1 the file has several documents; keep one"),
         ];
         for (text, expected) in cases {
-            let complaint = parse::<Document>(text.as_bytes()).unwrap_err();
-            assert_eq!(format!("{} {}", complaint.spot, complaint.words), expected);
+            let error = parse::<Document>(text.as_bytes()).unwrap_err();
+            assert_eq!(format!("{} {}", error.spot, error.words), expected);
         }
     }
 
     #[test]
     fn error_position_is_not_taken_from_quoted_input() {
-        let complaint = parse::<Document>(b"name: a\nx at line 7, column 9: 1").unwrap_err();
-        assert_eq!(complaint.spot.position(), (2, 1));
-        assert!(complaint.words.contains("`x at line 7, column 9`"));
+        let error = parse::<Document>(b"name: a\nx at line 7, column 9: 1").unwrap_err();
+        assert_eq!(error.spot.position(), (2, 1));
+        assert!(error.words.contains("`x at line 7, column 9`"));
     }
 
     #[test]
     fn names_no_break_spaces_that_cause_an_error() {
-        for (text, spot) in [
+        for (text, location) in [
             ("name:~a", Some(":1:6")),
             ("name~: a", Some(":1:5")),
             ("name:~a\n\ncount: 1", Some(":1:6")),
@@ -270,7 +270,7 @@ mod tests {
             let error = parse::<Document>(text.replace('~', "\u{a0}").as_bytes()).unwrap_err();
             let is_named = error.words.contains("no-break space (U+00A0)");
             let found = is_named.then(|| error.spot.to_string());
-            assert_eq!(found.as_deref(), spot, "{text}: {error:?}");
+            assert_eq!(found.as_deref(), location, "{text}: {error:?}");
         }
     }
 }

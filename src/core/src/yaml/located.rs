@@ -108,11 +108,14 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for LocatedVisitor<T> {
 
     fn visit_enum<A: EnumAccess<'de>>(self, parts: A) -> Result<Located<T>, A::Error> {
         let (value, location) = parts.variant()?;
-        let spot = match location.newtype_variant()? {
+        let location = match location.newtype_variant()? {
             (0, _) => YamlLocation::File,
             (line, column) => YamlLocation::At { line, column },
         };
-        Ok(Located { value, spot })
+        Ok(Located {
+            value,
+            spot: location,
+        })
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, value: D) -> Result<Located<T>, D::Error> {

@@ -49,19 +49,19 @@ impl AccessLog {
     }
 
     /// Appends a line. Write errors are ignored, so that a full disk does not fail requests.
-    pub(super) fn write(&self, line: &AccessLogEntry<'_>) {
-        let target = line.uri.path_and_query().map_or("", |path| path.as_str());
+    pub(super) fn write(&self, entry: &AccessLogEntry<'_>) {
+        let target = entry.uri.path_and_query().map_or("", |path| path.as_str());
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
         let json = AccessLogJsonLine {
             at: now.as_secs_f64(),
-            client: line.peer,
-            method: line.method.as_str(),
+            client: entry.peer,
+            method: entry.method.as_str(),
             target: target.get(..MAX_TARGET_LEN).unwrap_or(target),
-            status: line.status.as_u16(),
-            instance: line.instance.and_then(|name| name.to_str().ok()),
-            ms: line.took.as_millis_f64(),
+            status: entry.status.as_u16(),
+            instance: entry.instance.and_then(|name| name.to_str().ok()),
+            ms: entry.took.as_millis_f64(),
         };
         let Ok(mut text) = serde_json::to_vec(&json) else {
             return;

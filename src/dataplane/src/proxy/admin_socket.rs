@@ -151,13 +151,13 @@ fn instances(proxy: &ProxyState) -> Value {
                 "generation": generation,
                 "instances": statuses.iter().map(instance).collect::<Value>(),
             });
-            if let Some(questions) = service.questions() {
+            if let Some(queries) = service.questions() {
                 entry["questions"] = json!({
-                    "asked": questions.asked,
-                    "late": questions.late,
-                    "failure": questions.failure,
+                    "asked": queries.asked,
+                    "late": queries.late,
+                    "failure": queries.failure,
                 });
-                if let Some(conversation) = questions.conversation {
+                if let Some(conversation) = queries.conversation {
                     entry["questions"]["conversation"] = conversation.into();
                 }
             }

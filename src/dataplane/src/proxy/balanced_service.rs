@@ -58,14 +58,14 @@ impl DerefMut for InstanceSelector {
 
 /// The mutable part of a service.
 ///
-/// `balancer`, `upstreams` and `known` have the same instances whenever the lock is free. An entry
+/// `balancer`, `upstreams` and `ids` have the same instances whenever the lock is free. An entry
 /// that changes or returns gets a new ID, so the results of its earlier requests are not attributed
 /// to it.
 struct BalancerState {
     balancer: InstanceSelector,
     upstreams: HashMap<InstanceId, Arc<UpstreamInstance>>,
     /// IDs of the instances that the instance file currently lists.
-    known: BTreeMap<InstanceEntry, InstanceId>,
+    ids: BTreeMap<InstanceEntry, InstanceId>,
     /// Removed instances that still have requests in flight.
     retired: Vec<Arc<UpstreamInstance>>,
     /// Version number of the instance file from which the instances were loaded.
@@ -98,7 +98,7 @@ impl BalancerState {
     /// Returns an instance that is not in `tried`, chosen round-robin by the request count.
     fn other_than(&self, tried: &[InstanceId]) -> Option<InstanceId> {
         let others: Vec<InstanceId> = self
-            .known
+            .ids
             .values()
             .filter(|id| !tried.contains(id))
             .copied()
@@ -163,7 +163,7 @@ impl BalancedService {
         let state = BalancerState {
             balancer,
             upstreams: HashMap::new(),
-            known: BTreeMap::new(),
+            ids: BTreeMap::new(),
             retired: Vec::new(),
             generation: None,
             requests: 0,
@@ -196,10 +196,10 @@ impl BalancedService {
         metrics: &Metrics,
     ) {
         let state = &mut *self.state.lock();
-        let mut gone: Vec<InstanceEntry> = state.known.keys().cloned().collect();
+        let mut gone: Vec<InstanceEntry> = state.ids.keys().cloned().collect();
         gone.retain(|known| !wanted.contains(known));
         for instance in gone {
-            let Some(id) = state.known.remove(&instance) else {
+            let Some(id) = state.ids.remove(&instance) else {
                 continue;
             };
             state.balancer.remove(now, id);
@@ -210,7 +210,7 @@ impl BalancedService {
             metrics.forget(&self.config.name, &instance.name);
         }
         for instance in wanted {
-            if state.known.contains_key(instance) {
+            if state.ids.contains_key(instance) {
                 continue;
             }
             let id = ids.next();
@@ -218,7 +218,7 @@ impl BalancedService {
             let upstream =
                 UpstreamInstance::new(id, instance, self.config.protocol, instance_metrics);
             state.upstreams.insert(id, Arc::new(upstream));
-            state.known.insert(instance.clone(), id);
+            state.ids.insert(instance.clone(), id);
             state.balancer.name(id, &instance.name);
             state.balancer.add(now, id, rtts(instance));
         }
@@ -307,7 +307,7 @@ impl BalancedService {
 
     /// Returns `true` if there are instances to choose from.
     pub(super) fn has_instances(&self) -> bool {
-        !self.state.lock().known.is_empty()
+        !self.state.lock().ids.is_empty()
     }
 
     /// Returns the query statistics of the external balancing program, if there is one.
@@ -328,7 +328,7 @@ impl BalancedService {
     pub(super) fn measured(&self, now: Moment, probe: std::net::SocketAddr, rtt: Rtt) {
         let state = &mut *self.state.lock();
         // The iteration order is deterministic, which keeps runs reproducible.
-        for (instance, id) in &state.known {
+        for (instance, id) in &state.ids {
             if instance.probe != Some(probe) {
                 continue;
             }

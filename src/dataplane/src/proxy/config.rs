@@ -169,10 +169,10 @@ pub fn parse(file: &str, text: &str) -> Result<ProxyConfig, ConfigError> {
     config(&document(file, text)?).map_err(|located| error(file, located))
 }
 
-pub(super) fn error(file: &str, (spot, message): LocatedError) -> ConfigError {
+pub(super) fn error(file: &str, (location, message): LocatedError) -> ConfigError {
     ConfigError {
         file: file.to_owned(),
-        spot,
+        spot: location,
         message,
     }
 }

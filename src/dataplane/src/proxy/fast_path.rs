@@ -92,7 +92,7 @@ enum ReceiveOutcome {
 
 /// State of a request being forwarded.
 struct InFlightExchange {
-    account: RequestRecorder,
+    recorder: RequestRecorder,
     /// Length of the whole request in the input buffer. `body` is the length of its body.
     length: usize,
     body: usize,
@@ -138,8 +138,8 @@ impl FastPathConnection {
     }
 
     async fn run(&mut self) -> ExitReason {
-        let bounds = self.client.listening.bounds;
-        let mut timeout = bounds.head;
+        let limits = self.client.listening.bounds;
+        let mut timeout = limits.head;
         loop {
             let until = self.now() + timeout;
             if self.input.is_empty()
@@ -147,7 +147,7 @@ impl FastPathConnection {
             {
                 return ExitReason::Closed;
             }
-            timeout = bounds.idle;
+            timeout = limits.idle;
             let Some(exchange) = self.begin() else {
                 return ExitReason::HandOver(None);
             };
@@ -206,7 +206,7 @@ impl FastPathConnection {
         }
         let flight = InFlightRequest::begin(service, self.client.listening.clock, &[])?;
         Some(InFlightExchange {
-            account: RequestRecorder::new(service.traffic.for_caller(request.caller), arrival),
+            recorder: RequestRecorder::new(service.traffic.for_caller(request.caller), arrival),
             length: request.length,
             body: request.body,
             _slot: slot,
@@ -218,11 +218,11 @@ impl FastPathConnection {
 
     /// Forwards a request to its instance and the response to the client.
     async fn forward(&mut self, mut exchange: InFlightExchange) -> Result<(), ExitReason> {
-        let deadline = exchange.account.arrival() + exchange.routes.timeouts.request;
+        let deadline = exchange.recorder.arrival() + exchange.routes.timeouts.request;
         let Some((mut instance, is_kept)) = self.send(&mut exchange, deadline).await else {
-            return Err(hand_over(exchange.account, None));
+            return Err(hand_over(exchange.recorder, None));
         };
-        exchange.account.add_request_bytes(exchange.body);
+        exchange.recorder.add_request_bytes(exchange.body);
         self.output.clear();
         let name = &exchange.flight.upstream.header;
         let received = std::future::poll_fn(|cx| {
@@ -237,14 +237,14 @@ impl FastPathConnection {
                     flight: exchange.flight,
                     connection: ResumedStream::with_sent_request(instance, is_kept, response),
                 };
-                return Err(hand_over(exchange.account, Some(sent)));
+                return Err(hand_over(exchange.recorder, Some(sent)));
             }
         };
         let now = exchange.flight.end(Outcome::Answered);
         self.proxy.metrics.plain.inc();
         self.log(&exchange, response);
-        exchange.account.add_response_bytes(response.body);
-        exchange.account.end(now, response.status);
+        exchange.recorder.add_response_bytes(response.body);
+        exchange.recorder.end(now, response.status);
         exchange.flight.upstream.put_idle(now, instance);
         self.input.drain(..exchange.length);
         let until = self.now() + self.client.listening.bounds.piece;
@@ -370,13 +370,13 @@ impl FastPathConnection {
             uri,
             status: StatusCode::from_u16(response.status).unwrap_or_default(),
             instance: Some(&exchange.flight.upstream.header),
-            took: self.now().since(exchange.account.arrival()),
+            took: self.now().since(exchange.recorder.arrival()),
         });
     }
 }
 
-fn hand_over(account: RequestRecorder, sent: Option<SentRequest>) -> ExitReason {
-    ExitReason::HandOver(Some(Box::new(FastPathHandover { account, sent })))
+fn hand_over(recorder: RequestRecorder, sent: Option<SentRequest>) -> ExitReason {
+    ExitReason::HandOver(Some(Box::new(FastPathHandover { recorder, sent })))
 }
 
 fn date() -> String {

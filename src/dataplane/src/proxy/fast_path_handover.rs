@@ -6,7 +6,7 @@ use super::traffic_counters::RequestRecorder;
 
 /// The state of a partly forwarded request, passed from the fast path to hyper.
 pub(super) struct FastPathHandover {
-    pub(super) account: RequestRecorder,
+    pub(super) recorder: RequestRecorder,
     /// The request as sent to an instance; `None` if the instance could not be reached.
     pub(super) sent: Option<SentRequest>,
 }

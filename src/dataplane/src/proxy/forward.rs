@@ -65,7 +65,7 @@ impl ProxyState {
         handover: Option<FastPathHandover>,
     ) -> Response<ResponseBody> {
         let arrival = match &handover {
-            Some(handover) => handover.account.arrival(),
+            Some(handover) => handover.recorder.arrival(),
             None => self.clock.now(),
         };
         let is_logged = self.log.is_some();
@@ -109,7 +109,7 @@ struct InFlightExchange {
     deadline: Moment,
     /// Byte and outcome accounting for the request. The response body takes it over once a response
     /// arrives.
-    account: Option<RequestRecorder>,
+    recorder: Option<RequestRecorder>,
     /// Name of the instance used in the last attempt.
     last_instance: Option<HeaderValue>,
 }
@@ -125,7 +125,7 @@ impl InFlightExchange {
             request: None,
             arrival,
             deadline,
-            account: None,
+            recorder: None,
             last_instance: None,
         }
     }
@@ -161,7 +161,7 @@ impl InFlightExchange {
             .traffic
             .for_caller(caller.map(HeaderValue::as_bytes));
         if handover.is_none() {
-            self.account = Some(RequestRecorder::new(Arc::clone(&counters), self.arrival));
+            self.recorder = Some(RequestRecorder::new(Arc::clone(&counters), self.arrival));
         }
         if is_full {
             return Err(FULL);
@@ -185,7 +185,7 @@ impl InFlightExchange {
             .is_some_and(|handover| handover.sent.is_none());
         let mut sent = None;
         if let Some(handover) = handover {
-            self.account = Some(handover.account);
+            self.recorder = Some(handover.recorder);
             sent = handover.sent;
         }
         if failed {
@@ -300,7 +300,7 @@ impl InFlightExchange {
             sender,
             self.routes.timeouts.body.as_duration(),
             Arc::clone(&self.slot),
-            self.account.take().map(|account| (account, head.status)),
+            self.recorder.take().map(|account| (account, head.status)),
         );
         Response::from_parts(head, ResponseBody::Upstream(body.await))
     }

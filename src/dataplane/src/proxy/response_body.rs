@@ -26,7 +26,7 @@ pub(super) enum ResponseBody {
 
 /// A response body that is streamed from an instance.
 ///
-/// `sender` and `account` are taken when the body ends normally. After an error, a timeout or an
+/// `sender` and `recorder` are taken when the body ends normally. After an error, a timeout or an
 /// early drop, an HTTP/1.1 connection is therefore never returned to the pool with unread data.
 pub(super) struct UpstreamBody {
     /// The first frame, if it arrived together with the head.
@@ -41,7 +41,7 @@ pub(super) struct UpstreamBody {
     _slot: Arc<InFlightRequestGuard>,
     /// The request's traffic accounting and the response status, which are recorded when the body
     /// ends.
-    account: Option<(RequestRecorder, StatusCode)>,
+    recorder: Option<(RequestRecorder, StatusCode)>,
 }
 
 /// Reason why a response body was aborted.
@@ -100,7 +100,7 @@ impl UpstreamBody {
         mut sender: RequestSender,
         timeout: Duration,
         slot: Arc<InFlightRequestGuard>,
-        account: Option<(RequestRecorder, StatusCode)>,
+        recorder: Option<(RequestRecorder, StatusCode)>,
     ) -> Self {
         let mut first = None;
         if !body.is_end_stream() {
@@ -114,7 +114,7 @@ impl UpstreamBody {
             timeout,
             timer: None,
             _slot: slot,
-            account,
+            recorder,
         };
         match &upstream.first {
             Some(Ok(frame)) => upstream.count(frame),
@@ -133,8 +133,8 @@ impl UpstreamBody {
     /// Completes the request and releases the connection for reuse.
     fn end(&mut self) {
         let now = self.flight.end(Outcome::Answered);
-        if let Some((account, status)) = self.account.take() {
-            account.end(now, status.as_u16());
+        if let Some((recorder, status)) = self.recorder.take() {
+            recorder.end(now, status.as_u16());
         }
         if let Some(sender) = self.sender.take() {
             self.flight.upstream.release(self.flight.now(), sender);
@@ -142,8 +142,8 @@ impl UpstreamBody {
     }
 
     fn count(&self, frame: &Frame<Bytes>) {
-        if let Some((account, _)) = &self.account {
-            account.add_response_bytes(frame.data_ref().map_or(0, Bytes::len));
+        if let Some((recorder, _)) = &self.recorder {
+            recorder.add_response_bytes(frame.data_ref().map_or(0, Bytes::len));
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) struct ResumedStream {
     /// it.
     pub(super) is_kept: bool,
     /// Set if the fast path already sent the request. The copy that hyper writes is then discarded.
-    written: Option<ResumeState>,
+    state: Option<ResumeState>,
 }
 
 /// State of a request that the fast path already sent.
@@ -38,33 +38,33 @@ impl ResumedStream {
         Self {
             stream,
             is_kept,
-            written: None,
+            state: None,
         }
     }
 
     /// Wraps a stream whose request has been sent. `response` holds the bytes read so far. The
     /// stream cannot be reused.
     pub(super) fn with_sent_request(stream: TcpStream, is_kept: bool, response: Vec<u8>) -> Self {
-        let written = ResumeState {
+        let state = ResumeState {
             response,
             is_duplicated: false,
             reader: None,
         };
         Self {
-            written: Some(written),
+            state: Some(state),
             ..Self::new(stream, is_kept)
         }
     }
 
     /// Returns the underlying stream if it can be reused.
     pub(super) fn into_idle(self) -> Option<TcpStream> {
-        self.written.is_none().then_some(self.stream)
+        self.state.is_none().then_some(self.stream)
     }
 
     fn discard_write(&mut self, length: usize) -> Option<Poll<io::Result<usize>>> {
-        let written = self.written.as_mut()?;
-        written.is_duplicated = true;
-        if let Some(reader) = written.reader.take() {
+        let state = self.state.as_mut()?;
+        state.is_duplicated = true;
+        if let Some(reader) = state.reader.take() {
             reader.wake();
         }
         Some(Poll::Ready(Ok(length)))
@@ -77,15 +77,15 @@ impl AsyncRead for ResumedStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(written) = &mut self.written {
-            if !written.is_duplicated {
-                written.reader = Some(cx.waker().clone());
+        if let Some(state) = &mut self.state {
+            if !state.is_duplicated {
+                state.reader = Some(cx.waker().clone());
                 return Poll::Pending;
             }
-            if !written.response.is_empty() {
-                let length = written.response.len().min(buf.remaining());
-                buf.put_slice(&written.response[..length]);
-                written.response.drain(..length);
+            if !state.response.is_empty() {
+                let length = state.response.len().min(buf.remaining());
+                buf.put_slice(&state.response[..length]);
+                state.response.drain(..length);
                 return Poll::Ready(Ok(()));
             }
         }

@@ -154,11 +154,11 @@ pub fn run(
             MaintenanceTask::new(path.to_owned(), config, list, Arc::clone(&proxy), warn).await?;
         housekeeper.sync_instances();
         tokio::spawn(housekeeper.run(hangups, watched));
-        let (stopper, stop) = ShutdownSender::new();
-        tokio::spawn(stop_after(signalled, lame_duck, stopper));
+        let (shutdown, shutdown_receiver) = ShutdownSender::new();
+        tokio::spawn(stop_after(signalled, lame_duck, shutdown));
         ready(&addresses)?;
         HttpListener { bounds, clock }
-            .accept(listener, stop, |client| {
+            .accept(listener, shutdown_receiver, |client| {
                 fast_path::serve(Arc::clone(&proxy), client)
             })
             .await?;
@@ -178,12 +178,12 @@ pub fn run(
 async fn stop_after(
     signalled: impl Future<Output = ()>,
     lame_duck: Duration,
-    stopper: ShutdownSender,
+    shutdown: ShutdownSender,
 ) {
     signalled.await;
-    stopper.announce();
+    shutdown.announce();
     tokio::time::sleep(lame_duck).await;
-    stopper.stop();
+    shutdown.stop();
 }
 
 /// Warns about each external balancing program that has failed.
@@ -276,7 +276,7 @@ fn routes(
 struct MaintenanceTask {
     path: PathBuf,
     config: ProxyConfig,
-    list: InstanceList,
+    instances: InstanceList,
     proxy: Arc<ProxyState>,
     ids: InstanceIdAllocator,
     prober: Prober,
@@ -285,7 +285,7 @@ struct MaintenanceTask {
     next_probe: Moment,
     /// Time of the next round of probes to all peers.
     next_round: Moment,
-    next_tidy: Moment,
+    next_cleanup: Moment,
     /// Time of each policy's next periodic update, by service name.
     next_maintenance: BTreeMap<String, Moment>,
     warn: fn(&str),
@@ -295,7 +295,7 @@ impl MaintenanceTask {
     async fn new(
         path: PathBuf,
         config: ProxyConfig,
-        list: InstanceList,
+        instances: InstanceList,
         proxy: Arc<ProxyState>,
         warn: fn(&str),
     ) -> io::Result<Self> {
@@ -303,14 +303,14 @@ impl MaintenanceTask {
         Ok(Self {
             path,
             config,
-            list,
+            instances,
             ids: InstanceIdAllocator::default(),
             prober: Prober::new(proxy.clock, random_u64()),
             proxy,
             sockets: rtt_probes::sockets().await?,
             next_probe: now,
             next_round: now,
-            next_tidy: now,
+            next_cleanup: now,
             next_maintenance: BTreeMap::new(),
             warn,
         })
@@ -335,7 +335,7 @@ impl MaintenanceTask {
         let now = self.proxy.clock.now();
         for (name, service) in &routes.services {
             let own: Vec<InstanceEntry> = self
-                .list
+                .instances
                 .instances
                 .iter()
                 .filter(|instance| instance.service == *name)
@@ -348,7 +348,7 @@ impl MaintenanceTask {
                 &|instance| self.prober.rtt(instance.probe?),
                 &self.proxy.metrics,
             );
-            service.set_generation(self.list.generation);
+            service.set_generation(self.instances.generation);
         }
         self.proxy.metrics.instances_valid.set(1);
         self.next_maintenance
@@ -369,7 +369,7 @@ impl MaintenanceTask {
     fn reload_instances(&mut self) {
         match instances(&self.config) {
             Ok(list) => {
-                self.list = list;
+                self.instances = list;
                 self.sync_instances();
             }
             Err(error) => {
@@ -383,7 +383,9 @@ impl MaintenanceTask {
     async fn work(&mut self) {
         let maintenance = self.next_maintenance.values().copied();
         let probe = self.config.probes.map(|_| self.next_probe);
-        let next = maintenance.chain(probe).fold(self.next_tidy, Moment::min);
+        let next = maintenance
+            .chain(probe)
+            .fold(self.next_cleanup, Moment::min);
         let until = self.proxy.clock.instant(next);
         let mut ipv4 = [0; 64];
         let mut ipv6 = [0; 64];
@@ -418,14 +420,14 @@ impl MaintenanceTask {
         if let Some(settings) = self.config.probes.filter(|_| self.next_probe <= now) {
             self.probe(now, settings.interval).await;
         }
-        if self.next_tidy <= now {
+        if self.next_cleanup <= now {
             for service in routes.services.values() {
                 service.tidy(now, &self.proxy.metrics);
             }
             if let Some(log) = &self.proxy.log {
                 log.flush();
             }
-            self.next_tidy = now + CLEANUP_INTERVAL;
+            self.next_cleanup = now + CLEANUP_INTERVAL;
         }
     }
 
@@ -433,7 +435,7 @@ impl MaintenanceTask {
     /// ones.
     async fn probe(&mut self, now: Moment, interval: Span) {
         let peers: BTreeSet<SocketAddr> = self
-            .list
+            .instances
             .instances
             .iter()
             .filter_map(|instance| instance.probe)

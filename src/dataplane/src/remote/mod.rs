@@ -83,24 +83,24 @@ struct RemoteCli {
 
 /// Parses the process's arguments, runs the remote command and returns its exit code.
 pub fn command(
-    others: &ProgramEntryPoints<impl Fn(&[String]) -> Command, impl Fn(&Path) -> i32>,
+    entry_points: &ProgramEntryPoints<impl Fn(&[String]) -> Command, impl Fn(&Path) -> i32>,
 ) -> ExitCode {
     let remote = RemoteCli::parse();
-    finish(|_| run(&remote.command, others))
+    finish(|_| run(&remote.command, entry_points))
 }
 
 /// Runs a remote command and returns its exit code.
 pub fn run(
     command: &RemoteCommand,
-    others: &ProgramEntryPoints<impl Fn(&[String]) -> Command, impl Fn(&Path) -> i32>,
+    entry_points: &ProgramEntryPoints<impl Fn(&[String]) -> Command, impl Fn(&Path) -> i32>,
 ) -> anyhow::Result<ExitCode> {
     match command {
         RemoteCommand::Play(args) => {
-            run_program(&args.files.folder()?, (others.program)(&args.words))
+            run_program(&args.files.folder()?, (entry_points.program)(&args.words))
         }
         RemoteCommand::Files(args) => file_server::serve(&args.folder()?),
         RemoteCommand::Programs(args) => {
-            let code = (others.steward)(&args.folder()?);
+            let code = (entry_points.steward)(&args.folder()?);
             Ok(ExitCode::from(u8::try_from(code).unwrap_or(2)))
         }
     }

@@ -71,7 +71,7 @@ enum ParserState {
 /// buffered, and a head is validated when it is complete.
 #[derive(Debug, Default)]
 pub struct FramingParser {
-    part: ParserState,
+    state: ParserState,
     /// The bytes received so far of an incomplete message head.
     head: Vec<u8>,
     small_chunks: u32,
@@ -92,7 +92,7 @@ impl FramingParser {
         let mut start = 0;
         while offset < bytes.len() {
             let rest = &bytes[offset..];
-            let in_head = self.part == ParserState::Head;
+            let in_head = self.state == ParserState::Head;
             let taken = if in_head {
                 start = offset;
                 self.head(rest)
@@ -110,12 +110,12 @@ impl FramingParser {
 
     /// Returns `true` if a head has started but not ended.
     pub fn is_in_head(&self) -> bool {
-        self.part == ParserState::Head && !self.head.is_empty()
+        self.state == ParserState::Head && !self.head.is_empty()
     }
 
     /// Returns `true` if more of a body is expected.
     pub fn is_in_body(&self) -> bool {
-        self.part != ParserState::Head
+        self.state != ParserState::Head
     }
 
     #[doc(hidden)]
@@ -135,7 +135,7 @@ impl FramingParser {
         if self.head.is_empty() {
             // Common case: a complete head, which is not copied.
             if let Some(length) = end_of_head(bytes, 0) {
-                self.part = self.after(&bytes[..length])?;
+                self.state = self.after(&bytes[..length])?;
                 return Ok(length);
             }
         }
@@ -148,7 +148,7 @@ impl FramingParser {
             return Ok(bytes.len());
         };
         let head = std::mem::take(&mut self.head);
-        self.part = self.after(&head[..length])?;
+        self.state = self.after(&head[..length])?;
         Ok(length - before)
     }
 
@@ -169,16 +169,16 @@ impl FramingParser {
 
     /// Consumes bytes of a body and returns the number consumed.
     fn body(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
-        let (ParserState::Body(left) | ParserState::Data(left)) = &mut self.part else {
+        let (ParserState::Body(left) | ParserState::Data(left)) = &mut self.state else {
             return self.chunk_byte(bytes[0]).map(|()| 1);
         };
         let taken = bytes
             .len()
             .min(usize::try_from(*left).unwrap_or(usize::MAX));
         *left -= taken as u64;
-        match self.part {
-            ParserState::Body(0) => self.part = ParserState::Head,
-            ParserState::Data(0) => self.part = ParserState::DataReturn,
+        match self.state {
+            ParserState::Body(0) => self.state = ParserState::Head,
+            ParserState::Data(0) => self.state = ParserState::DataReturn,
             _ => {}
         }
         Ok(taken)
@@ -186,7 +186,7 @@ impl FramingParser {
 
     /// Consumes one byte of chunk framing.
     fn chunk_byte(&mut self, byte: u8) -> Result<(), &'static str> {
-        self.part = match (self.part, byte) {
+        self.state = match (self.state, byte) {
             (ParserState::Size { digits, size }, byte) if byte.is_ascii_hexdigit() => {
                 let digit = u64::from(char::from(byte).to_digit(16).unwrap_or(0));
                 if digits == 15 {

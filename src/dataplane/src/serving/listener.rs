@@ -84,12 +84,12 @@ pub struct HttpListener {
 }
 
 impl HttpListener {
-    /// Serves until `stop`, then drains requests in flight. `answer` is called with each request
-    /// and the client's address.
+    /// Serves until `shutdown`, then drains requests in flight. `answer` is called with each
+    /// request and the client's address.
     pub async fn serve<A, F, B>(
         self,
         listener: std::net::TcpListener,
-        stop: ShutdownReceiver,
+        shutdown: ShutdownReceiver,
         answer: A,
     ) -> io::Result<()>
     where
@@ -100,7 +100,7 @@ impl HttpListener {
             + Unpin
             + 'static,
     {
-        self.accept(listener, stop, move |client: ClientConnection| {
+        self.accept(listener, shutdown, move |client: ClientConnection| {
             let answer = answer.clone();
             let peer = client.peer;
             client.serve(Vec::new(), move |request| answer(request, peer))
@@ -108,11 +108,11 @@ impl HttpListener {
         .await
     }
 
-    /// Passes each client to `handle` until `stop`, then drains the open connections.
+    /// Passes each client to `handle` until `shutdown_receiver`, then drains the open connections.
     pub async fn accept<H, F>(
         self,
         listener: std::net::TcpListener,
-        stop: ShutdownReceiver,
+        shutdown_receiver: ShutdownReceiver,
         handle: H,
     ) -> io::Result<()>
     where
@@ -121,7 +121,7 @@ impl HttpListener {
     {
         let listener = TcpListener::from_std(listener)?;
         let permits = Arc::new(Semaphore::new(self.bounds.connections));
-        let mut shutdown = pin!(stop.clone().wait());
+        let mut shutdown = pin!(shutdown_receiver.clone().wait());
         loop {
             let accepted = async {
                 // The semaphore is never closed.
@@ -139,7 +139,7 @@ impl HttpListener {
                         // Responses are written in one piece, so Nagle's algorithm would only delay
                         // them. This fails only if the socket is already closed.
                         let _ = stream.set_nodelay(true);
-                        let handled = handle(ClientConnection { listening: self, stream, peer, stop: stop.clone() });
+                        let handled = handle(ClientConnection { listening: self, stream, peer, stop: shutdown_receiver.clone() });
                         tokio::spawn(async move {
                             handled.await;
                             drop(permit);
@@ -196,11 +196,11 @@ impl ClientConnection {
         let service = service_fn(move |request| {
             let mut flight = RequestGuard::begin(&activity);
             let answered = answer(request);
-            let stop = stop.clone();
+            let shutdown = stop.clone();
             async move {
                 let mut response = answered.await;
                 flight.answered = true;
-                if !is_http2 && stop.is_requested() {
+                if !is_http2 && shutdown.is_requested() {
                     let close = HeaderValue::from_static("close");
                     response.headers_mut().insert(CONNECTION, close);
                 }
@@ -266,19 +266,19 @@ async fn supervise<C, E>(
     finish: impl Fn(Pin<&mut C>),
     HttpListener { bounds, clock }: HttpListener,
     activity: &ConnectionActivity,
-    stop: &ShutdownReceiver,
+    shutdown_receiver: &ShutdownReceiver,
 ) where
     C: Future<Output = Result<(), E>>,
 {
     let first = clock.now() + bounds.shortest_timeout();
     let mut alarm = pin!(tokio::time::sleep_until(clock.instant(first).into()));
-    let mut shutdown = pin!(stop.clone().wait());
+    let mut shutdown = pin!(shutdown_receiver.clone().wait());
     let mut is_subscribed = false;
     let mut finishing = false;
     std::future::poll_fn(|cx| {
         // Polling the shutdown future is not free, so poll it once to register the waker, and again
         // only after shutdown was requested.
-        if !finishing && (!is_subscribed || stop.is_requested()) {
+        if !finishing && (!is_subscribed || shutdown_receiver.is_requested()) {
             is_subscribed = true;
             if shutdown.as_mut().poll(cx).is_ready() {
                 finishing = true;

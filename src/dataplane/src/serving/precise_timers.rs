@@ -19,7 +19,7 @@ use longhaul_core::units::{Moment, Span};
 pub struct PreciseTimers {
     clock: Clock,
     timer: AsyncFd<TimerDescriptor>,
-    waiting: Mutex<SleeperQueue>,
+    sleepers: Mutex<SleeperQueue>,
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl PreciseTimers {
         Ok(Self {
             clock,
             timer,
-            waiting: Mutex::default(),
+            sleepers: Mutex::default(),
         })
     }
 
@@ -63,11 +63,11 @@ impl PreciseTimers {
     pub async fn wait_until(&self, moment: Moment) {
         let (sender, receiver) = oneshot::channel();
         {
-            let mut waiting = self.waiting.lock();
-            waiting.next_id += 1;
-            let alarm = (moment, waiting.next_id);
-            waiting.senders.insert(alarm, sender);
-            if waiting.senders.keys().next() == Some(&alarm) {
+            let mut sleepers = self.sleepers.lock();
+            sleepers.next_id += 1;
+            let alarm = (moment, sleepers.next_id);
+            sleepers.senders.insert(alarm, sender);
+            if sleepers.senders.keys().next() == Some(&alarm) {
                 self.set(moment);
             }
         }
@@ -87,9 +87,9 @@ impl PreciseTimers {
     }
 
     fn wake_due(&self) {
-        let mut waiting = self.waiting.lock();
+        let mut sleepers = self.sleepers.lock();
         let now = self.clock.now();
-        while let Some(first) = waiting.senders.first_entry() {
+        while let Some(first) = sleepers.senders.first_entry() {
             let (moment, _) = *first.key();
             if moment > now {
                 self.set(moment);
@@ -122,14 +122,14 @@ mod tests {
         let runtime = crate::serving::runtime().unwrap();
         let order = Arc::new(Mutex::new(Vec::new()));
         runtime.block_on(async {
-            let alarms = Arc::new(PreciseTimers::new(clock).unwrap());
-            let driver = Arc::clone(&alarms);
+            let timers = Arc::new(PreciseTimers::new(clock).unwrap());
+            let driver = Arc::clone(&timers);
             tokio::spawn(async move { driver.run().await });
             let waits = [30u64, 10, 20, 10].map(|ms| {
-                let alarms = Arc::clone(&alarms);
+                let timers = Arc::clone(&timers);
                 let order = Arc::clone(&order);
                 tokio::spawn(async move {
-                    alarms.wait_until(Moment::from_millis(ms)).await;
+                    timers.wait_until(Moment::from_millis(ms)).await;
                     assert!(clock.now() >= Moment::from_millis(ms));
                     order.lock().push(ms);
                 })
@@ -137,7 +137,7 @@ mod tests {
             for wait in waits {
                 wait.await.unwrap();
             }
-            alarms.wait_until(Moment::START).await;
+            timers.wait_until(Moment::START).await;
         });
         assert_eq!(*order.lock(), [10, 10, 20, 30]);
     }

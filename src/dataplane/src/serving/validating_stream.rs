@@ -57,24 +57,24 @@ impl ConnectionActivity {
     }
 
     /// Returns when the timeouts must next be checked, or `None` if the client has exceeded one.
-    pub(super) fn next_check(&self, now: Moment, bounds: &ConnectionLimits) -> Option<Moment> {
+    pub(super) fn next_check(&self, now: Moment, limits: &ConnectionLimits) -> Option<Moment> {
         let stalled = self.stalled.lock().values().min().copied();
         let reading = self.reading.load(Ordering::Relaxed);
         let head = self.head.load(Ordering::Relaxed);
         let mut waits = vec![
             (
                 stalled.map_or(0, |since| since.as_nanos().max(1)),
-                bounds.piece,
+                limits.piece,
             ),
-            (self.writing.load(Ordering::Relaxed), bounds.piece),
-            (head, bounds.head),
+            (self.writing.load(Ordering::Relaxed), limits.piece),
+            (head, limits.head),
         ];
         if self.body.load(Ordering::Relaxed) > 0 {
-            waits.push((reading, bounds.piece));
+            waits.push((reading, limits.piece));
         } else if self.in_flight.load(Ordering::Relaxed) == 0 && head == 0 {
-            waits.push((reading, bounds.idle));
+            waits.push((reading, limits.idle));
         }
-        let mut next = now + bounds.shortest_timeout();
+        let mut next = now + limits.shortest_timeout();
         for (since, timeout) in waits {
             if since > 0 {
                 next = next.min(Moment::from_nanos(since) + timeout);
@@ -91,7 +91,7 @@ pub(super) struct ValidatingStream {
     /// or the replacement for a rejected head.
     buffered: Vec<u8>,
     /// True if a head was rejected, so that nothing more is read from the client.
-    refused: bool,
+    is_rejected: bool,
     /// The HTTP/1.1 validator; `None` for HTTP/2, which has its own framing.
     framing: Option<FramingParser>,
     clock: Clock,
@@ -111,7 +111,7 @@ impl ValidatingStream {
         Ok(Self {
             stream,
             buffered,
-            refused: false,
+            is_rejected: false,
             framing: (!is_http2).then(FramingParser::default),
             clock,
             activity: Arc::default(),
@@ -144,7 +144,7 @@ impl ValidatingStream {
             Err(refusal) if refusal.in_head => {
                 buf.set_filled(before + refusal.at);
                 self.buffered = INVALID_HEAD.to_vec();
-                self.refused = true;
+                self.is_rejected = true;
                 self.replay(buf);
                 Ok(())
             }
@@ -204,7 +204,7 @@ impl AsyncRead for ValidatingStream {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         if self.buffered.is_empty() {
-            if self.refused {
+            if self.is_rejected {
                 return Poll::Ready(Ok(()));
             }
             let read = Pin::new(&mut self.stream).poll_read(cx, buf);
@@ -216,7 +216,7 @@ impl AsyncRead for ValidatingStream {
         } else {
             self.replay(buf);
         }
-        if self.refused {
+        if self.is_rejected {
             return Poll::Ready(Ok(()));
         }
         Poll::Ready(self.validate(before, buf))

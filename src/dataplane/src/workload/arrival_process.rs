@@ -73,24 +73,24 @@ pub enum ArrivalProcess {
 
 impl ArrivalProcess {
     /// Draws the time from a client's start to its first request.
-    pub fn first(self, pace: RequestRate, rng: &mut ChaCha8Rng) -> Span {
+    pub fn first(self, rate: RequestRate, rng: &mut ChaCha8Rng) -> Span {
         match self {
-            Self::Fixed => scaled(pace, unit_interval(rng)),
-            Self::Poisson => self.next(pace, rng),
+            Self::Fixed => scaled(rate, unit_interval(rng)),
+            Self::Poisson => self.next(rate, rng),
         }
     }
 
     /// Draws the time from one request to the next.
-    pub fn next(self, pace: RequestRate, rng: &mut ChaCha8Rng) -> Span {
+    pub fn next(self, rate: RequestRate, rng: &mut ChaCha8Rng) -> Span {
         match self {
-            Self::Fixed => pace.interval(),
-            Self::Poisson => scaled(pace, -(1.0 - unit_interval(rng)).ln()),
+            Self::Fixed => rate.interval(),
+            Self::Poisson => scaled(rate, -(1.0 - unit_interval(rng)).ln()),
         }
     }
 }
 
-fn scaled(pace: RequestRate, factor: f64) -> Span {
-    Span::from_millis_f64(pace.interval().as_millis_f64() * factor).unwrap_or(pace.interval())
+fn scaled(rate: RequestRate, factor: f64) -> Span {
+    Span::from_millis_f64(rate.interval().as_millis_f64() * factor).unwrap_or(rate.interval())
 }
 
 #[cfg(test)]
@@ -105,9 +105,9 @@ mod tests {
             ("3 /s", 333_333_333),
             ("0.5/s", 2_000_000_000),
         ] {
-            let pace: RequestRate = text.parse().expect("a pace");
-            assert_eq!(pace.interval().as_nanos(), interval);
-            assert_eq!(pace.to_string(), text.replace(' ', ""));
+            let rate: RequestRate = text.parse().expect("a pace");
+            assert_eq!(rate.interval().as_nanos(), interval);
+            assert_eq!(rate.to_string(), text.replace(' ', ""));
         }
         for text in ["10", "0/s", "-1/s", "nan/s", "2000000/s"] {
             let refusal = format!(
@@ -125,7 +125,7 @@ mod tests {
     /// almost zero for evenly spaced arrivals.
     #[test]
     fn arrival_counts_have_expected_mean_and_variance() {
-        let pace: RequestRate = "100/s".parse().expect("a pace");
+        let rate: RequestRate = "100/s".parse().expect("a pace");
         for (arrivals, min, max) in [
             (ArrivalProcess::Fixed, 0.0, 0.01),
             (ArrivalProcess::Poisson, 0.8, 1.2),
@@ -133,11 +133,11 @@ mod tests {
             let counts: Vec<f64> = (0..2_000)
                 .map(|client| {
                     let mut rng = RandomStreams::new(1).stream("client", client);
-                    let mut at = arrivals.first(pace, &mut rng);
+                    let mut at = arrivals.first(rate, &mut rng);
                     let mut count = 0.0;
                     while at < Span::from_secs(1) {
                         count += 1.0;
-                        at = at + arrivals.next(pace, &mut rng);
+                        at = at + arrivals.next(rate, &mut rng);
                     }
                     count
                 })

@@ -63,8 +63,8 @@ impl SourceRun {
 
     /// Returns outlines of both runs whose digests are comparable, or `None` if there are none.
     pub(super) fn outlines(&self, other: &Self) -> Option<[CampaignMetadata; 2]> {
-        let stored = [self, other].map(|run| run.directory.outline().clone());
-        if stored.iter().all(|outline| !outline.digests.is_empty()) {
+        let stored = [self, other].map(|run| run.directory.metadata().clone());
+        if stored.iter().all(|metadata| !metadata.digests.is_empty()) {
             return Some(stored);
         }
         // Runs of earlier versions have no digests. With the same plan they may differ in files,
@@ -86,14 +86,14 @@ impl SourceRun {
             settings: self.description.settings.clone(),
             ..Plan::default()
         };
-        let mut outline = CampaignMetadata::new(&plan, &BTreeMap::new());
-        for (digest, point) in outline.digests.iter_mut().zip(&self.description.points) {
+        let mut metadata = CampaignMetadata::new(&plan, &BTreeMap::new());
+        for (digest, point) in metadata.digests.iter_mut().zip(&self.description.points) {
             for topology in &point.topologies {
                 let matrix = self.directory.text(&topology.file).ok()?;
                 *digest = fnv1a(digest.bytes().chain(matrix.bytes())).to_string();
             }
         }
-        Some(outline)
+        Some(metadata)
     }
 }
 
@@ -131,13 +131,13 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
     };
     let look = runs
         .iter()
-        .map(|run| run.directory.outline().look)
+        .map(|run| run.directory.metadata().look)
         .max()
         .unwrap_or(0);
-    if look > target.outline().look {
+    if look > target.metadata().look {
         target.write_outline(CampaignMetadata {
             look,
-            ..target.outline().clone()
+            ..target.metadata().clone()
         })?;
     }
     for (run, points) in runs.iter().zip(&points) {

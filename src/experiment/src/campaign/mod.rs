@@ -31,7 +31,7 @@ pub fn pending<'a>(
     Ok(trials
         .iter()
         .filter(|trial| {
-            !directory.has(trial.id) && seen.insert(directory.outline().original(trial.id))
+            !directory.has(trial.id) && seen.insert(directory.metadata().original(trial.id))
         })
         .copied()
         .collect())
@@ -46,10 +46,10 @@ pub fn complete(directory: &RunDirectory) -> Result<(), DirectoryError> {
 /// Marks a run as a sequential test, in which interim results decide whether more repetitions
 /// follow. This widens its confidence intervals.
 pub fn start_looking(directory: &mut RunDirectory) -> Result<(), DirectoryError> {
-    let outline = directory.outline().clone();
+    let metadata = directory.metadata().clone();
     directory.write_outline(CampaignMetadata {
-        look: outline.look.max(1),
-        ..outline
+        look: metadata.look.max(1),
+        ..metadata
     })
 }
 
@@ -60,22 +60,22 @@ pub fn inherit_looks(repeat: &mut RunDirectory, original: &Path) -> Result<(), D
     let Ok((original, description)) = RunDirectory::existing(original) else {
         return Ok(());
     };
-    let outline = repeat.outline().clone();
-    let look = original.outline().look;
-    if look <= outline.look || outline.digests.first() != original.outline().digests.first() {
+    let metadata = repeat.metadata().clone();
+    let look = original.metadata().look;
+    if look <= metadata.look || metadata.digests.first() != original.metadata().digests.first() {
         return Ok(());
     }
     let has_more = repeat.description()?.repetitions > description.repetitions;
     repeat.write_outline(CampaignMetadata {
         look: look + u32::from(has_more),
-        ..outline
+        ..metadata
     })
 }
 
 /// Returns the repetitions to which a sequential test in `run` has grown.
 pub fn reached_repetitions(run: &Path) -> Option<u32> {
     let (directory, description) = RunDirectory::existing(run).ok()?;
-    (directory.outline().look > 0).then_some(description.repetitions)
+    (directory.metadata().look > 0).then_some(description.repetitions)
 }
 
 /// The claims that the results neither confirm nor refute yet.

@@ -19,7 +19,7 @@ pub struct RerunComparison {
     /// Number of trials that have finished or failed in both runs.
     compared: usize,
     differing: Vec<TrialId>,
-    differences: Vec<ProvenanceMismatch>,
+    mismatches: Vec<ProvenanceMismatch>,
     /// The version of longhaul that began the original, if it is another one.
     version: Option<String>,
 }
@@ -39,7 +39,7 @@ impl RerunComparison {
                 .is_some_and(TestbedKind::is_real_time),
             compared: 0,
             differing: Vec::new(),
-            differences: Provenance::read(&old.directory)?
+            mismatches: Provenance::read(&old.directory)?
                 .differences(&Provenance::read(&new.directory)?),
             version: (*version != new.description.version).then(|| version.clone()),
         };
@@ -83,7 +83,7 @@ impl fmt::Display for RerunComparison {
                 "not compared with {original}, which ran none of these trials with the same plan"
             )?;
         } else if self.is_real_time {
-            let settings = if self.differences.is_empty() {
+            let settings = if self.mismatches.is_empty() {
                 "the same"
             } else {
                 "different"
@@ -106,8 +106,8 @@ impl fmt::Display for RerunComparison {
                 list_trials(&self.differing)
             )?;
         }
-        for difference in &self.differences {
-            writeln!(f, "  the original had {difference}")?;
+        for mismatch in &self.mismatches {
+            writeln!(f, "  the original had {mismatch}")?;
         }
         if let Some(version) = &self.version {
             writeln!(

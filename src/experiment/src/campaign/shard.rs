@@ -37,10 +37,10 @@ impl Shard {
 
 /// Returns each trial with a group index, which is shared by trials that differ only in strategy.
 fn groups(plan: &Plan) -> impl Iterator<Item = (usize, Trial<'_>)> {
-    let outline = CampaignMetadata::new(plan, &BTreeMap::new());
+    let metadata = CampaignMetadata::new(plan, &BTreeMap::new());
     let mut groups = BTreeMap::new();
     plan.trials().map(move |trial| {
-        let id = outline.original(trial.id);
+        let id = metadata.original(trial.id);
         let next = groups.len();
         (
             *groups

@@ -135,12 +135,12 @@ impl<T: Shown> engine::KindReportSections for Adapter<T> {
         }
     }
 
-    fn figures(&self, given: &kind_traits::FigureInput) -> Vec<Block> {
+    fn figures(&self, input: &kind_traits::FigureInput) -> Vec<Block> {
         self.0.figures(&Given {
-            point: given.point,
-            trials: &released::<Vec<TrialTables>>(given.trials.to_vec()),
-            matrix: given.matrix,
-            over: given.over,
+            point: input.point,
+            trials: &released::<Vec<TrialTables>>(input.trials.to_vec()),
+            matrix: input.matrix,
+            over: input.over,
         })
     }
 

@@ -48,10 +48,10 @@ impl Plan {
 
     pub fn load_with(
         path: &Path,
-        settings: &[PlanOverride],
+        overrides: &[PlanOverride],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
-        let mut plan = trials::Plan::load_drawing(DrawDefault::Once, path, settings, read)?;
+        let mut plan = trials::Plan::load_drawing(DrawDefault::Once, path, overrides, read)?;
         for conversion in inventory::iter::<ScenarioConversion> {
             plan.points.iter_mut().for_each(conversion.0);
         }
@@ -72,7 +72,7 @@ impl Plan {
     /// Converts to the engine's plan. The fields that this type lacks are read again from its text,
     /// or take their defaults if the caller has made that invalid.
     pub(super) fn complete(&self) -> trials::Plan {
-        let settings: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
+        let overrides: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
         let read = |file: &Path| {
             if file.as_os_str().is_empty() {
                 return Ok(self.text.clone().into_bytes());
@@ -80,7 +80,7 @@ impl Plan {
             let kept = self.files.get(file).cloned();
             kept.map_or_else(|| longhaul_formats::read_bytes(&self.folder.join(file)), Ok)
         };
-        let base = trials::Plan::load_drawing(DrawDefault::Once, Path::new(""), &settings, read)
+        let base = trials::Plan::load_drawing(DrawDefault::Once, Path::new(""), &overrides, read)
             .unwrap_or_default();
         trials::Plan {
             claims: claims_over(&self.claims, &base.claims),

@@ -41,14 +41,14 @@ pub(super) fn to_engine(bring_up: BringUp) -> lab::RemoteConnector {
                 .into())
         });
         Ok(TrialNodes {
-            target: ConnectedTestbed::new(
+            testbed: ConnectedTestbed::new(
                 identity,
                 Box::new(hosts),
                 connector,
                 Box::new(FixedNodesAdapter),
             ),
             launcher: ProgramLauncher::Remote {
-                starts: reach,
+                launchers: reach,
                 mark,
             },
         })

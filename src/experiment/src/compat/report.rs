@@ -99,7 +99,7 @@ impl Results<'_> {
             description: &self.description.to_engine(),
             records: self.records.to_engine(),
             simulated: self.simulated.to_engine(),
-            conditions: self.conditions.clone(),
+            metadata: self.conditions.clone(),
         })
     }
 
@@ -149,8 +149,8 @@ impl Report {
         self.engine.summary(columns)
     }
 
-    pub fn write(&self, output: &Path, paper: PageFormat) -> Result<usize, ReportError> {
-        self.engine.write(output, paper).map_err(released)
+    pub fn write(&self, output: &Path, format: PageFormat) -> Result<usize, ReportError> {
+        self.engine.write(output, format).map_err(released)
     }
 }
 

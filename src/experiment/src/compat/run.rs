@@ -234,13 +234,13 @@ impl LabExecutor {
         plan: &Plan,
         directory: &RunDirectory,
         stop: &Arc<AtomicBool>,
-        steps: ProgressCallback,
+        progress: ProgressCallback,
     ) -> Self {
         Self(execute::LabExecutor::new(
             &plan.complete(),
             &directory.0,
             stop,
-            steps,
+            progress,
         ))
     }
 

@@ -49,7 +49,7 @@ pub struct LabExecutor {
     folder: PathBuf,
     stop: Arc<AtomicBool>,
     /// Progress callback.
-    steps: ProgressCallback,
+    progress: ProgressCallback,
     /// Function that starts remote hosts, if they are used instead of a local lab.
     remote: Option<RemoteConnector>,
     kubectl: Option<Kubectl>,
@@ -60,7 +60,7 @@ pub struct LabExecutor {
     backends: Vec<BackendChoice>,
     /// The run from which the plan was loaded.
     original: Option<PathBuf>,
-    admission: Mutex<Option<NetworkConsistencyCheck>>,
+    consistency_check: Mutex<Option<NetworkConsistencyCheck>>,
 }
 
 impl LabExecutor {
@@ -69,7 +69,7 @@ impl LabExecutor {
         plan: &Plan,
         directory: &RunDirectory,
         stop: &Arc<AtomicBool>,
-        steps: ProgressCallback,
+        progress: ProgressCallback,
     ) -> Self {
         Self {
             redrawing: plan.has_redrawn_links().then(|| plan.clone()),
@@ -78,14 +78,14 @@ impl LabExecutor {
             directory: directory.clone(),
             folder: plan.folder.clone(),
             stop: Arc::clone(stop),
-            steps,
+            progress,
             remote: None,
             kubectl: None,
             records: false,
             stage: Mutex::new(None),
             backends: plan.options.iter().map(|point| point.backend).collect(),
             original: PlanFileCopies::origin(plan).map(Path::to_path_buf),
-            admission: Mutex::new(None),
+            consistency_check: Mutex::new(None),
         }
     }
 
@@ -109,10 +109,10 @@ impl LabExecutor {
             .context("this kind of experiment cannot run in a lab")?;
         let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
         let mut admission = self
-            .admission
+            .consistency_check
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let admission = match &mut *admission {
+        let consistency_check = match &mut *admission {
             Some(admission) => admission,
             empty => empty.insert(NetworkConsistencyCheck::new(
                 &self.directory,
@@ -120,10 +120,10 @@ impl LabExecutor {
             )?),
         };
         let planned = self.backends.get(trial.id.point).copied();
-        let backend = admission.backend(trial.id, planned.unwrap_or_default());
+        let backend = consistency_check.backend(trial.id, planned.unwrap_or_default());
         let setup = self.prepare(&mut stage, trial, backend)?;
         let backends = Some(setup.initial_backends.clone());
-        (self.steps)(&format!(
+        (self.progress)(&format!(
             "{} on {}",
             trial.strategy.name, trial.topology.name
         ));
@@ -147,7 +147,7 @@ impl LabExecutor {
             backends,
             tcp: lab.tcp(),
         };
-        admission.admit(trial.id, &network)?;
+        consistency_check.admit(trial.id, &network)?;
         let played = live.play(trial, lab);
         recorder.map(TrialRecorder::finish).transpose()?;
         let mut outcome = match played {
@@ -195,14 +195,14 @@ impl LabExecutor {
         backend: BackendChoice,
     ) -> anyhow::Result<&'a mut PreparedTestbed> {
         let key = (trial.id.point, trial.id.topology);
-        let situation = DesiredNetwork::new(trial.topology, self.scale)?;
+        let network = DesiredNetwork::new(trial.topology, self.scale)?;
         // The lab of any other topology is dropped here. So is one whose routes select the
         // congestion control, because a trial that takes an interface down removes them.
         let mut kept = stage
             .take()
             .filter(|stage| stage.key == key && stage.tcp.as_ref().is_none_or(|tcp| !tcp.by_route));
         if let Some(setup) = &mut kept {
-            setup.restore(&situation)?;
+            setup.restore(&network)?;
             // An event of the previous trial may have moved a node from netem to the line.
             if setup.current_backends()? != setup.initial_backends {
                 kept = None;
@@ -213,11 +213,11 @@ impl LabExecutor {
         } else {
             PreparedTestbed::build(
                 (key, backend),
-                &situation,
+                &network,
                 self.remote.as_ref(),
                 self.scale,
                 &|name, text| Ok(self.directory.write(name, text)?),
-                &self.steps,
+                &self.progress,
                 &|| self.stop.load(Ordering::Relaxed),
             )?
         };

@@ -14,24 +14,24 @@ pub fn with_program<T>(
     work: impl FnOnce(&mut dyn PolicyConnection) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut program = PolicyProcess::start(command, folder, REPLY_TIMEOUT)
-        .map_err(|failure| described(&failure, &[]))?;
+        .map_err(|error| described(&error, &[]))?;
     let done = work(&mut program).and_then(|done| {
         program.end()?;
         Ok(done)
     });
     done.map_err(|error| match error.downcast::<ReplyError>() {
         Ok(error) => {
-            let failure = program.failure(error);
-            described(&failure, program.conversation()).into()
+            let error = program.failure(error);
+            described(&error, program.conversation()).into()
         }
         Err(error) => error,
     })
 }
 
-fn described(failure: &ProgramError, conversation: &[u8]) -> ProgramFailure {
+fn described(error: &ProgramError, conversation: &[u8]) -> ProgramFailure {
     ProgramFailure {
-        why: failure.to_string(),
+        why: error.to_string(),
         conversation: conversation.to_vec(),
-        errors: failure.errors.clone(),
+        errors: error.errors.clone(),
     }
 }

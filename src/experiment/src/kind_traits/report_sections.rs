@@ -35,7 +35,7 @@ pub struct FigureInput<'a> {
 /// Selects the confidence intervals of figures, so that they agree with the verdicts.
 pub(crate) trait IntervalSelector: Debug + Sync {
     /// Gives a strategy's values in the plan as written the interval that verdicts use.
-    fn with_interval(&self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues;
+    fn with_interval(&self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues;
 }
 
 impl<'a> FigureInput<'a> {
@@ -77,15 +77,15 @@ impl<'a> FigureInput<'a> {
 
     /// Returns a metric's values in all trials of a strategy.
     pub fn cells(self, strategy: usize, metric: &str) -> TrialValues {
-        let cells = cells(self.trials_for(strategy).map(|trial| &trial.record), metric);
-        self.with_method(cells, strategy, metric)
+        let values = cells(self.trials_for(strategy).map(|trial| &trial.record), metric);
+        self.with_method(values, strategy, metric)
     }
 
     /// Gives the values of a metric the interval that verdicts use.
-    pub fn with_method(self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues {
+    pub fn with_method(self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues {
         match self.results {
-            Some(results) => results.with_interval(cells, strategy, metric),
-            None => cells,
+            Some(results) => results.with_interval(values, strategy, metric),
+            None => values,
         }
     }
 
@@ -112,7 +112,7 @@ pub trait KindReportSections: Debug + Send + Sync {
     fn headlines(&self) -> Vec<&str>;
 
     /// Returns this kind's figures for the plan as written, ignoring any sweep.
-    fn figures(&self, given: &FigureInput) -> Vec<Block>;
+    fn figures(&self, input: &FigureInput) -> Vec<Block>;
 
     /// Returns a phrase for what the strategies of one topology and repetition have in common, such
     /// as "solve the same problem".
@@ -147,7 +147,7 @@ pub trait KindReportSections: Debug + Send + Sync {
 pub struct ReportParameters {
     kind: &'static str,
     written: Value,
-    shown: Arc<dyn KindReportSections>,
+    sections: Arc<dyn KindReportSections>,
 }
 
 impl ReportParameters {
@@ -161,7 +161,7 @@ impl ReportParameters {
         Self {
             kind,
             written,
-            shown: Arc::new(facts),
+            sections: Arc::new(facts),
         }
     }
 
@@ -177,7 +177,7 @@ impl ReportParameters {
     }
 
     pub fn report(&self) -> &dyn KindReportSections {
-        &*self.shown
+        &*self.sections
     }
 }
 

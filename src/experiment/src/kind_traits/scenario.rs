@@ -57,7 +57,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
         &self,
         _trial: &Trial,
         _clock: TrialClock,
-        _partner: &mut dyn PolicyConnection,
+        _connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
         None
     }

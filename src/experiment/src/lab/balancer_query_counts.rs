@@ -41,19 +41,19 @@ pub fn asked(lab: &LabTrial) -> anyhow::Result<BalancerQueryCounts> {
     for (node, name) in lab.nodes().iter().map(|node| &node.name).enumerate() {
         let services: Vec<ServiceStatus> =
             longhaul_core::json::from_value(lab.files.instances(node)?)?;
-        for questions in services.into_iter().filter_map(|service| service.questions) {
-            if let Some(failure) = questions.failure {
+        for queries in services.into_iter().filter_map(|service| service.questions) {
+            if let Some(failure) = queries.failure {
                 let is_missing = failure.contains("cannot be started") && !lab.files.are_local();
                 let hint = if is_missing { REMOTE_HINT } else { "" };
                 let failure = ProgramFailure {
                     why: format!("on {name}: {failure}{hint}"),
-                    conversation: questions.conversation.unwrap_or_default().into_bytes(),
+                    conversation: queries.conversation.unwrap_or_default().into_bytes(),
                     errors: String::new(),
                 };
                 return Err(failure.into());
             }
-            all.asked += questions.asked;
-            all.late += questions.late;
+            all.asked += queries.asked;
+            all.late += queries.late;
         }
     }
     Ok(all)

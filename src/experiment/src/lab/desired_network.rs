@@ -127,7 +127,7 @@ impl DesiredNetwork {
             // All paths of a node must name the same uplink.
             return PathImpairments::all(cut.with_uplink(path.all.uplink));
         }
-        for (_, impairment) in &mut path.services {
+        for (_, impairment) in &mut path.ports {
             *impairment = self.scale.path_on_testbed(impairment.clone());
         }
         // Scaling rounds the delay of each link by itself.

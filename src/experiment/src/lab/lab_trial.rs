@@ -57,7 +57,7 @@ pub struct LabTrial<'a> {
     /// True if the output of all programs is merged into one log.
     pub(crate) is_recorded: bool,
     stop: &'a AtomicBool,
-    situation: DesiredNetwork,
+    network: DesiredNetwork,
     noise: NoiseMeter,
     /// The emulation counters from before the load started.
     before: Vec<EmulationCounters>,
@@ -77,7 +77,7 @@ impl<'a> LabTrial<'a> {
     ) -> anyhow::Result<Self> {
         Ok(Self {
             noise: NoiseMeter::start(),
-            situation: DesiredNetwork::new(topology, scale)?,
+            network: DesiredNetwork::new(topology, scale)?,
             files: TrialFiles::new(folder.clone(), setup.launcher.file_servers())?,
             setup,
             kubectl: None,
@@ -95,7 +95,7 @@ impl<'a> LabTrial<'a> {
     }
 
     pub fn nodes(&self) -> &[Node] {
-        self.setup.target.nodes()
+        self.setup.testbed.nodes()
     }
 
     /// Returns the TCP settings in force on the nodes.
@@ -142,7 +142,7 @@ impl<'a> LabTrial<'a> {
 
     /// Fails if a node has been lost.
     pub fn check_nodes(&mut self) -> anyhow::Result<()> {
-        Ok(self.setup.target.testbed().check_connection()?)
+        Ok(self.setup.testbed.testbed().check_connection()?)
     }
 
     /// Starts longhaul with `args` on a node.
@@ -152,12 +152,12 @@ impl<'a> LabTrial<'a> {
         args: &[String],
         node: NodeIndex,
     ) -> anyhow::Result<TrialProcess> {
-        let call = self
+        let command = self
             .setup
             .launcher
             .command(node, args)
             .with_context(|| format!("cannot build the command for {name}"))?;
-        TrialProcess::start(name, call, &self.folder)
+        TrialProcess::start(name, command, &self.folder)
     }
 
     /// Returns the commands that start a program supervisor on each node, or `None` in a local lab.
@@ -177,20 +177,20 @@ impl<'a> LabTrial<'a> {
     }
 
     pub fn set_delays(&mut self, matrix: &DelayMatrix) -> anyhow::Result<()> {
-        self.situation.set_delays(matrix)?;
-        self.setup.set(&self.situation)
+        self.network.set_delays(matrix)?;
+        self.setup.set(&self.network)
     }
 
     pub fn set_link(&mut self, link: &LinkChangeEvent) -> anyhow::Result<()> {
         let (_, topology) = self.setup.key;
-        self.situation.set_paths(link.paths(topology))?;
-        self.situation.set_links(link.links(topology));
-        self.setup.set(&self.situation)
+        self.network.set_paths(link.paths(topology))?;
+        self.network.set_links(link.links(topology));
+        self.setup.set(&self.network)
     }
 
     pub fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
-        self.situation.cut(node, apart);
-        self.setup.set(&self.situation)
+        self.network.cut(node, apart);
+        self.setup.set(&self.network)
     }
 
     /// Cuts exactly these paths, whatever their other impairments are.
@@ -198,8 +198,8 @@ impl<'a> LabTrial<'a> {
         &mut self,
         paths: BTreeSet<(NodeIndex, NodeIndex)>,
     ) -> anyhow::Result<()> {
-        self.situation.partitioned = paths;
-        self.setup.set(&self.situation)
+        self.network.partitioned = paths;
+        self.setup.set(&self.network)
     }
 
     /// Measures the row-major delay matrix in plan time. If events have changed links, paths that
@@ -207,8 +207,8 @@ impl<'a> LabTrial<'a> {
     pub fn measure(&mut self, probes: u32, unreachable: Delay) -> anyhow::Result<Vec<Delay>> {
         let unreachable = self.scale.on_testbed(unreachable.into()).as_nanos();
         let unreachable = Delay::from_nanos(unreachable).min(MAX_DELAY);
-        let unreachable = self.situation.has_changed_links().then_some(unreachable);
-        let intended = &self.situation.matrix;
+        let unreachable = self.network.has_changed_links().then_some(unreachable);
+        let intended = &self.network.matrix;
         let measured = self.setup.measured(intended, probes, unreachable)?;
         Ok(self.scale.matrix_in_plan(&measured)?.delays().to_vec())
     }
@@ -265,9 +265,9 @@ impl<'a> LabTrial<'a> {
         self.before = self.setup.emulations()?;
         if let Some(links) = self
             .setup
-            .target
+            .testbed
             .shared_links()
-            .filter(|_| self.situation.shares_links())
+            .filter(|_| self.network.shares_links())
         {
             links.record(self.scale.on_testbed(link_traffic_table::STEP))?;
             self.links = Some((links, Instant::now()));

@@ -43,7 +43,7 @@ pub fn on_running_lab(
     run: impl FnOnce(LabTrial) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let nodes = TrialNodes {
-        target: lab.into(),
+        testbed: lab.into(),
         launcher: ProgramLauncher::Local(namespaces),
     };
     let mut setup = PreparedTestbed::new((0, 0), nodes);

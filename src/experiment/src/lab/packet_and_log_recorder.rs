@@ -74,7 +74,7 @@ impl TrialRecorder {
             bail!("only trials in a lab can be recorded");
         };
         // Use a separate thread, since it switches network namespaces.
-        let taps = thread::scope(|scope| {
+        let sockets = thread::scope(|scope| {
             scope
                 .spawn(|| {
                     nodes
@@ -89,7 +89,7 @@ impl TrialRecorder {
         let logs = LogMerger::follow(folder).context("cannot follow the logs")?;
         let (stopped, stop) = io::pipe()?;
         let capture = folder.join(FILES[0]);
-        let thread = thread::spawn(move || record(&taps, logs, &stopped, &capture));
+        let thread = thread::spawn(move || record(&sockets, logs, &stopped, &capture));
         Ok(Self { stop, thread })
     }
 
@@ -123,7 +123,7 @@ fn open_tap(network: &OwnedFd) -> anyhow::Result<CaptureSocket> {
 }
 
 fn record(
-    taps: &[CaptureSocket],
+    sockets: &[CaptureSocket],
     mut logs: LogMerger,
     stopped: &PipeReader,
     capture: &Path,
@@ -132,7 +132,7 @@ fn record(
     let mut captured = 0;
     let mut is_stopped = false;
     while !is_stopped {
-        let files = taps
+        let files = sockets
             .iter()
             .enumerate()
             .map(|(index, tap)| (LogSource::Node(index), tap.0.as_fd()))
@@ -150,7 +150,7 @@ fn record(
                 LogSource::Stop => is_stopped = true,
                 LogSource::Logs => logs.copy_new_lines()?,
                 LogSource::Node(index) => {
-                    while let Ok(packet) = receive(&taps[index]) {
+                    while let Ok(packet) = receive(&sockets[index]) {
                         captured += packet.as_ref().map_or(0, |packet| packet.bytes.len());
                         packets.extend(packet);
                     }

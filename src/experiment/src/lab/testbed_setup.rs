@@ -62,7 +62,7 @@ pub(super) type LabKey = (usize, usize);
 /// `trial_caveats` until the next restore.
 pub(crate) struct PreparedTestbed {
     pub(crate) key: LabKey,
-    pub(super) target: ConnectedTestbed,
+    pub(super) testbed: ConnectedTestbed,
     pub(crate) launcher: ProgramLauncher,
     /// The TCP settings in force, if the nodes are a lab.
     pub(crate) tcp: Option<EffectiveTcpSettings>,
@@ -83,13 +83,13 @@ pub(crate) struct PreparedTestbed {
 
 impl PreparedTestbed {
     /// Wraps nodes and leaves their delays as they are.
-    pub(super) fn new(key: LabKey, TrialNodes { target, launcher }: TrialNodes) -> Self {
+    pub(super) fn new(key: LabKey, TrialNodes { testbed, launcher }: TrialNodes) -> Self {
         Self {
             key,
-            tcp: target.tcp(),
+            tcp: testbed.tcp(),
             initial_backends: NodeBackends::default(),
-            backends: vec![BackendChoice::Auto; target.nodes().len()],
-            target,
+            backends: vec![BackendChoice::Auto; testbed.nodes().len()],
+            testbed,
             launcher,
             caveat: None,
             is_unshared: false,
@@ -100,18 +100,18 @@ impl PreparedTestbed {
     }
 
     /// Connects to the remote nodes or, if there are none, starts a lab, and applies the network
-    /// state `situation`. `write_file` receives the name and text of each measured matrix, whose
+    /// state `network`. `write_file` receives the name and text of each measured matrix, whose
     /// delays are in plan time.
     pub(crate) fn build(
         (key, backend): (LabKey, BackendChoice),
-        situation: &DesiredNetwork,
+        network: &DesiredNetwork,
         remote: Option<&RemoteConnector>,
         scale: TimeScale,
         write_file: &dyn Fn(&str, &str) -> anyhow::Result<()>,
         progress: &dyn Fn(&str),
         is_interrupted: &dyn Fn() -> bool,
     ) -> anyhow::Result<Self> {
-        let intended = situation.intended();
+        let intended = network.intended();
         let matrix = intended.matrix();
         progress(&format!("starting {} nodes", matrix.len()));
         let nodes = match remote {
@@ -143,14 +143,14 @@ impl PreparedTestbed {
 
     /// Gives each path the rates of its links for itself, unless the testbed can share them.
     fn adapted(&self, intended: IntendedNetwork) -> IntendedNetwork {
-        match self.target.shared_links() {
+        match self.testbed.shared_links() {
             Some(_) => intended,
             None => intended.unshared(),
         }
     }
 
     pub(crate) fn current_backends(&mut self) -> anyhow::Result<NodeBackends> {
-        let testbed = self.target.testbed();
+        let testbed = self.testbed.testbed();
         let statuses = testbed
             .status()
             .context("cannot query the nodes' backends")?;
@@ -165,22 +165,22 @@ impl PreparedTestbed {
 
     /// Makes this run the holder of the nodes, and removes detached delays.
     fn claim(&mut self) -> anyhow::Result<()> {
-        let target = &mut self.target;
-        target.testbed().check_connection()?;
-        if let Some(node) = target.nodes().iter().find(|node| node.ipv4.is_none()) {
+        let testbed = &mut self.testbed;
+        testbed.testbed().check_connection()?;
+        if let Some(node) = testbed.nodes().iter().find(|node| node.ipv4.is_none()) {
             let name = &node.name;
             anyhow::bail!("node `{name}` has no IPv4 address, which trials need");
         }
-        target.claim(&this_command("run"))?;
-        if target.has_delays()? {
-            target.clear()?;
+        testbed.claim(&this_command("run"))?;
+        if testbed.has_delays()? {
+            testbed.clear()?;
             // Standard error may be closed.
             let _ = writeln!(
                 terminal::errors(),
-                "note: the plan replaces the existing delays of {target}"
+                "note: the plan replaces the existing delays of {testbed}"
             );
         }
-        self.awake = target.keep_awake()?;
+        self.awake = testbed.keep_awake()?;
         Ok(())
     }
 
@@ -206,24 +206,24 @@ impl PreparedTestbed {
             },
             progress,
         };
-        let verified = verify(&mut self.target, intended, &settings, || anyhow::Ok(()))
+        let verified = verify(&mut self.testbed, intended, &settings, || anyhow::Ok(()))
             .context("cannot apply the delays")?
             .filter(|_| !is_interrupted())
             .ok_or(InterruptedError)?;
         // A verification continues without lost nodes, which trials cannot.
-        self.target.testbed().check_connection()?;
+        self.testbed.testbed().check_connection()?;
         self.caveat = caveat(&verified.outcome);
         Ok(verified)
     }
 
-    /// Applies `situation` to the network. Fails if a node has lost the previous delays.
-    pub(super) fn set(&mut self, situation: &DesiredNetwork) -> anyhow::Result<()> {
+    /// Applies `network` to the network. Fails if a node has lost the previous delays.
+    pub(super) fn set(&mut self, network: &DesiredNetwork) -> anyhow::Result<()> {
         self.changed = true;
         let rows = self
-            .adapted(situation.intended())
-            .to_rows(self.target.nodes());
+            .adapted(network.intended())
+            .to_rows(self.testbed.nodes());
         let previous = self
-            .target
+            .testbed
             .replace(rows, &self.backends)
             .context("cannot apply the delays")?;
         self.note(&previous);
@@ -231,11 +231,11 @@ impl PreparedTestbed {
     }
 
     /// Restores the topology's network if it has been changed.
-    pub(crate) fn restore(&mut self, situation: &DesiredNetwork) -> anyhow::Result<()> {
+    pub(crate) fn restore(&mut self, network: &DesiredNetwork) -> anyhow::Result<()> {
         // A failed trial has ended without an audit.
         self.audit()?;
         if self.changed {
-            self.set(situation)?;
+            self.set(network)?;
             self.changed = false;
         }
         self.trial_caveats.clear();
@@ -243,7 +243,7 @@ impl PreparedTestbed {
     }
 
     fn audit(&mut self) -> anyhow::Result<Vec<NodeStatus>> {
-        let statuses = self.target.audit().context("cannot check the delays")?;
+        let statuses = self.testbed.audit().context("cannot check the delays")?;
         self.note(&statuses);
         Ok(statuses)
     }
@@ -295,13 +295,13 @@ impl PreparedTestbed {
         probes: u32,
         unreachable: Option<Delay>,
     ) -> anyhow::Result<DelayMatrix> {
-        let measured = self
-            .target
+        let measurement = self
+            .testbed
             .testbed()
             .measure(probe_options(intended, probes), &|_| {})
             .context("cannot measure the delays")?;
-        let samples = &measured.collected.samples;
-        let mut comparison = compare_by(&measured.clocks, intended, samples, TOLERANCE);
+        let samples = &measurement.collected.samples;
+        let mut comparison = compare_by(&measurement.clocks, intended, samples, TOLERANCE);
         if let Some(delay) = unreachable {
             for path in &mut comparison.paths {
                 path.one_way.get_or_insert(DelaySummary {
@@ -340,7 +340,7 @@ fn caveat(outcome: &MeasurementOutcome) -> Option<String> {
         _ if is_unmeasured => "could not be measured",
         _ => return None,
     };
-    let summary = summary_line(comparison, &outcome.beyond);
+    let summary = summary_line(comparison, &outcome.check);
     Some(format!(
         "Before the trials the delays {problem}: {summary}."
     ))

@@ -59,11 +59,15 @@ const FINISH: &str = "finish";
 
 impl TrialProcess {
     /// Starts a program in `folder`, and redirects its standard error to a file there.
-    pub(super) fn start(name: &str, call: LaunchCommand, folder: &Path) -> anyhow::Result<Self> {
+    pub(super) fn start(
+        name: &str,
+        launch_command: LaunchCommand,
+        folder: &Path,
+    ) -> anyhow::Result<Self> {
         let errors = folder.join(format!("{name}.err"));
         let file =
             File::create(&errors).with_context(|| format!("cannot write {}", errors.display()))?;
-        let (mut command, is_remote, mark) = match call {
+        let (mut command, is_remote, mark) = match launch_command {
             LaunchCommand::Local(command) => (command, false, None),
             LaunchCommand::Remote(command, mark) => (command, true, mark),
         };

@@ -342,16 +342,16 @@ pub fn parse_records(scale: TimeScale, text: &str) -> anyhow::Result<Vec<Request
     let named = |name: String| unescape_formula(&name).to_owned();
     let mut records = Vec::new();
     for line in csv::Reader::from_reader(text.as_bytes()).deserialize() {
-        let line: LoadCsvRow = line?;
+        let row: LoadCsvRow = line?;
         records.push(RequestRecord {
-            client: line.client,
-            intended: Moment::START + plan_span(scale, line.intended_ms)?,
-            lateness: plan_span(scale, line.lateness_ms)?,
-            latency: plan_span(scale, line.latency_ms)?,
-            outcome: line.outcome,
-            instance: line.instance.map(named),
-            processing: line.processing_ms.and_then(|ms| plan_span(scale, ms).ok()),
-            request: line.request.map(named),
+            client: row.client,
+            intended: Moment::START + plan_span(scale, row.intended_ms)?,
+            lateness: plan_span(scale, row.lateness_ms)?,
+            latency: plan_span(scale, row.latency_ms)?,
+            outcome: row.outcome,
+            instance: row.instance.map(named),
+            processing: row.processing_ms.and_then(|ms| plan_span(scale, ms).ok()),
+            request: row.request.map(named),
         });
     }
     Ok(records)

@@ -29,7 +29,7 @@ const RECENT_LISTS: usize = 8;
 /// Events must be passed in the order in which they take effect, because each is computed from the
 /// state that the previous one has left.
 pub struct PathTracker<'a> {
-    part: &'a ScenarioInput<'a>,
+    input: &'a ScenarioInput<'a>,
     states: Vec<TopologyPathState>,
     /// Number of links chosen at random so far.
     drawn: u64,
@@ -49,7 +49,7 @@ struct TopologyPathState {
 /// An applied event with its source location.
 struct AppliedEvent {
     effect: EventEffect,
-    spot: YamlLocation,
+    location: YamlLocation,
     temporary: Option<TemporaryChange>,
 }
 
@@ -66,8 +66,8 @@ struct TemporaryChange {
 
 impl<'a> PathTracker<'a> {
     /// Creates the state before the first event.
-    pub fn new(part: &'a ScenarioInput) -> Self {
-        let states = part.topologies.iter().map(|topology| {
+    pub fn new(input: &'a ScenarioInput) -> Self {
+        let states = input.topologies.iter().map(|topology| {
             let intended = topology
                 .impaired
                 .clone()
@@ -75,44 +75,44 @@ impl<'a> PathTracker<'a> {
             TopologyPathState::new(intended.with_regions(topology.regions.clone()))
         });
         Self {
-            part,
+            input,
             states: states.collect(),
             drawn: 0,
         }
     }
 
-    /// Applies the next timeline event. `spot` is its location in the plan.
+    /// Applies the next timeline event. `location` is its location in the plan.
     pub fn follow(
         &mut self,
         event: EventPathEffect,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<(), PlanBuildError> {
         match event {
             EventPathEffect::Nothing => Ok(()),
             EventPathEffect::Delays(matrix) => {
                 for state in &mut self.states {
                     state
-                        .set_delays(matrix, spot)
-                        .map_err(|problem| (spot, problem.into()))?;
+                        .set_delays(matrix, location)
+                        .map_err(|problem| (location, problem.into()))?;
                 }
                 Ok(())
             }
-            EventPathEffect::Link(link) => self.change(link, spot),
+            EventPathEffect::Link(link) => self.change(link, location),
         }
     }
 
     fn change(
         &mut self,
         link: &mut LinkChangeEvent,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<(), PlanBuildError> {
-        let part = self.part;
+        let input = self.input;
         let is_drawn = link.rule.is_random() && !matches!(link.lasts, ChangeLifetime::Until(_));
-        for (index, topology) in part.topologies.iter().enumerate() {
+        for (index, topology) in input.topologies.iter().enumerate() {
             let mut rule = PathRule::clone(&link.rule);
             if is_drawn {
-                part.draws(NodeDraw::Links);
-                let streams = RandomStreams::new(part.seed).below("topology", index as u64);
+                input.draws(NodeDraw::Links);
+                let streams = RandomStreams::new(input.seed).below("topology", index as u64);
                 let [first, second] =
                     draw_two_nodes(&topology.matrix, &mut streams.stream("link", self.drawn));
                 rule = rule.between(first, second);
@@ -125,20 +125,22 @@ impl<'a> PathTracker<'a> {
                 link.drawn.extend(ended.map(ToString::to_string));
             }
             let paths = state
-                .change(&rule, link.lasts, spot, &|path: &Path| (part.read)(path))
+                .change(&rule, link.lasts, location, &|path: &Path| {
+                    (input.read)(path)
+                })
                 .map_err(|error| in_topology(&topology.name, error))?;
             if !matches!(link.lasts, ChangeLifetime::Until(_)) {
                 (state.now.check_burst_length(&rule, &paths))
-                    .map_err(|problem| (spot, problem.into()))?;
+                    .map_err(|problem| (location, problem.into()))?;
             }
-            if let Some(simulator) = part.simulator {
+            if let Some(simulator) = input.simulator {
                 can_be_simulated(simulator, &state.now, &paths)
-                    .map_err(|problem| (spot, problem))?;
+                    .map_err(|problem| (location, problem))?;
             }
             link.changed.push(state.changed(&paths));
             link.links.push(state.now.topology().cloned());
         }
-        if part.redraws {
+        if input.redraws {
             link.drawn.clear();
         }
         self.drawn += u64::from(is_drawn);
@@ -161,10 +163,10 @@ impl TopologyPathState {
     fn set_delays(
         &mut self,
         matrix: &DelayMatrix,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<(), ImpairmentFileErrorKind> {
         self.now = self.now.clone().with_delays(matrix)?;
-        self.remember(EventEffect::Delays(Box::new(matrix.clone())), spot);
+        self.remember(EventEffect::Delays(Box::new(matrix.clone())), location);
         Ok(())
     }
 
@@ -173,27 +175,27 @@ impl TopologyPathState {
         &mut self,
         rule: &PathRule,
         lasts: ChangeLifetime,
-        spot: YamlLocation,
+        location: YamlLocation,
         read: RuleFileReader,
     ) -> Result<Vec<(NodeIndex, NodeIndex)>, NetworkLoadError> {
         match lasts {
             ChangeLifetime::Always => {
-                let paths = self.now.apply_rule(rule, spot, &self.first, read)?;
-                self.remember(EventEffect::Rule(Box::new(rule.clone())), spot);
+                let paths = self.now.apply_rule(rule, location, &self.first, read)?;
+                self.remember(EventEffect::Rule(Box::new(rule.clone())), location);
                 Ok(paths)
             }
             ChangeLifetime::From(number) => {
                 if self.since.is_empty() {
                     self.before = self.now.clone();
                 }
-                let paths = self.now.apply_rule(rule, spot, &self.first, read)?;
+                let paths = self.now.apply_rule(rule, location, &self.first, read)?;
                 let temporary = TemporaryChange {
                     number,
                     paths: paths.clone(),
                 };
                 self.since.push(AppliedEvent {
                     effect: EventEffect::Rule(Box::new(rule.clone())),
-                    spot,
+                    location,
                     temporary: Some(temporary),
                 });
                 Ok(paths)
@@ -202,7 +204,11 @@ impl TopologyPathState {
                 let previous = self.now.topology().is_some().then(|| self.now.clone());
                 let mut paths = self.end(number, read)?;
                 if let Some(previous) = previous {
-                    paths.extend(self.now.keep_routes_of(&previous).map_err(in_plan(spot))?);
+                    paths.extend(
+                        self.now
+                            .keep_routes_of(&previous)
+                            .map_err(in_plan(location))?,
+                    );
                     paths.sort_unstable();
                     paths.dedup();
                 }
@@ -214,7 +220,7 @@ impl TopologyPathState {
                     .topology()
                     .is_some_and(|links| links.convergence == time);
                 match rule.link().filter(|_| is_due) {
-                    Some(name) => self.now.converge(name).map_err(in_plan(spot)),
+                    Some(name) => self.now.converge(name).map_err(in_plan(location)),
                     None => Ok(Vec::new()),
                 }
             }
@@ -223,11 +229,11 @@ impl TopologyPathState {
 
     /// Records a permanent event while a temporary change is active, so that ending the change does
     /// not undo the event.
-    fn remember(&mut self, effect: EventEffect, spot: YamlLocation) {
+    fn remember(&mut self, effect: EventEffect, location: YamlLocation) {
         if !self.since.is_empty() {
             self.since.push(AppliedEvent {
                 effect,
-                spot,
+                location,
                 temporary: None,
             });
         }
@@ -307,21 +313,21 @@ impl AppliedEvent {
     ) -> Result<(), NetworkLoadError> {
         match &self.effect {
             EventEffect::Rule(rule) => {
-                paths.apply_rule(rule, self.spot, first, read)?;
+                paths.apply_rule(rule, self.location, first, read)?;
             }
             EventEffect::Delays(matrix) => {
                 let changed = paths.clone().with_delays(matrix);
-                *paths = changed.map_err(in_plan(self.spot))?;
+                *paths = changed.map_err(in_plan(self.location))?;
             }
         }
         Ok(())
     }
 }
 
-fn in_plan(spot: YamlLocation) -> impl Fn(ImpairmentFileErrorKind) -> NetworkLoadError {
+fn in_plan(location: YamlLocation) -> impl Fn(ImpairmentFileErrorKind) -> NetworkLoadError {
     move |problem| NetworkLoadError::File {
         file: String::new(),
-        spot,
+        spot: location,
         problem: Box::new(problem),
     }
 }

@@ -37,15 +37,15 @@ pub(crate) fn claim(
         ))
     });
     let at = points(document, all);
-    let ((topology, (expectation, margin)), ((id, source), at)) =
+    let ((topology, (expected, margin)), ((id, source), at)) =
         both(both(topology, expectation), both(both(names, source), at))?;
     let claim = Claim {
         id,
         source,
         says: document.says.clone(),
         deviation: document.deviation.clone(),
-        request: request(document, &expectation, all)?,
-        expectation,
+        request: request(document, &expected, all)?,
+        expectation: expected,
         margin,
         topology,
         at,
@@ -62,7 +62,7 @@ pub(crate) fn claim(
 
 fn expectation(
     claim: &ClaimDocument,
-    spot: YamlLocation,
+    yaml_location: YamlLocation,
     all: &ReferenceableNames,
 ) -> Result<ExpectedResult, PlanBuildError> {
     let given = ClaimBounds::from_claim(claim)?;
@@ -123,7 +123,7 @@ fn expectation(
             let crossing = claim.crossing.as_ref().map(|at| at.spot);
             let name = claim.over.as_ref().or(claim.metric.as_ref());
             let location = crossing.or(name.map(|at| at.spot));
-            Err((location.unwrap_or(spot), PlanErrorKind::Claim).into())
+            Err((location.unwrap_or(yaml_location), PlanErrorKind::Claim).into())
         }
     }
 }
@@ -174,7 +174,7 @@ fn growth(
 /// Builds a claim about a metric's ratio to its value at another sweep point.
 fn rise(
     claim: &ClaimDocument,
-    (from, spot): (&OrderedMap<serde_json::Value>, YamlLocation),
+    (from, location): (&OrderedMap<serde_json::Value>, YamlLocation),
     given: Option<&ClaimBounds>,
     all: &ReferenceableNames,
 ) -> Result<ExpectedResult, PlanBuildError> {
@@ -182,10 +182,10 @@ fn rise(
     let (Some(name), Some(of), Some(given), Some(_), (None, None, None)) =
         (&claim.metric, &claim.of, given, &claim.at, others)
     else {
-        return Err((spot, PlanErrorKind::Rise).into());
+        return Err((location, PlanErrorKind::Rise).into());
     };
     let names = both(all.metric(name), all.strategy(of));
-    let bounded = both(point(from, spot, all), given.for_ratio());
+    let bounded = both(point(from, location, all), given.for_ratio());
     let ((metric, of), (from, bounds)) = both(names, bounded)?;
     Ok(ExpectedResult::Rise {
         metric,
@@ -212,15 +212,14 @@ fn other_strategy(
 /// Resolves a claim's request kind, and checks that the metric is available per request kind.
 fn request(
     claim: &ClaimDocument,
-    expectation: &ExpectedResult,
+    expected: &ExpectedResult,
     all: &ReferenceableNames,
 ) -> Result<Option<String>, LocatedPlanError> {
     let Some(at) = claim.request.as_ref().filter(|_| all.has_scenario) else {
         return Ok(None);
     };
-    let is_compared = !expectation.is_crossing();
-    let (Some(by_request), Some(metric), true) =
-        (all.by_request, expectation.metric(), is_compared)
+    let is_compared = !expected.is_crossing();
+    let (Some(by_request), Some(metric), true) = (all.by_request, expected.metric(), is_compared)
     else {
         let field = "`request`";
         let to = "claims about a strategy in experiments with several request kinds, such as rescheduling";
@@ -235,8 +234,8 @@ fn request(
                 by_request.metrics.join(", ")
             ),
         };
-        let spot = claim.metric.as_ref().map_or(at.spot, |metric| metric.spot);
-        return Err((spot, problem));
+        let location = claim.metric.as_ref().map_or(at.spot, |metric| metric.spot);
+        return Err((location, problem));
     }
     let kinds: Vec<&str> = by_request.kinds.iter().map(String::as_str).collect();
     known(at, "request kind", &kinds).map(Some)
@@ -264,8 +263,8 @@ fn crossing(
 ) -> Result<ExpectedResult, PlanBuildError> {
     let over = known(&crossing.over, "sweep label", &all.labels());
     let bounds = over.as_ref().ok().map(|over| {
-        let varied = all.varied.iter().find(|varied| varied.label == over);
-        claim_bounds::for_crossing(&crossing.between, varied)
+        let axes = all.axes.iter().find(|varied| varied.label == over);
+        claim_bounds::for_crossing(&crossing.between, axes)
     });
     let strategies = both(all.strategy(&crossing.of), all.strategy(&crossing.with));
     let position = both(over, bounds.transpose());

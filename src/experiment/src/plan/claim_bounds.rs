@@ -170,8 +170,8 @@ impl<'a> ClaimBounds<'a> {
         &self,
         metric: Option<&MetricSpec>,
     ) -> Result<(f64, f64), LocatedPlanError> {
-        self.read(&format_of(metric), 0.0, |spot, text, value| {
-            metric.map_or(Ok(()), |metric| possible(metric, spot, text, value))
+        self.read(&format_of(metric), 0.0, |location, text, value| {
+            metric.map_or(Ok(()), |metric| possible(metric, location, text, value))
         })
     }
 
@@ -183,12 +183,12 @@ impl<'a> ClaimBounds<'a> {
     /// Parses the bounds. `neutral` is the value that means no gain.
     fn read(
         &self,
-        unit: &BoundFormat,
+        format: &BoundFormat,
         neutral: f64,
         check: impl Fn(YamlLocation, &str, f64) -> Result<(), LocatedPlanError>,
     ) -> Result<(f64, f64), LocatedPlanError> {
         if let Some(written) = &self.claim.between {
-            let (low, high) = each(written, unit.read, unit.both)?;
+            let (low, high) = each(written, format.read, format.both)?;
             check(written.spot, &written.value.0, low)?;
             check(written.spot, &written.value.1, high)?;
             return ascending(written, (low, high));
@@ -197,8 +197,8 @@ impl<'a> ClaimBounds<'a> {
             let Some(Located { value: text, spot }) = at else {
                 return Ok(None);
             };
-            let value = (unit.read)(text)
-                .ok_or_else(|| out_of_range(*spot, field, &excerpt(text), unit.single))?;
+            let value = (format.read)(text)
+                .ok_or_else(|| out_of_range(*spot, field, &excerpt(text), format.single))?;
             check(*spot, text, value)?;
             Ok(Some(value))
         };
@@ -234,7 +234,7 @@ pub(crate) fn decimal(value: f64) -> f64 {
 /// Checks that the value does not exceed the metric's maximum. This catches `90` written for `90%`.
 fn possible(
     metric: &MetricSpec,
-    spot: YamlLocation,
+    location: YamlLocation,
     text: &str,
     value: f64,
 ) -> Result<(), LocatedPlanError> {
@@ -242,7 +242,7 @@ fn possible(
     if value <= max {
         return Ok(());
     }
-    let cure = if value <= 100.0 {
+    let fix = if value <= 100.0 {
         format!("{value}% or {}", value / 100.0)
     } else {
         "at most 100%".to_owned()
@@ -250,19 +250,19 @@ fn possible(
     let problem = PlanErrorKind::MoreThanAll {
         metric: metric.name.to_string(),
         value: excerpt(text),
-        cure,
+        cure: fix,
     };
-    Err((spot, problem))
+    Err((location, problem))
 }
 
 /// Parses the bounds on where two strategies' curves cross in a sweep. The unit of the swept values
 /// is optional.
 pub(super) fn for_crossing(
     written: &Located<RawBounds>,
-    varied: Option<&SweepAxis>,
+    axis: Option<&SweepAxis>,
 ) -> Result<(f64, f64), LocatedPlanError> {
     const WANTED: &str = "numbers in the same unit as the swept values";
-    let range = varied.and_then(SweepAxis::range);
+    let range = axis.and_then(SweepAxis::range);
     let (low, high) = each(
         written,
         |text: &str| {
@@ -418,12 +418,12 @@ mod tests {
             (["1/s", "5000/s"], ("400/s", "480"), Some((400.0, 480.0))),
             (["1/s", "5000/s"], ("400ms", "480"), None),
         ] {
-            let varied = SweepAxis {
+            let axes = SweepAxis {
                 label: "it",
                 values: values.map(str::to_owned).to_vec(),
             };
             assert_eq!(
-                for_crossing(&written(text), Some(&varied)).ok(),
+                for_crossing(&written(text), Some(&axes)).ok(),
                 bounds,
                 "{values:?} {text:?}"
             );

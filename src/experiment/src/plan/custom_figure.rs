@@ -119,7 +119,7 @@ impl FigureDocument {
                 TOPOLOGY => names.topologies.as_ref(),
                 REQUEST if requests.is_some() => requests.as_ref(),
                 label => names
-                    .varied
+                    .axes
                     .iter()
                     .find(|varied| varied.label == label)
                     .map(|varied| &varied.values),

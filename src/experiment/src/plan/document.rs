@@ -137,16 +137,25 @@ impl PlanDocument {
     }
 
     pub(crate) fn apply(&mut self, overrides: PlanValueOverrides) {
-        let spot = YamlLocation::File;
+        let location = YamlLocation::File;
         self.draws = overrides.draws;
         if let Some(value) = overrides.redraw {
-            self.redraw = Some(Located { value, spot });
+            self.redraw = Some(Located {
+                value,
+                spot: location,
+            });
         }
         if let Some(value) = overrides.seed {
-            self.seed = Some(Located { value, spot });
+            self.seed = Some(Located {
+                value,
+                spot: location,
+            });
         }
         if let Some(value) = overrides.repetitions {
-            self.repetitions = Some(Located { value, spot });
+            self.repetitions = Some(Located {
+                value,
+                spot: location,
+            });
         }
     }
 }

@@ -157,10 +157,10 @@ pub fn check_all(
 pub type LocatedPlanError = (YamlLocation, PlanErrorKind);
 
 impl From<LocatedPlanError> for PlanError {
-    fn from((spot, problem): LocatedPlanError) -> Self {
+    fn from((location, problem): LocatedPlanError) -> Self {
         Self::Plan {
             file: String::new(),
-            spot,
+            spot: location,
             problem: Box::new(problem),
         }
     }
@@ -168,13 +168,13 @@ impl From<LocatedPlanError> for PlanError {
 
 /// Returns an error for a value that is out of range.
 pub fn out_of_range(
-    spot: YamlLocation,
+    location: YamlLocation,
     what: &'static str,
     value: &dyn ToString,
     wanted: &'static str,
 ) -> LocatedPlanError {
     (
-        spot,
+        location,
         PlanErrorKind::Bounds {
             what,
             value: value.to_string(),

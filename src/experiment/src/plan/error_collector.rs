@@ -28,12 +28,12 @@ impl ErrorCollector {
     /// Adds an error. An error in another file is sorted as if it were located at `near`.
     pub(crate) fn add_near(&mut self, near: YamlLocation, error: impl Into<PlanBuildError>) {
         for error in error.into().each() {
-            let spot = match &error {
+            let location = match &error {
                 PlanError::Plan { spot, .. } => *spot,
                 _ => near,
             };
             if self.seen.insert(error.to_string()) {
-                self.found.push((spot, error));
+                self.found.push((location, error));
             }
         }
     }
@@ -59,7 +59,7 @@ impl ErrorCollector {
     /// for the first.
     pub(crate) fn at_point(
         &mut self,
-        spot: YamlLocation,
+        location: YamlLocation,
         values: &[(String, String)],
         error: PlanBuildError,
     ) {
@@ -83,7 +83,7 @@ impl ErrorCollector {
             });
             if !is_known {
                 let what = what.clone();
-                self.add((spot, PlanErrorKind::Point { what, problem }));
+                self.add((location, PlanErrorKind::Point { what, problem }));
             }
         }
     }
@@ -91,7 +91,7 @@ impl ErrorCollector {
     /// Fails with the collected errors, sorted by location and limited in number.
     pub(crate) fn finish(&mut self) -> Result<(), PlanBuildError> {
         let mut found = std::mem::take(self).found;
-        found.sort_by_key(|(spot, _)| match *spot {
+        found.sort_by_key(|(location, _)| match *location {
             YamlLocation::At { line, column } => (line, column),
             YamlLocation::Line(line) => (line, 0),
             // Errors without a location come last.

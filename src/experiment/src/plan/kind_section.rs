@@ -60,14 +60,14 @@ impl ScenarioInput<'_> {
     pub fn undisturbed(&self) -> Result<(), PlanBuildError> {
         let timeline: Timeline = self.parse()?;
         let impaired = self.topologies.iter().any(Topology::has_impairments);
-        let (spot, field) = match timeline.timeline.first() {
+        let (location, field) = match timeline.timeline.first() {
             Some(entry) => (entry.spot, "timeline"),
             None if !self.recorded.is_empty() => (self.spot("topologies"), "a trace"),
             None if impaired => (self.spot("topologies"), "jitter or loss"),
             None => return Ok(()),
         };
         let to = "balancing";
-        Err((spot, PlanErrorKind::Belongs { field, to }).into())
+        Err((location, PlanErrorKind::Belongs { field, to }).into())
     }
 
     /// Reads a file that the plan names.
@@ -98,7 +98,7 @@ struct ApiVersionField {
 
 /// Deserializes a plan as `T`, stopping at the first error.
 pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedPlanError> {
-    yaml::parse(bytes).map_err(|complaint| (complaint.spot, PlanErrorKind::Form(complaint.words)))
+    yaml::parse(bytes).map_err(|error| (error.spot, PlanErrorKind::Form(error.words)))
 }
 
 /// Deserializes a plan as `T`, reporting all errors.
@@ -112,10 +112,10 @@ pub fn parse_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PlanBuildError>
 }
 
 /// Combines the parser's errors into one, or returns `None` if there are none.
-pub(crate) fn mistakes(complaints: Vec<yaml::YamlError>) -> Option<PlanBuildError> {
-    let errors = complaints.into_iter().map(|complaint| {
-        let problem = PlanErrorKind::Form(complaint.words);
-        PlanBuildError::from((complaint.spot, problem))
+pub(crate) fn mistakes(yaml_errors: Vec<yaml::YamlError>) -> Option<PlanBuildError> {
+    let errors = yaml_errors.into_iter().map(|error| {
+        let problem = PlanErrorKind::Form(error.words);
+        PlanBuildError::from((error.spot, problem))
     });
     joined(errors)
 }
@@ -131,7 +131,7 @@ impl TopLevelFields {
         kinds: &[&str],
     ) -> Result<(Self, Option<PlanBuildError>), PlanBuildError> {
         let checked = yaml::check(bytes);
-        let complaints = mistakes(checked.complaints);
+        let messages = mistakes(checked.complaints);
         let fields = Self(checked.value.unwrap_or_default());
         if fields.0.0.is_empty() {
             // Let the parser report the reason.
@@ -142,7 +142,7 @@ impl TopLevelFields {
             .take(MAX_ERRORS)
             .chain(fields.missing())
             .map(PlanBuildError::from)
-            .chain(complaints);
+            .chain(messages);
         let errors = joined(errors);
         Ok((fields, errors))
     }

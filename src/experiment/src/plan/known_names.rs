@@ -15,7 +15,7 @@ pub(crate) struct ReferenceableNames<'a> {
     /// False if the scenario is invalid, so that its kinds of request are unknown.
     pub(crate) has_scenario: bool,
     pub(crate) by_request: Option<PerRequestMetrics<'a>>,
-    pub(crate) varied: Vec<SweepAxis<'a>>,
+    pub(crate) axes: Vec<SweepAxis<'a>>,
 }
 
 impl ReferenceableNames<'_> {
@@ -49,7 +49,7 @@ impl ReferenceableNames<'_> {
     }
 
     pub(super) fn labels(&self) -> Vec<&str> {
-        self.varied.iter().map(|varied| varied.label).collect()
+        self.axes.iter().map(|axes| axes.label).collect()
     }
 }
 

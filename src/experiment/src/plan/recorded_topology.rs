@@ -15,8 +15,8 @@ pub(super) struct Recording {
     pub(super) changes: Vec<Located<(Span, PathRule)>>,
 }
 
-fn invalid(spot: YamlLocation, message: impl std::fmt::Display) -> PlanError {
-    (spot, PlanErrorKind::Form(format!("{message}"))).into()
+fn invalid(location: YamlLocation, message: impl std::fmt::Display) -> PlanError {
+    (location, PlanErrorKind::Form(format!("{message}"))).into()
 }
 
 /// Reads the `matrix` of a topology, if it is a trace.

@@ -26,10 +26,10 @@ pub(crate) fn varied(
         count.saturating_mul(axis.over.value.0.len() as u64)
     });
     if count > MAX_POINTS {
-        let spot = axes
+        let location = axes
             .last()
             .map_or(YamlLocation::File, |axis| axis.over.spot);
-        return Err((spot, PlanErrorKind::TooManyPoints(count)).into());
+        return Err((location, PlanErrorKind::TooManyPoints(count)).into());
     }
     let errors = (axes.iter().enumerate()).filter_map(|(index, axis)| {
         check_effect(axis, &axes[index + 1..])

@@ -73,19 +73,19 @@ pub(crate) fn topology(
     });
     let impairments = document.impairments.as_ref().or(as_matrix);
     check_source(document, impairments.is_some())?;
-    let (mut intended, spot) = match impairments {
+    let (mut intended, location) = match impairments {
         Some(file) => (
             impairment_file(document, &file.value, read)?,
             Some(file.spot),
         ),
         None => (
             disturbed(document, scaled(document, source(document, read)?)?)?,
-            spot(&document.rate),
+            location(&document.rate),
         ),
     };
-    if let Some((spot, simulator)) = spot.zip(simulator) {
+    if let Some((location, simulator)) = location.zip(simulator) {
         let paths: Vec<_> = intended.matrix().paths().collect();
-        can_be_simulated(simulator, &intended, &paths).map_err(|problem| (spot, problem))?;
+        can_be_simulated(simulator, &intended, &paths).map_err(|problem| (location, problem))?;
     }
     if simulator.is_none() {
         intended = intended.for_lab();
@@ -168,14 +168,14 @@ impl TopologyDocument {
     }
 
     /// Returns the source location of the file name in this topology entry.
-    pub(crate) fn spot(&self) -> Option<YamlLocation> {
+    pub(crate) fn location(&self) -> Option<YamlLocation> {
         let files = [&self.matrix, &self.cities, &self.impairments];
         files.into_iter().flatten().next().map(|at| at.spot)
     }
 }
 
 #[allow(clippy::ref_option)] // for fields of a document
-fn spot<T>(at: &Option<Located<T>>) -> Option<YamlLocation> {
+fn location<T>(at: &Option<Located<T>>) -> Option<YamlLocation> {
     at.as_ref().map(|at| at.spot)
 }
 
@@ -185,23 +185,23 @@ fn check_source(
     document: &TopologyDocument,
     has_impairment_file: bool,
 ) -> Result<(), LocatedPlanError> {
-    let spots = [
-        spot(&document.matrix),
-        spot(&document.cities),
-        spot(&document.random),
-        spot(&document.regions),
-        spot(&document.uniform),
-        spot(&document.impairments),
+    let locations = [
+        location(&document.matrix),
+        location(&document.cities),
+        location(&document.random),
+        location(&document.regions),
+        location(&document.uniform),
+        location(&document.impairments),
     ];
-    let given: Vec<YamlLocation> = spots.into_iter().flatten().collect();
+    let given: Vec<YamlLocation> = locations.into_iter().flatten().collect();
     if given.len() != 1 {
-        let spot = given
+        let location = given
             .get(1)
             .or(given.first())
             .copied()
             .or(document.name.as_ref().map(|at| at.spot));
         return Err((
-            spot.unwrap_or_default(),
+            location.unwrap_or_default(),
             PlanErrorKind::Sources(given.len()),
         ));
     }
@@ -209,30 +209,30 @@ fn check_source(
     let is_drawn = has_cities || document.random.is_some();
     let has_matrix = document.matrix.is_some() && !has_impairment_file;
     let fields = [
-        ("noise", spot(&document.noise), has_cities, "cities"),
+        ("noise", location(&document.noise), has_cities, "cities"),
         (
             "seed",
-            spot(&document.seed),
+            location(&document.seed),
             is_drawn,
             "`cities` and `random` topologies",
         ),
-        ("each", spot(&document.each), has_matrix, "matrix"),
+        ("each", location(&document.each), has_matrix, "matrix"),
         (
             "set",
-            spot(&document.set),
+            location(&document.set),
             has_impairment_file,
             "impairments",
         ),
     ];
     let delays = "matrix, cities, random, regions and uniform topologies; use `set` to change the values of an impairment file";
     let of_delays = [
-        ("scale", spot(&document.scale)),
-        ("add", spot(&document.add)),
-        ("jitter", spot(&document.jitter)),
-        ("distribution", spot(&document.distribution)),
-        ("jitterCorrelation", spot(&document.jitter_correlation)),
-        ("loss", spot(&document.loss)),
-        ("lossCorrelation", spot(&document.loss_correlation)),
+        ("scale", location(&document.scale)),
+        ("add", location(&document.add)),
+        ("jitter", location(&document.jitter)),
+        ("distribution", location(&document.distribution)),
+        ("jitterCorrelation", location(&document.jitter_correlation)),
+        ("loss", location(&document.loss)),
+        ("lossCorrelation", location(&document.loss_correlation)),
     ];
     let has_delays = !has_impairment_file;
     let of_rules = document
@@ -241,10 +241,10 @@ fn check_source(
     let of_delays = of_delays
         .into_iter()
         .chain(of_rules)
-        .map(|(field, spot)| (field, spot, has_delays, delays));
-    for (field, spot, belongs, to) in fields.into_iter().chain(of_delays) {
-        if let Some(spot) = spot.filter(|_| !belongs) {
-            return Err((spot, PlanErrorKind::Belongs { field, to }));
+        .map(|(field, location)| (field, location, has_delays, delays));
+    for (field, location, belongs, to) in fields.into_iter().chain(of_delays) {
+        if let Some(location) = location.filter(|_| !belongs) {
+            return Err((location, PlanErrorKind::Belongs { field, to }));
         }
     }
     Ok(())
@@ -255,7 +255,7 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
         return Ok(recording.start);
     }
     let seed = document.seed.as_ref().map_or(0, |at| at.value);
-    let (generated, spot) = if let Some(Located { value: file, .. }) = &document.matrix {
+    let (generated, location) = if let Some(Located { value: file, .. }) = &document.matrix {
         let name = file.display().to_string();
         let matrix = longhaul_formats::parse(&name, &read(file)?, ReadOptions::default())?;
         return match &document.each {
@@ -292,17 +292,17 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
     } else {
         return Err((YamlLocation::File, PlanErrorKind::Sources(0)).into());
     };
-    Ok(generated.map_err(|error| (*spot, error.into()))?)
+    Ok(generated.map_err(|error| (*location, error.into()))?)
 }
 
 /// Builds a matrix with the same delay between all nodes.
 fn uniform_matrix(
     nodes: usize,
     delay: Delay,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<DelayMatrix, LocatedPlanError> {
     if !(1..=1_000).contains(&nodes) {
-        return Err(out_of_range(spot, "nodes", &nodes, "from 1 to 1000"));
+        return Err(out_of_range(location, "nodes", &nodes, "from 1 to 1000"));
     }
     let names = (1..=nodes).map(NodeName::numbered).collect();
     let mut delays = vec![delay; nodes * nodes];
@@ -310,7 +310,7 @@ fn uniform_matrix(
         .iter_mut()
         .step_by(nodes + 1)
         .for_each(|own| *own = Delay::ZERO);
-    DelayMatrix::new(names, delays).map_err(|error| (spot, error.into()))
+    DelayMatrix::new(names, delays).map_err(|error| (location, error.into()))
 }
 
 /// One-way delay between copies of the same node.
@@ -363,15 +363,15 @@ fn disturbed(
     fn text<T: Clone + Default>(at: Option<&Located<FromStrValue<T>>>) -> T {
         at.map_or_else(T::default, |at| at.value.0.clone())
     }
-    let spots = [
-        spot(&document.jitter),
-        spot(&document.distribution),
-        spot(&document.jitter_correlation),
-        spot(&document.loss),
-        spot(&document.loss_correlation),
+    let locations = [
+        location(&document.jitter),
+        location(&document.distribution),
+        location(&document.jitter_correlation),
+        location(&document.loss),
+        location(&document.loss_correlation),
     ];
-    let rule_spot = document.rule_fields().map(|(_, at)| at.spot).next();
-    let Some(spot) = spots.into_iter().flatten().next().or(rule_spot) else {
+    let rule_location = document.rule_fields().map(|(_, at)| at.spot).next();
+    let Some(location) = locations.into_iter().flatten().next().or(rule_location) else {
         return Ok(IntendedNetwork::plain(matrix));
     };
     let jitter = Jitter {
@@ -379,17 +379,17 @@ fn disturbed(
         distribution: text(document.distribution.as_ref()),
         correlation: text(document.jitter_correlation.as_ref()),
     };
-    let share = CorrelatedProbability {
+    let probability = CorrelatedProbability {
         probability: text(document.loss.as_ref()),
         correlation: text(document.loss_correlation.as_ref()),
     };
-    let loss = if share == CorrelatedProbability::default() {
+    let loss = if probability == CorrelatedProbability::default() {
         LossModel::None
     } else {
-        LossModel::Random(share)
+        LossModel::Random(probability)
     };
     let mut impairment = Impairment::default().with_jitter(jitter).with_loss(loss);
-    if let Some(spot) = rule_spot {
+    if let Some(location) = rule_location {
         let mut fields: Map<String, Value> = document
             .rule_fields()
             .map(|(name, at)| (name.to_owned(), at.value.clone()))
@@ -398,12 +398,12 @@ fn disturbed(
             fields.insert("loss".to_owned(), loss.value.0.to_string().into());
         }
         let rule: PathRule = yaml::parse(Value::Object(fields).to_string().as_bytes())
-            .map_err(|complaint| (spot, PlanErrorKind::Form(complaint.words)))?;
+            .map_err(|error| (location, PlanErrorKind::Form(error.words)))?;
         impairment = rule
             .on(impairment)
-            .map_err(|problem| (spot, problem.into()))?;
+            .map_err(|problem| (location, problem.into()))?;
     }
-    IntendedNetwork::uniform(matrix, &impairment).map_err(|problem| (spot, problem.into()))
+    IntendedNetwork::uniform(matrix, &impairment).map_err(|problem| (location, problem.into()))
 }
 
 /// Checks that the simulator supports the impairments of these paths.
@@ -429,7 +429,7 @@ pub(crate) fn can_be_simulated(
             Some(ImpairmentField::Reorder) => "reordering",
             _ if intended.node_downlink(*to).is_some() => "a downlink limit",
             _ if intent.all.spread.is_some() => "a delay spread",
-            _ if !intent.services.is_empty() => "per-service impairments",
+            _ if !intent.ports.is_empty() => "per-service impairments",
             _ if !intent.except.is_empty() => "exceptions",
             _ => return None,
         };
@@ -446,12 +446,12 @@ fn scaled(
     document: &TopologyDocument,
     matrix: DelayMatrix,
 ) -> Result<DelayMatrix, LocatedPlanError> {
-    let Some(spot) = spot(&document.scale).or(spot(&document.add)) else {
+    let Some(location) = location(&document.scale).or(location(&document.add)) else {
         return Ok(matrix);
     };
     let scale = document.scale.as_ref().map_or(1.0, |at| at.value);
     if !(0.0..=1_000.0).contains(&scale) {
-        return Err(out_of_range(spot, "scale", &scale, "from 0 to 1000"));
+        return Err(out_of_range(location, "scale", &scale, "from 0 to 1000"));
     }
     let add = document.add.as_ref().map_or(Delay::ZERO, |at| at.value.0);
     let nodes = matrix.len();
@@ -463,7 +463,7 @@ fn scaled(
         Delay::from_millis_f64(ms).unwrap_or(Delay::from_nanos(u64::MAX))
     });
     let mut changed = DelayMatrix::new(matrix.names().to_vec(), delays.collect())
-        .map_err(|error| (spot, error.into()))?;
+        .map_err(|error| (location, error.into()))?;
     changed.keep_origin_of(&matrix);
     Ok(changed)
 }

@@ -117,7 +117,7 @@ impl FromStr for PlanOverride {
             .filter(|(path, value)| !path.is_empty() && !value.is_empty())
             .ok_or("expected PATH=VALUE for a field of the plan, such as balancing.duration=60s")?;
         let value: Value = yaml::parse(value.as_bytes())
-            .map_err(|complaint| format!("`{}`: {}", excerpt(value), complaint.words))?;
+            .map_err(|error| format!("`{}`: {}", excerpt(value), error.words))?;
         Ok(Self::new(path, value))
     }
 }
@@ -131,10 +131,10 @@ impl fmt::Display for PlanOverride {
 /// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting
 /// the plan's text. Rewriting could reformat numbers.
 pub(crate) fn as_overrides(
-    settings: &[PlanOverride],
+    plan_overrides: &[PlanOverride],
     mut overrides: PlanValueOverrides,
 ) -> Option<PlanValueOverrides> {
-    for PlanOverride { path, value } in settings {
+    for PlanOverride { path, value } in plan_overrides {
         match path.as_str() {
             "seed" => overrides.seed = Some(value.as_u64()?),
             "repetitions" => overrides.repetitions = Some(u32::try_from(value.as_u64()?).ok()?),
@@ -145,35 +145,36 @@ pub(crate) fn as_overrides(
     Some(overrides)
 }
 
-/// Returns the plan's text with `settings` applied.
+/// Returns the plan's text with `overrides` applied.
 pub(crate) fn applied(
     plan: &DocumentTree,
-    settings: &[PlanOverride],
+    overrides: &[PlanOverride],
 ) -> Result<String, PlanErrorKind> {
     let mut tree = plan.clone();
-    for (number, setting) in settings.iter().enumerate() {
-        if settings[..number]
+    for (number, plan_override) in overrides.iter().enumerate() {
+        if overrides[..number]
             .iter()
-            .any(|earlier| earlier.path == setting.path)
+            .any(|earlier| earlier.path == plan_override.path)
         {
-            return Err(PlanErrorKind::SetTwice(setting.path.clone()));
+            return Err(PlanErrorKind::SetTwice(plan_override.path.clone()));
         }
-        setting.apply(&mut tree)?;
+        plan_override.apply(&mut tree)?;
     }
     Ok(tree.to_string())
 }
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use serde_json::json;
 
     use super::*;
 
     fn set(texts: &[&str]) -> Result<Value, String> {
         let plan = json!({"name": "it", "balancing": {"clients": [{"each": 1}]}});
-        let settings: Result<Vec<PlanOverride>, String> =
+        let overrides: Result<Vec<PlanOverride>, String> =
             texts.iter().map(|text| text.parse()).collect();
-        let text = applied(&plan.into(), &settings?).map_err(|problem| problem.to_string())?;
+        let text = applied(&plan.into(), &overrides?).map_err(|problem| problem.to_string())?;
         Ok(longhaul_core::json::from_str(&text).expect("JSON"))
     }
 

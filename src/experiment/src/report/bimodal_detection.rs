@@ -17,8 +17,8 @@ pub(super) type DistributionMode = (f64, usize);
 ///
 /// Returns `None` if the trials are similar, differ only by topology, or are fewer than four (three
 /// if the metric is a fraction or an index).
-pub(super) fn modes(cells: &TrialValues, is_share: bool) -> Option<[DistributionMode; 2]> {
-    let mut values: Vec<((usize, u32), f64)> = cells.iter().collect();
+pub(super) fn modes(trial_values: &TrialValues, is_share: bool) -> Option<[DistributionMode; 2]> {
+    let mut values: Vec<((usize, u32), f64)> = trial_values.iter().collect();
     let min_trials = if is_share { 3 } else { 4 };
     if values.len() < min_trials || values.iter().any(|(_, value)| *value < 0.0) {
         return None;

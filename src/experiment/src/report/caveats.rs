@@ -12,7 +12,7 @@ pub(super) fn caveats(results: &RunResults) -> Vec<String> {
         points.push(format!("The run is not finished: {text}."));
     }
     points.extend(left_out(results));
-    points.extend(results.conditions.busy.clone());
+    points.extend(results.metadata.busy.clone());
     let written = results.written();
     if let Some(caveat) = written.facts.report().caveat() {
         points.push(caveat.to_owned());
@@ -71,8 +71,8 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
     let done = results.done();
     let planned = results.planned();
     // A run restricted to some strategies is finished once all trials of those strategies are done.
-    let is_whole_part = results.conditions.left == Some(0) && done == results.planned_of_begun();
-    let failed = results.conditions.failed.len() - results.final_failures().len();
+    let is_whole_part = results.metadata.left == Some(0) && done == results.planned_of_begun();
+    let failed = results.metadata.failed.len() - results.final_failures().len();
     if failed > 0 && done < planned {
         return Some(format!(
             "{done} of {planned} trials have passed, and {failed} have not; all numbers are based on those that passed"
@@ -80,9 +80,9 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
     }
     // The plan of a shrunk failure selects only that trial. If the command line has asked for
     // others too, more than the failed one are left.
-    let selected = results.conditions.selected_trial.as_ref();
+    let selected = results.metadata.selected_trial.as_ref();
     let is_single_failure = done == 1
-        && results.conditions.left.is_none_or(|left| left <= 1)
+        && results.metadata.left.is_none_or(|left| left <= 1)
         && results
             .final_failures()
             .iter()
@@ -94,7 +94,7 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
 
 /// Lists the strategies that were skipped in a finished run, if any.
 fn left_out(results: &RunResults) -> Option<String> {
-    if results.conditions.left != Some(0) {
+    if results.metadata.left != Some(0) {
         return None;
     }
     let names: Vec<&str> = results

@@ -32,14 +32,14 @@ pub(super) fn pictures(results: &RunResults) -> Vec<Block> {
 fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> Option<Picture> {
     let topology = claim.topology.as_deref();
     let means = |sides: &[(&str, Option<&str>)], bounds: (f64, f64)| {
-        let bounds = [
+        let thresholds = [
             level(metric, bounds.0, "at least"),
             level(metric, bounds.1, "at most"),
         ]
         .into_iter()
         .flatten()
         .collect();
-        Some(bars(results, claim, metric, sides, bounds).into())
+        Some(bars(results, claim, metric, sides, thresholds).into())
     };
     let open = (f64::NEG_INFINITY, f64::INFINITY);
     let times = |(of, on): (&str, Option<&str>), bounds: (f64, f64)| {
@@ -158,9 +158,9 @@ fn side(
     let key = claim.metric_key(&metric.name);
     let cells = results.cells(index, number, &key);
     let topology = topology.and_then(|name| point.topology(name));
-    let cells = topology.map_or_else(|| cells.clone(), |topology| cells.on(topology));
-    let mut bar = bar(metric, number, &cells);
-    let interval = method(claim, metric, results).mean(&cells);
+    let values = topology.map_or_else(|| cells.clone(), |topology| cells.on(topology));
+    let mut bar = bar(metric, number, &values);
+    let interval = method(claim, metric, results).mean(&values);
     bar.interval = interval.map(|interval| interval.ends);
     bar.text = results
         .omitted(index, number, &key, topology)
@@ -174,7 +174,7 @@ fn bars(
     claim: &Claim,
     metric: &MetricDescription,
     sides: &[(&str, Option<&str>)],
-    bounds: Vec<ThresholdLine>,
+    thresholds: Vec<ThresholdLine>,
 ) -> BarChart {
     let groups: Vec<BarGroup> = sides
         .iter()
@@ -192,7 +192,7 @@ fn bars(
         .flat_map(|group| &group.bars)
         .flat_map(marks)
         .collect();
-    reached.extend(bounds.iter().map(|bound| match bound {
+    reached.extend(thresholds.iter().map(|bound| match bound {
         ThresholdLine::Level(at, _) | ThresholdLine::Upright(at, _) => *at,
     }));
     let request = claim.request.iter().map(|kind| format!("only {kind}"));
@@ -216,6 +216,6 @@ fn bars(
         x: String::new(),
         groups,
         categories: Vec::new(),
-        bounds,
+        bounds: thresholds,
     }
 }

@@ -159,7 +159,7 @@ impl FailureSummary {
             },
         };
         // A sweep point that equals the plan as written has copies of its trials.
-        let is_own = |id: &TrialId| directory.outline().original(*id) == *id;
+        let is_own = |id: &TrialId| directory.metadata().original(*id) == *id;
         for record in &results.records {
             let id = record.trial_id();
             if let Some(strategy) = failures.strategy_of(results, id).filter(|_| is_own(&id)) {
@@ -178,7 +178,7 @@ impl FailureSummary {
                 }
             }
         }
-        for id in results.conditions.failed.iter().copied().filter(is_own) {
+        for id in results.metadata.failed.iter().copied().filter(is_own) {
             if let Some(strategy) = failures.strategy_of(results, id) {
                 strategy.add_failure(id, &directory.failure_folder(id));
             }

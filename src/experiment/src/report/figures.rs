@@ -22,8 +22,8 @@ use longhaul_report::statistics::TrialValues;
 struct TrialGroup<'a> {
     coordinates: BTreeMap<&'a str, &'a str>,
     strategy: usize,
-    cells: TrialValues,
-    absent: Option<MissingValues>,
+    values: TrialValues,
+    missing_values: Option<MissingValues>,
     counts: TrialCounts,
 }
 
@@ -36,8 +36,8 @@ impl<'a> TrialGroup<'a> {
 /// Returns the figures that the plan asks for.
 pub(super) fn requested(results: &RunResults) -> Vec<Block> {
     results
-        .conditions
-        .outline
+        .metadata
+        .metadata
         .figures
         .iter()
         .flat_map(|figure| blocks(results, figure))
@@ -47,8 +47,8 @@ pub(super) fn requested(results: &RunResults) -> Vec<Block> {
 /// Returns the requested figures that have several panels, with their names.
 pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Vec<LineChart>)> {
     results
-        .conditions
-        .outline
+        .metadata
+        .metadata
         .figures
         .iter()
         .map(|figure| (figure.name.clone(), charts(results, figure)))
@@ -85,9 +85,9 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
     let Some(metric) = results.metric(&figure.y) else {
         return Vec::new();
     };
-    let samples = samples(results, figure);
-    let (x, positions) = x_axis(figure, values(&samples, &figure.x));
-    let series = series(figure, &samples);
+    let groups = samples(results, figure);
+    let (x, positions) = x_axis(figure, values(&groups, &figure.x));
+    let series = series(figure, &groups);
     let panel = figure.panels.as_deref().unwrap_or_default();
     let title = figure
         .title
@@ -97,7 +97,7 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
     let mut subtitle: Vec<String> = figure
         .at
         .iter()
-        .filter(|(name, _)| values(&samples, name).len() == 1)
+        .filter(|(name, _)| values(&groups, name).len() == 1)
         .map(|(name, at)| label(name, &at[0]))
         .collect();
     let sample = if figure.names(TOPOLOGY) {
@@ -111,34 +111,34 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
     ]);
 
     let mut charts = Vec::new();
-    for value in values(&samples, panel) {
+    for value in values(&groups, panel) {
         let mut lines: BTreeMap<Vec<usize>, Line> = BTreeMap::new();
         let mut gaps: BTreeMap<Vec<usize>, (f64, String)> = BTreeMap::new();
         let mut omissions = IncompleteChartPoints::default();
-        for sample in samples.iter().filter(|sample| sample.get(panel) == value) {
+        for group in groups.iter().filter(|sample| sample.get(panel) == value) {
             let key: Vec<usize> = series
                 .iter()
                 .map(|(name, values)| {
                     values
                         .iter()
-                        .position(|value| *value == sample.get(name))
+                        .position(|value| *value == group.get(name))
                         .unwrap_or(0)
                 })
                 .collect();
             let line = lines
                 .entry(key.clone())
-                .or_insert_with(|| line(sample, &series, &key));
-            let x = positions[sample.get(&figure.x)];
-            omissions.add(x, &line.name, sample.counts);
+                .or_insert_with(|| line(group, &series, &key));
+            let x = positions[group.get(&figure.x)];
+            omissions.add(x, &line.name, group.counts);
             line.points.push(mean_point(
                 x,
-                &sample.cells,
+                &group.values,
                 limits(&metric.name, metric.unit),
             ));
-            if let Some(absent) = sample.absent
+            if let Some(missing_values) = group.missing_values
                 && gaps.get(&key).is_none_or(|(first, _)| x < *first)
             {
-                gaps.insert(key, (x, format!("{}: {}", line.name, absent.label)));
+                gaps.insert(key, (x, format!("{}: {}", line.name, missing_values.label)));
             }
         }
         let mut lines: Vec<Line> = lines.into_values().collect();
@@ -224,7 +224,7 @@ fn samples<'a>(results: &'a RunResults, figure: &CustomFigure) -> Vec<TrialGroup
         let strategies = point.strategies.iter().enumerate();
         let series = strategies.flat_map(|strategy| keys.iter().map(move |key| (strategy, key)));
         for ((strategy, description), (request, key)) in series {
-            let cells = results.cells(index, strategy, key);
+            let values = results.cells(index, strategy, key);
             for topology in &topologies {
                 let mut coordinates = BTreeMap::from([(STRATEGY, description.name.as_str())]);
                 coordinates.extend(request.map(|request| (REQUEST, request)));
@@ -240,8 +240,8 @@ fn samples<'a>(results: &'a RunResults, figure: &CustomFigure) -> Vec<TrialGroup
                 samples.push(TrialGroup {
                     coordinates,
                     strategy,
-                    cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
-                    absent: results.absent(index, strategy, key, *topology),
+                    values: topology.map_or_else(|| values.clone(), |topology| values.on(topology)),
+                    missing_values: results.absent(index, strategy, key, *topology),
                     counts: results.counts(index, strategy, key, *topology),
                 });
             }
@@ -279,9 +279,9 @@ fn extends_a_line(results: &RunResults, x: &str) -> bool {
 }
 
 /// Returns the values of a dimension, in the order of the plan.
-fn values<'a>(samples: &[TrialGroup<'a>], dimension: &str) -> Vec<&'a str> {
+fn values<'a>(groups: &[TrialGroup<'a>], dimension: &str) -> Vec<&'a str> {
     let mut values = Vec::new();
-    for value in samples.iter().map(|sample| sample.get(dimension)) {
+    for value in groups.iter().map(|sample| sample.get(dimension)) {
         if !values.contains(&value) {
             values.push(value);
         }
@@ -291,19 +291,16 @@ fn values<'a>(samples: &[TrialGroup<'a>], dimension: &str) -> Vec<&'a str> {
 
 /// Returns the dimensions that distinguish lines, with their values. The dimensions that the figure
 /// names come first, followed by all others that vary.
-fn series<'a>(
-    figure: &'a CustomFigure,
-    samples: &[TrialGroup<'a>],
-) -> Vec<(&'a str, Vec<&'a str>)> {
+fn series<'a>(figure: &'a CustomFigure, groups: &[TrialGroup<'a>]) -> Vec<(&'a str, Vec<&'a str>)> {
     let mut names: Vec<&str> = figure.series.iter().map(String::as_str).collect();
-    let all = samples
+    let all = groups
         .first()
         .into_iter()
-        .flat_map(|sample| sample.coordinates.keys().copied());
+        .flat_map(|group| group.coordinates.keys().copied());
     for name in [STRATEGY].into_iter().chain(all) {
         let is_taken =
             names.contains(&name) || name == figure.x || figure.panels.as_deref() == Some(name);
-        if !is_taken && values(samples, name).len() > 1 {
+        if !is_taken && values(groups, name).len() > 1 {
             names.push(name);
         }
     }
@@ -312,16 +309,16 @@ fn series<'a>(
     }
     names
         .into_iter()
-        .map(|name| (name, values(samples, name)))
+        .map(|name| (name, values(groups, name)))
         .collect()
 }
 
-/// Returns a line without points for `sample`. `key` holds the index of the sample's value in each
+/// Returns a line without points for `group`. `key` holds the index of the sample's value in each
 /// dimension of `series`.
-fn line(sample: &TrialGroup, series: &[(&str, Vec<&str>)], key: &[usize]) -> Line {
+fn line(group: &TrialGroup, series: &[(&str, Vec<&str>)], key: &[usize]) -> Line {
     // A strategy has the same colour in all figures.
     let colour = match series.first() {
-        Some((STRATEGY, _)) => sample.strategy,
+        Some((STRATEGY, _)) => group.strategy,
         _ => key.first().copied().unwrap_or(0),
     };
     let dashes = series
@@ -334,7 +331,7 @@ fn line(sample: &TrialGroup, series: &[(&str, Vec<&str>)], key: &[usize]) -> Lin
     Line {
         name: series
             .iter()
-            .map(|(name, _)| label(name, sample.get(name)))
+            .map(|(name, _)| label(name, group.get(name)))
             .collect::<Vec<_>>()
             .join(", "),
         category: if series.len() > 1 {

@@ -106,7 +106,7 @@ pub struct Report {
     /// Pictures of the links' use, with their file names.
     maps: Vec<(String, LinkMap)>,
     /// Pictures of failed trials.
-    attachments: Vec<SectionFigure>,
+    figures: Vec<SectionFigure>,
 }
 
 /// Judges a run's claims without building the whole report.
@@ -146,7 +146,7 @@ fn results<'a>(
     if let Some((record, reason)) = foreign
         .into_iter()
         .find_map(|(record, reason)| Some((record?, reason)))
-        .filter(|_| !directory.outline().digests.is_empty())
+        .filter(|_| !directory.metadata().digests.is_empty())
     {
         return Err(reason
             .at(&directory.path().join("trials").join(&record.id))
@@ -156,24 +156,24 @@ fn results<'a>(
     add_metrics_by_request(directory, description, &mut records)?;
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
-    let mut conditions = RunMetadata::new(record, is_timed, directory.outline().clone(), tcp);
-    conditions.retried = records
+    let mut metadata = RunMetadata::new(record, is_timed, directory.metadata().clone(), tcp);
+    metadata.retried = records
         .iter()
         .map(TrialRecord::trial_id)
         .filter(|id| directory.was_retried(*id))
         .collect();
-    conditions.failed = missing_trials(directory, description);
-    conditions.missing = conditions.failed.len() as f64 / description.planned().max(1) as f64;
-    conditions
+    metadata.failed = missing_trials(directory, description);
+    metadata.missing = metadata.failed.len() as f64 / description.planned().max(1) as f64;
+    metadata
         .failed
-        .retain(|id| directory.has_failed(directory.outline().original(*id)));
-    if conditions.failed.len() == 1 {
-        conditions.selected_trial = directory.selected_trial(description);
+        .retain(|id| directory.has_failed(directory.metadata().original(*id)));
+    if metadata.failed.len() == 1 {
+        metadata.selected_trial = directory.selected_trial(description);
     }
     Ok(RunResults {
         description,
         records,
-        conditions,
+        metadata,
         simulated: directory.simulated()?,
     })
 }
@@ -191,7 +191,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     }
     Ok(Report {
         summary,
-        attachments: failures.pictures(directory, |id| nodes(directory, description, id)),
+        figures: failures.pictures(directory, |id| nodes(directory, description, id)),
         metrics: metrics_csv::table(&results),
         panels: figures::with_panels(&results),
         tables: vec![
@@ -236,8 +236,8 @@ impl Report {
     }
 
     /// Writes `report.html`, `metrics.csv`, the tables and the figures into `output`, which may be
-    /// the run directory. Figures are sized for `paper`. Returns the number of figures.
-    pub fn write(&self, output: &Path, paper: PageFormat) -> Result<usize, ReportError> {
+    /// the run directory. Figures are sized for `format`. Returns the number of figures.
+    pub fn write(&self, output: &Path, format: PageFormat) -> Result<usize, ReportError> {
         let metrics = self.metrics.to_csv();
         write_atomic(&output.join("metrics.csv"), metrics.as_bytes())?;
         let verdicts = WithFormat {
@@ -248,16 +248,16 @@ impl Report {
         let figures = self.page.figures();
         let pictures = figures
             .iter()
-            .map(|figure| (&figure.name, figure.picture.svg(paper)));
+            .map(|figure| (&figure.name, figure.picture.svg(format)));
         let maps = self.maps.iter().map(|(name, map)| (name, link_map(map)));
         let attachments = self
-            .attachments
+            .figures
             .iter()
             .map(|picture| (&picture.name, picture.svg.clone()));
         for (name, svg) in pictures.chain(maps).chain(attachments).chain(
             self.panels
                 .iter()
-                .map(|(name, charts)| (name, panels(charts, paper))),
+                .map(|(name, charts)| (name, panels(charts, format))),
         ) {
             for extension in ENDINGS {
                 let picture =
@@ -279,9 +279,9 @@ impl Report {
             let file = output.join(format!("tables/{name}.tex"));
             write_atomic(&file, latex(table).as_bytes())?;
         }
-        let page = html_with(&self.page, &self.attachments);
+        let page = html_with(&self.page, &self.figures);
         write_atomic(&output.join("report.html"), page.as_bytes())?;
-        Ok(figures.len() + self.panels.len() + self.maps.len() + self.attachments.len())
+        Ok(figures.len() + self.panels.len() + self.maps.len() + self.figures.len())
     }
 }
 
@@ -294,7 +294,7 @@ fn add_metrics_by_request(
 ) -> Result<(), ReportError> {
     let claimed = (description.claims.iter())
         .filter_map(|claim| claim.expectation.metric().zip(claim.request.as_deref()));
-    let drawn = directory.outline().figures.iter().flat_map(|figure| {
+    let drawn = directory.metadata().figures.iter().flat_map(|figure| {
         let requests = figures::requests(description, figure).iter();
         requests.map(|request| (figure.y.as_str(), request.as_str()))
     });

@@ -168,17 +168,17 @@ pub(super) fn figure(
     point: &PointDescription,
     metric: &MetricDescription,
 ) -> Block {
-    let cells: Vec<_> = (0..point.strategies.len())
+    let trial_values: Vec<_> = (0..point.strategies.len())
         .map(|strategy| results.cells(0, strategy, &metric.name))
         .collect();
-    let values: Vec<f64> = cells.iter().flat_map(TrialValues::values).collect();
+    let values: Vec<f64> = trial_values.iter().flat_map(TrialValues::values).collect();
     let caption = format!(
         "{}, by strategy, over all topologies, with the plan's unswept values.",
         capital(&metric.what)
     );
     let name = format!("metric-{}", metric.name);
-    let is_whole = cells.iter().enumerate().all(|(number, cells)| {
-        cells.trials() > 0 && results.omitted(0, number, &metric.name, None).is_none()
+    let is_whole = trial_values.iter().enumerate().all(|(number, values)| {
+        values.trials() > 0 && results.omitted(0, number, &metric.name, None).is_none()
     });
     if let Some(value) = same(&values).filter(|_| is_whole) {
         let what = capital(&metric.what);
@@ -186,14 +186,14 @@ pub(super) fn figure(
     }
     // A logarithmic axis cannot show zero.
     if !metric.is_percent() && is_wide(&values) && !values.contains(&0.0) {
-        let picture = wide(results, point, metric, &cells, &values);
+        let picture = wide(results, point, metric, &trial_values, &values);
         return page_blocks::figure(&name, caption, picture);
     }
-    let groups: Vec<BarGroup> = cells
+    let groups: Vec<BarGroup> = trial_values
         .iter()
         .enumerate()
-        .map(|(number, cells)| {
-            let mut bar = bar(metric, number, cells);
+        .map(|(number, values)| {
+            let mut bar = bar(metric, number, values);
             if let Some(omitted) = results.omitted(0, number, &metric.name, None) {
                 bar.text = omitted;
             }
@@ -204,7 +204,11 @@ pub(super) fn figure(
         })
         .collect();
     let reached = groups.iter().flat_map(|group| &group.bars).flat_map(marks);
-    let trials = cells.iter().map(TrialValues::trials).max().unwrap_or(0);
+    let trials = trial_values
+        .iter()
+        .map(TrialValues::trials)
+        .max()
+        .unwrap_or(0);
     let picture = BarChart {
         title: capital(&metric.what),
         subtitle: vec![
@@ -232,7 +236,7 @@ fn wide(
     results: &RunResults,
     point: &PointDescription,
     metric: &MetricDescription,
-    cells: &[TrialValues],
+    trial_values: &[TrialValues],
     values: &[f64],
 ) -> BoxPlot {
     BoxPlot {
@@ -244,17 +248,17 @@ fn wide(
             "number below each name: mean".to_owned(),
         ],
         y: Axis::log(&metric.heading(), values.iter().copied()),
-        boxes: cells
+        boxes: trial_values
             .iter()
             .enumerate()
-            .map(|(category, cells)| BoxSeries {
+            .map(|(category, values)| BoxSeries {
                 name: point.strategies[category].name.clone(),
                 note: results
                     .omitted(0, category, &metric.name, None)
-                    .or_else(|| Some(metric.value(cells.estimate()?.mean)))
+                    .or_else(|| Some(metric.value(values.estimate()?.mean)))
                     .unwrap_or_default(),
                 category,
-                values: cells.values(),
+                values: values.values(),
             })
             .collect(),
         bounds: Vec::new(),

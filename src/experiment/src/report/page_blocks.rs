@@ -75,12 +75,12 @@ pub fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
         })
 }
 
-/// Returns the plot point at `x` for the mean of the trial values `cells`, with its confidence
+/// Returns the plot point at `x` for the mean of the trial values `values`, with its confidence
 /// interval clamped to `min..=max`. Without trials, the point is a gap in the line.
-pub fn mean_point(x: f64, cells: &TrialValues, (min, max): (f64, f64)) -> LinePoint {
-    match cells.estimate() {
+pub fn mean_point(x: f64, values: &TrialValues, (min, max): (f64, f64)) -> LinePoint {
+    match values.estimate() {
         Some(estimate) => {
-            let (low, high) = cells.interval().unwrap_or((estimate.mean, estimate.mean));
+            let (low, high) = values.interval().unwrap_or((estimate.mean, estimate.mean));
             // Axes are fitted to the interval, so it must contain the mean even if the mean is
             // outside the limits.
             let interval = (
@@ -93,16 +93,16 @@ pub fn mean_point(x: f64, cells: &TrialValues, (min, max): (f64, f64)) -> LinePo
     }
 }
 
-/// Returns a bar for the mean of the trial values `cells`, with its confidence interval and one dot
-/// per trial.
-pub(super) fn bar(metric: &MetricDescription, category: usize, cells: &TrialValues) -> Bar {
-    let mean = cells.estimate().map(|estimate| estimate.mean);
-    let interval = cells.interval().map(|ends| metric.possible(ends));
+/// Returns a bar for the mean of the trial values `values`, with its confidence interval and one
+/// dot per trial.
+pub(super) fn bar(metric: &MetricDescription, category: usize, values: &TrialValues) -> Bar {
+    let mean = values.estimate().map(|estimate| estimate.mean);
+    let interval = values.interval().map(|ends| metric.possible(ends));
     Bar {
         category,
         value: mean,
         interval,
-        dots: cells.values(),
+        dots: values.values(),
         text: mean.map_or_else(String::new, |mean| metric.with_ends(mean, interval)),
     }
 }
@@ -164,15 +164,15 @@ mod tests {
 
     #[test]
     fn means_above_100_percent_keep_their_interval() {
-        let cells = TrialValues::new(
+        let values = TrialValues::new(
             [1.1, 1.2, 1.3]
                 .into_iter()
                 .zip(0..)
                 .map(|(value, trial)| ((0, trial), value)),
         );
-        let missed = mean_point(0.0, &cells, limits("missed", MetricUnit::Share));
+        let missed = mean_point(0.0, &values, limits("missed", MetricUnit::Share));
         assert!(missed.edges.1.1 > 1.4, "{missed:?}");
-        let capped = mean_point(0.0, &cells, (0.0, 1.0));
+        let capped = mean_point(0.0, &values, (0.0, 1.0));
         assert!(capped.edges.1.1 >= capped.at.1, "{capped:?}");
     }
 }

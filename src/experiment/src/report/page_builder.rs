@@ -46,8 +46,8 @@ struct PlottedResults<'a> {
     trials: &'a [TrialTables],
 }
 
-pub(super) fn page(material: &PageInput) -> Page {
-    let results = material.results;
+pub(super) fn page(input: &PageInput) -> Page {
+    let results = input.results;
     let description = results.description;
     // A testbed that only a newer version knows is shown by its name.
     let name = description.testbed.as_str();
@@ -58,18 +58,18 @@ pub(super) fn page(material: &PageInput) -> Page {
     )];
     lead.extend(versions(results).map(|text| format!("Its trials were run by {text}.")));
     lead.extend(progress(results).map(|text| format!("Unfinished: {text}.")));
-    let mut sections = vec![question(material)];
-    if !material.judged.is_empty() {
-        sections.push(claims::section(material.results, material.judged));
+    let mut sections = vec![question(input)];
+    if !input.judged.is_empty() {
+        sections.push(claims::section(input.results, input.judged));
     }
     let requested = figures::requested(results);
     if !requested.is_empty() {
         sections.push(section("Figures", requested));
     }
-    sections.extend(outcome(material));
-    sections.push(section("Delays", delay_heat_maps::blocks(material.delays)));
+    sections.extend(outcome(input));
+    sections.push(section("Delays", delay_heat_maps::blocks(input.delays)));
     sections.push(section("Caveats", vec![Block::List(caveats(results))]));
-    sections.push(repeat(material));
+    sections.push(repeat(input));
     Page {
         title: description.name.clone(),
         lead,
@@ -77,20 +77,14 @@ pub(super) fn page(material: &PageInput) -> Page {
     }
 }
 
-fn outcome(material: &PageInput) -> Vec<Section> {
-    let point = material.results.written();
-    let headlines = headlines(material.results);
-    let fewer = TopStrategyResults::select(
-        material.results,
-        material.trials,
-        headlines.first().copied(),
-    );
+fn outcome(input: &PageInput) -> Vec<Section> {
+    let point = input.results.written();
+    let headlines = headlines(input.results);
+    let fewer = TopStrategyResults::select(input.results, input.trials, headlines.first().copied());
     let few = fewer.as_ref().map(TopStrategyResults::results);
-    let drawn = PlottedResults {
-        results: few.as_ref().unwrap_or(material.results),
-        trials: fewer
-            .as_ref()
-            .map_or(material.trials, |fewer| &fewer.trials),
+    let plotted = PlottedResults {
+        results: few.as_ref().unwrap_or(input.results),
+        trials: fewer.as_ref().map_or(input.trials, |fewer| &fewer.trials),
     };
     let mut blocks: Vec<Block> = fewer
         .as_ref()
@@ -98,27 +92,27 @@ fn outcome(material: &PageInput) -> Vec<Section> {
         .map(Block::Notice)
         .into_iter()
         .collect();
-    blocks.extend(results(material.results, drawn.results, &headlines));
+    blocks.extend(results(input.results, plotted.results, &headlines));
     let mut sections = Vec::new();
-    if !material.results.description.metrics.is_empty() {
+    if !input.results.description.metrics.is_empty() {
         sections.push(section("Results", blocks));
     }
-    sections.extend(simulation_comparison::section(material.results));
-    let details = details(material, &drawn);
+    sections.extend(simulation_comparison::section(input.results));
+    let details = details(input, &plotted);
     if !details.is_empty() {
         sections.push(section("Details", details));
     }
-    sections.extend(shared_links_section::section(material.trials, point));
-    sections.extend(testbed_health::section(material.trials, point));
+    sections.extend(shared_links_section::section(input.trials, point));
+    sections.extend(testbed_health::section(input.trials, point));
     let mut swept = headlines.clone();
-    for claim in &material.results.description.claims {
+    for claim in &input.results.description.claims {
         let metric = claim
             .expectation
             .metric()
-            .and_then(|name| material.results.metric(name));
+            .and_then(|name| input.results.metric(name));
         swept.extend(metric.filter(|metric| !swept.contains(metric)));
     }
-    let swept = sweep::sweep(drawn.results, &swept);
+    let swept = sweep::sweep(plotted.results, &swept);
     if !swept.is_empty() {
         let text = "These results repeat the plan with other parameter values. A claim gets the \
         verdict “depends” if it holds with the plan's unswept values but not with some of \
@@ -127,7 +121,7 @@ fn outcome(material: &PageInput) -> Vec<Section> {
         blocks.extend(swept);
         sections.push(section("Sweep", blocks));
     }
-    sections.push(setting(material.results, point));
+    sections.push(setting(input.results, point));
     sections
 }
 
@@ -152,10 +146,10 @@ fn headlines<'a>(results: &'a RunResults) -> Vec<&'a MetricDescription> {
         .collect()
 }
 
-fn question(material: &PageInput) -> Section {
-    let question = material.results.description.question.trim();
+fn question(input: &PageInput) -> Section {
+    let question = input.results.description.question.trim();
     let mut blocks = vec![Block::Text(question.to_owned())];
-    if let Some(text) = progress(material.results) {
+    if let Some(text) = progress(input.results) {
         blocks.push(Block::Notice(format!("This run is not finished: {text}.")));
     }
     section("Question", blocks)
@@ -195,24 +189,24 @@ fn results(
     blocks
 }
 
-fn details(material: &PageInput, drawn: &PlottedResults) -> Vec<Block> {
-    let Some(first) = material.delays.first() else {
+fn details(input: &PageInput, plotted: &PlottedResults) -> Vec<Block> {
+    let Some(first) = input.delays.first() else {
         return Vec::new();
     };
-    if drawn.trials.is_empty() && !material.results.final_failures().is_empty() {
+    if plotted.trials.is_empty() && !input.results.final_failures().is_empty() {
         return Vec::new();
     }
-    if drawn.trials.is_empty() {
+    if plotted.trials.is_empty() {
         let text = "No trial with the plan's unswept values has finished yet.";
         return vec![Block::Text(text.to_owned())];
     }
-    let point = drawn.results.written();
+    let point = plotted.results.written();
     point.facts.report().figures(&FigureInput {
         point,
-        trials: drawn.trials,
+        trials: plotted.trials,
         matrix: &first.intended,
-        over: &material.results.interval_words(),
-        results: Some(drawn.results),
+        over: &input.results.interval_words(),
+        results: Some(plotted.results),
     })
 }
 
@@ -277,10 +271,10 @@ fn setting(results: &RunResults, point: &PointDescription) -> Section {
     )
 }
 
-fn repeat(material: &PageInput) -> Section {
-    let description = material.results.description;
+fn repeat(input: &PageInput) -> Section {
+    let description = input.results.description;
     let mut blocks = Vec::new();
-    if let Some(record) = material.record {
+    if let Some(record) = input.record {
         let args = record["command"].as_array().into_iter().flatten();
         let command = repeat_command(args.filter_map(Value::as_str))
             .map(quoted)
@@ -307,7 +301,7 @@ fn repeat(material: &PageInput) -> Section {
          copy of the directory repeats the run, and `longhaul report` writes this page again.",
         description.seed
     )));
-    let plan = vec![Block::Code(material.plan.to_owned())];
+    let plan = vec![Block::Code(input.plan.to_owned())];
     blocks.push(Block::Fold("Original plan".to_owned(), plan));
     section("How to repeat this run", blocks)
 }

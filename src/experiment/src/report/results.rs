@@ -28,7 +28,7 @@ pub struct RunResults<'a> {
     /// Records of the simulations that were run for comparison with a testbed, in the same order as
     /// the trial records.
     pub simulated: Vec<TrialRecord>,
-    pub conditions: RunMetadata,
+    pub metadata: RunMetadata,
 }
 
 /// Information about the whole run, from `run.json` and `campaign.json`.
@@ -40,7 +40,7 @@ pub struct RunMetadata {
     pub(super) selected_trial: Option<String>,
     /// A caveat if computing times were measured on a busy machine.
     pub(super) busy: Option<String>,
-    pub(super) outline: CampaignMetadata,
+    pub(super) metadata: CampaignMetadata,
     /// The trials whose last attempt failed.
     pub(super) failed: Vec<TrialId>,
     /// The trials that succeeded only after they had failed.
@@ -55,14 +55,14 @@ impl RunMetadata {
     pub(super) fn new(
         record: Option<&Value>,
         is_timed: bool,
-        outline: CampaignMetadata,
+        metadata: CampaignMetadata,
         tcp: Vec<(TcpRecord, usize)>,
     ) -> Self {
         Self {
             left: record.and_then(|record| record["left"].as_u64()),
             selected_trial: None,
             busy: record.filter(|_| is_timed).and_then(busy),
-            outline,
+            metadata,
             failed: Vec::new(),
             retried: Vec::new(),
             missing: 0.0,
@@ -123,8 +123,8 @@ impl fmt::Display for MissingValues {
 }
 
 impl IntervalSelector for RunResults<'_> {
-    fn with_interval(&self, cells: TrialValues, strategy: usize, metric: &str) -> TrialValues {
-        self.with_method(cells, 0, strategy, metric)
+    fn with_interval(&self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues {
+        self.with_method(values, 0, strategy, metric)
     }
 }
 
@@ -157,30 +157,30 @@ impl RunResults<'_> {
     /// Returns the swept values of a sweep point. The plan as written has values only if no sweep
     /// point duplicates it, so that no trial counts twice.
     pub(super) fn values(&self, point: usize) -> &[(String, String)] {
-        let outline = &self.conditions.outline;
+        let metadata = &self.metadata.metadata;
         match point {
-            0 if outline.twin().is_none() => &outline.written,
+            0 if metadata.twin().is_none() => &metadata.written,
             _ => &self.description.points[point].varied,
         }
     }
 
     /// Returns a metric's values for a strategy at a sweep point, by topology and repetition.
     pub fn cells(&self, point: usize, strategy: usize, metric: &str) -> TrialValues {
-        let cells = cells(self.records_for(point, strategy), metric);
-        self.with_method(cells, point, strategy, metric)
+        let values = cells(self.records_for(point, strategy), metric);
+        self.with_method(values, point, strategy, metric)
     }
 
     /// Gives a metric's values the interval that a verdict on their mean uses.
     pub(super) fn with_method(
         &self,
-        cells: TrialValues,
+        values: TrialValues,
         point: usize,
         strategy: usize,
         key: &str,
     ) -> TrialValues {
-        let look = self.conditions.outline.look;
+        let look = self.metadata.metadata.look;
         let Some(metric) = self.metric(split_key(key).0) else {
-            return cells.at_look(look);
+            return values.at_look(look);
         };
         let name = (self.description.points.get(point))
             .and_then(|point| point.strategies.get(strategy))
@@ -193,7 +193,7 @@ impl RunResults<'_> {
         });
         let range = limits(&metric.name, metric.unit);
         let method = IntervalMethod::new(range, claim.and_then(|claim| claim.assume), look);
-        cells.at_look(look).with_method(method)
+        values.at_look(look).with_method(method)
     }
 
     /// Counts the trials whose value is absent for a reason such as saturation, on one topology or
@@ -247,11 +247,12 @@ impl RunResults<'_> {
         topology: Option<usize>,
     ) -> String {
         let all = self.cells(point, strategy, &metric.name);
-        let cells = topology.map_or_else(|| all.clone(), |topology| all.on(topology));
-        let groups = modes(&cells, metric.is_bounded()).filter(|groups| metric.tells_apart(groups));
+        let values = topology.map_or_else(|| all.clone(), |topology| all.on(topology));
+        let groups =
+            modes(&values, metric.is_bounded()).filter(|groups| metric.tells_apart(groups));
         let mean = match groups {
             Some(groups) => Some(metric.format_modes(groups)),
-            None => metric.bare(&cells),
+            None => metric.bare(&values),
         };
         let omitted = self.omitted(point, strategy, &metric.name, topology);
         let counts = self.counts(point, strategy, &metric.name, topology);
@@ -261,7 +262,7 @@ impl RunResults<'_> {
             (None, Some(omitted)) if counts.failed + counts.invalid > 0 => omitted,
             (None, _) => self
                 .absent(point, strategy, &metric.name, topology)
-                .map_or("–", |absent| absent.label)
+                .map_or("–", |missing_values| missing_values.label)
                 .to_owned(),
         }
     }
@@ -273,7 +274,7 @@ impl RunResults<'_> {
     /// Returns the trials whose failure is their result, as they would fail again.
     pub(super) fn final_failures(&self) -> &[TrialId] {
         if self.is_virtual() {
-            &self.conditions.failed
+            &self.metadata.failed
         } else {
             &[]
         }
@@ -316,14 +317,14 @@ impl RunResults<'_> {
         occurrences(caveats.map(String::as_str))
             .into_iter()
             .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
-            .chain(self.conditions.outline.notes.iter().cloned())
+            .chain(self.metadata.metadata.notes.iter().cloned())
             .chain(self.loss_notes())
             .chain(self.idle_axes())
     }
 
     /// Describes the TCP settings with which the trials ran.
     pub(super) fn tcp(&self) -> Vec<String> {
-        if self.conditions.tcp.is_empty()
+        if self.metadata.tcp.is_empty()
             && TestbedKind::named(&self.description.testbed).is_some_and(TestbedKind::is_remote)
         {
             return vec![
@@ -331,7 +332,7 @@ impl RunResults<'_> {
                     .to_owned(),
             ];
         }
-        self.conditions
+        self.metadata
             .tcp
             .iter()
             .map(|(state, count)| format!("{state} ({})", counted(*count, "trial")))
@@ -346,7 +347,7 @@ impl RunResults<'_> {
     /// Describes the sample on which a confidence interval over this many topologies is based.
     pub(super) fn interval_words_for(&self, topologies: usize) -> String {
         let text = interval_words(topologies, self.description.repetitions);
-        match self.conditions.outline.look {
+        match self.metadata.metadata.look {
             0 => text,
             look => format!("{text}, widened for interim check {look} of --until-decided"),
         }

@@ -78,7 +78,7 @@ pub(super) fn compare_results(
                 .get(&key)
                 .copied()
                 .filter(|_| has_metric(new, metric));
-            let (cells, shared) = paired_cells(runs, old_case, new_case, &metric.name);
+            let (values, shared) = paired_cells(runs, old_case, new_case, &metric.name);
             let absent = old.absent(old_case.0, old_case.1, &metric.name, None);
             is_disjoint &= shared == 0 && (absent.is_none() || new_case.is_none());
             has_no_baseline |= absent.is_some();
@@ -94,9 +94,10 @@ pub(super) fn compare_results(
             if trials.iter().all(is_unmeasured) {
                 continue;
             }
-            let is_repeated = cells[0].paired_with(&cells[1]) == cells[1] && replays.contains(&key);
+            let is_repeated =
+                values[0].paired_with(&values[1]) == values[1] && replays.contains(&key);
             let assume = assume.or(is_repeated.then_some(DistributionAssumption::Deterministic));
-            let row = change_verdicts::row(metric, &key, &cells, trials, tolerance, assume)?;
+            let row = change_verdicts::row(metric, &key, &values, trials, tolerance, assume)?;
             if tolerance.is_some()
                 && row.pairs == 1
                 && row.change != ChangeVerdict::Missing
@@ -143,9 +144,9 @@ fn replays(
 ) -> BTreeSet<ComparisonKey> {
     let found = cases(&runs[0], true).into_iter().filter(|(key, old_case)| {
         runs[0].description.metrics.iter().any(|metric| {
-            let (cells, _) =
+            let (values, _) =
                 paired_cells(runs, *old_case, new_cases.get(key).copied(), &metric.name);
-            change_verdicts::is_replay(&cells)
+            change_verdicts::is_replay(&values)
         })
     });
     found.map(|(key, _)| key).collect()
@@ -230,7 +231,7 @@ fn choose_metrics<'a>(
 /// Returns every combination of sweep point and strategy, with its key. If `once` is set, a sweep
 /// point that duplicates the plan as written is skipped.
 fn cases(results: &RunResults, once: bool) -> Vec<(ComparisonKey, (usize, usize))> {
-    let twin = results.conditions.outline.twin().filter(|_| once);
+    let twin = results.metadata.metadata.twin().filter(|_| once);
     let mut cases = Vec::new();
     for (index, point) in results
         .description

@@ -142,8 +142,8 @@ fn shown<'a>(
 
 /// Returns the pictures of the links' use, each with its file name.
 pub(super) fn maps(trials: &[TrialTables], point: &PointDescription) -> Vec<(String, LinkMap)> {
-    let maps = shown(trials, point).into_iter().map(|shown| {
-        let mut directions: Vec<LinkDirection> = shown
+    let maps = shown(trials, point).into_iter().map(|traffic| {
+        let mut directions: Vec<LinkDirection> = traffic
             .directions
             .iter()
             .map(|direction| {
@@ -162,24 +162,24 @@ pub(super) fn maps(trials: &[TrialTables], point: &PointDescription) -> Vec<(Str
         directions.sort_by(|a, b| (&a.link, &a.from).cmp(&(&b.link, &b.from)));
         let map = LinkMap {
             title: "Link utilization".to_owned(),
-            subtitle: format!("{}, mean over the first trial", shown.name),
+            subtitle: format!("{}, mean over the first trial", traffic.name),
             quantity: "utilization".to_owned(),
             directions,
         };
-        (map_name(&shown), map)
+        (map_name(&traffic), map)
     });
     maps.collect()
 }
 
-fn map_name(shown: &FirstTrialLinkTraffic) -> String {
-    let record = &shown.trial.record;
+fn map_name(traffic: &FirstTrialLinkTraffic) -> String {
+    let record = &traffic.trial.record;
     format!("links-t{}-s{}", record.topology, record.strategy)
 }
 
 /// Builds the section, or returns `None` if no trial had shared links.
 pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Option<Section> {
-    let shown = shown(trials, point);
-    let first = shown.first()?;
+    let traffic = shown(trials, point);
+    let first = traffic.first()?;
     let text = format!(
         "These link counters come from the first trial of each strategy; each trial's folder has \
          all counters in `links.csv`. Maps of the topology with each link's utilization are in \
@@ -187,11 +187,13 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
         map_name(first)
     );
     let mut blocks = vec![Block::Text(text)];
-    blocks.extend(shown.iter().map(totals));
+    blocks.extend(traffic.iter().map(totals));
     let mut plotted: Vec<String> = Vec::new();
-    for direction in (0..MAX_PLOTTED)
-        .flat_map(|rank| shown.iter().filter_map(move |one| one.directions.get(rank)))
-    {
+    for direction in (0..MAX_PLOTTED).flat_map(|rank| {
+        traffic
+            .iter()
+            .filter_map(move |one| one.directions.get(rank))
+    }) {
         let is_notable = plotted.is_empty()
             || direction.0.iter().any(|row| {
                 row.longest_wait_ms >= 1.0 || row.queue_drops + row.failure_drops + row.marks > 0
@@ -204,13 +206,13 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
         blocks.extend(
             QUANTITIES
                 .iter()
-                .filter_map(|quantity| over_time(&shown, (index, name), quantity)),
+                .filter_map(|quantity| over_time(&traffic, (index, name), quantity)),
         );
     }
     Some(titled("Links", blocks))
 }
 
-fn totals(shown: &FirstTrialLinkTraffic) -> Block {
+fn totals(traffic: &FirstTrialLinkTraffic) -> Block {
     let head = [
         "link",
         "rate (Mbit/s)",
@@ -222,7 +224,7 @@ fn totals(shown: &FirstTrialLinkTraffic) -> Block {
         "lost",
         "dropped by link failures",
     ];
-    let rows = shown.directions.iter().take(MAX_LISTED).map(|direction| {
+    let rows = traffic.directions.iter().take(MAX_LISTED).map(|direction| {
         let packets = direction.sum(|row| row.packets).max(1);
         let figures = [
             Some(direction.megabits()),
@@ -252,7 +254,7 @@ fn totals(shown: &FirstTrialLinkTraffic) -> Block {
             .collect()
     });
     Block::Table(table(
-        format!("The busiest links: {}", shown.name),
+        format!("The busiest links: {}", traffic.name),
         &head,
         rows.collect(),
     ))
@@ -260,12 +262,12 @@ fn totals(shown: &FirstTrialLinkTraffic) -> Block {
 
 /// Plots a quantity of the direction `name`, unless it is zero throughout.
 fn over_time(
-    shown: &[FirstTrialLinkTraffic],
+    traffic: &[FirstTrialLinkTraffic],
     (index, name): (usize, &str),
     quantity: &LinkQuantity,
 ) -> Option<Block> {
     let (file, axis, value) = quantity;
-    let lines = shown.iter().enumerate().filter_map(|(category, one)| {
+    let lines = traffic.iter().enumerate().filter_map(|(category, one)| {
         let direction = one
             .directions
             .iter()
@@ -289,7 +291,7 @@ fn over_time(
     let y = Axis::from_zero(axis, heights, false);
     let title = format!("Link {name}: {axis}");
     let mut picture = picture(&title, vec!["the first trial".to_owned()], (x, y), lines);
-    let events = shown[0].trial.rows::<EventTimingRow>().into_iter();
+    let events = traffic[0].trial.rows::<EventTimingRow>().into_iter();
     picture.events = events.map(|event| (event.at_s, event.what)).collect();
     let caption = "The link's counters over time, with the plan's events marked.".to_owned();
     Some(figure(

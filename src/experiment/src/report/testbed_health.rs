@@ -29,7 +29,7 @@ enum AlarmThreshold {
 struct HealthColumn {
     what: HealthQuantity,
     head: &'static str,
-    aggregate: Aggregation,
+    aggregation: Aggregation,
     factor: f64,
     decimals: usize,
     alarm: AlarmThreshold,
@@ -39,7 +39,7 @@ const fn count(what: HealthQuantity, head: &'static str, alarm: AlarmThreshold) 
     HealthColumn {
         what,
         head,
-        aggregate: Aggregation::Sum,
+        aggregation: Aggregation::Sum,
         factor: 1.0,
         decimals: 0,
         alarm,
@@ -48,7 +48,7 @@ const fn count(what: HealthQuantity, head: &'static str, alarm: AlarmThreshold) 
 
 const fn maximum(what: HealthQuantity, head: &'static str, decimals: usize) -> HealthColumn {
     HealthColumn {
-        aggregate: Aggregation::Max,
+        aggregation: Aggregation::Max,
         decimals,
         ..count(what, head, AlarmThreshold::Never)
     }
@@ -117,7 +117,7 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
     let noted: Vec<(&TrialTables, HealthRows)> = trials
         .iter()
         .map(|trial| (trial, trial.rows()))
-        .filter(|(_, notes): &(_, HealthRows)| !notes.is_empty())
+        .filter(|(_, rows): &(_, HealthRows)| !rows.is_empty())
         .collect();
     if noted.is_empty() {
         return None;
@@ -156,7 +156,7 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
     // User programs send their own requests, which longhaul does not count.
     let has_requests = noted
         .iter()
-        .any(|(_, notes)| value(notes, HealthQuantity::Requests).is_some_and(|count| count > 0.0));
+        .any(|(_, rows)| value(rows, HealthQuantity::Requests).is_some_and(|count| count > 0.0));
     let mut blocks = Vec::new();
     let mut folded = Vec::new();
     if has_requests {
@@ -197,32 +197,29 @@ fn numbers(
     Block::Table(table(caption, &head, rows.collect()))
 }
 
-fn value(notes: &HealthRows, what: HealthQuantity) -> Option<f64> {
-    let found = notes.iter().find(|row| row.what == what)?;
+fn value(rows: &HealthRows, what: HealthQuantity) -> Option<f64> {
+    let found = rows.iter().find(|row| row.what == what)?;
     Some(found.value).filter(|value| value.is_finite())
 }
 
 /// Aggregates a column over trials, and flags it if any trial exceeds its threshold.
 fn cell(column: HealthColumn, trials: &[&HealthRows]) -> Cell {
-    let values: Vec<Option<f64>> = trials
-        .iter()
-        .map(|notes| value(notes, column.what))
-        .collect();
+    let values: Vec<Option<f64>> = trials.iter().map(|rows| value(rows, column.what)).collect();
     let known = values.iter().flatten().copied();
-    let aggregate = match column.aggregate {
+    let aggregation = match column.aggregation {
         // A sum is unknown if any term is.
         Aggregation::Sum if values.contains(&None) || values.is_empty() => None,
         Aggregation::Sum => Some(known.sum::<f64>()),
         Aggregation::Max => known.reduce(f64::max),
     };
-    let Some(aggregate) = aggregate else {
+    let Some(aggregate) = aggregation else {
         return Cell::new("–", CellStyle::Number);
     };
-    let is_bad = trials.iter().zip(&values).any(|(notes, own)| {
+    let is_bad = trials.iter().zip(&values).any(|(rows, own)| {
         let bound = match column.alarm {
             AlarmThreshold::Never => None,
             AlarmThreshold::AboveZero => Some(0.0),
-            AlarmThreshold::Above(what) => value(notes, what),
+            AlarmThreshold::Above(what) => value(rows, what),
         };
         own.zip(bound).is_some_and(|(own, bound)| own > bound)
     });

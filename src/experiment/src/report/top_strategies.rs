@@ -20,7 +20,7 @@ pub(super) struct TopStrategyResults {
     description: RunDescription,
     records: Vec<TrialRecord>,
     simulated: Vec<TrialRecord>,
-    conditions: RunMetadata,
+    metadata: RunMetadata,
     /// The selected strategies' trials of the plan as written.
     pub(super) trials: Vec<TrialTables>,
     /// A notice for the page that explains the selection.
@@ -56,8 +56,8 @@ impl TopStrategyResults {
             || "first".to_owned(),
             |metric| format!("best by mean {}", metric.what),
         );
-        let mut conditions = results.conditions.clone();
-        conditions.failed = conditions
+        let mut metadata = results.metadata.clone();
+        metadata.failed = metadata
             .failed
             .iter()
             .filter_map(|id| {
@@ -67,7 +67,7 @@ impl TopStrategyResults {
             .collect();
         Some(Self {
             description,
-            conditions,
+            metadata,
             records: results
                 .records
                 .iter()
@@ -88,7 +88,7 @@ impl TopStrategyResults {
 
     pub(super) fn results(&self) -> RunResults<'_> {
         RunResults {
-            conditions: self.conditions.clone(),
+            metadata: self.metadata.clone(),
             description: &self.description,
             records: self.records.clone(),
             simulated: self.simulated.clone(),

@@ -92,7 +92,7 @@ impl RunResults<'_> {
             finished += 1;
             empty += usize::from(!record.metric(metric).is_some_and(f64::is_finite));
         }
-        let [failed, retried] = [&self.conditions.failed, &self.conditions.retried].map(|ids| {
+        let [failed, retried] = [&self.metadata.failed, &self.metadata.retried].map(|ids| {
             ids.iter()
                 .filter(|id| {
                     id.point == point && id.strategy == strategy && is_selected(id.topology)
@@ -131,7 +131,7 @@ impl RunResults<'_> {
         let requirement = facts.report().validity(metric).requirement?;
         let share = match (requirement, requirement.metric()) {
             (_, Some(name)) => requirement.shortfall(record.metric(&format!("{name}{request}"))?),
-            (Requirement::AllTrials, _) => self.conditions.missing,
+            (Requirement::AllTrials, _) => self.metadata.missing,
             _ => f64::from(u8::from(record.program.is_some())),
         };
         Some((requirement, share))
@@ -214,7 +214,7 @@ impl RunResults<'_> {
                     .push(metric);
             }
         }
-        let retried = self.conditions.retried.len();
+        let retried = self.metadata.retried.len();
         let repaired = (retried > 0).then(|| {
             format!(
                 "{retried} of {} trials failed in an earlier attempt, and count with their later \

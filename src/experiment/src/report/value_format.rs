@@ -130,9 +130,9 @@ impl MetricDescription {
         number(value * self.factor(), self.decimals(None), false)
     }
 
-    /// Formats the mean of `cells` with its interval, without the unit.
-    pub(crate) fn bare(&self, cells: &TrialValues) -> Option<String> {
-        Some(self.format_mean(cells.estimate()?.mean, cells.interval(), ""))
+    /// Formats the mean of `values` with its interval, without the unit.
+    pub(crate) fn bare(&self, values: &TrialValues) -> Option<String> {
+        Some(self.format_mean(values.estimate()?.mean, values.interval(), ""))
     }
 
     pub(super) fn with_ends(&self, mean: f64, interval: Option<(f64, f64)>) -> String {

@@ -102,7 +102,7 @@ pub fn verdicts(results: &RunResults) -> Vec<JudgedClaim> {
 pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     let name = claim.expectation.metric();
     let metric = name.and_then(|name| results.metric(name));
-    let (expected, finding) = match (name, metric) {
+    let (expected, verdict) = match (name, metric) {
         (None, _) => {
             let reason = claim.expectation.reason().unwrap_or_default();
             let expected = "cannot be tested here".to_owned();
@@ -125,13 +125,13 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     };
     let TrialCounts {
         retried, planned, ..
-    } = finding.trials;
-    let mut seen = finding.seen;
+    } = verdict.trials;
+    let mut seen = verdict.seen;
     if retried > 0 {
         seen = format!("{seen}; {retried} of {planned} trials succeeded only when run again");
     }
-    let mut assumes = finding.assumes;
-    let is_decided = !matches!(finding.verdict, Verdict::Unclear | Verdict::NotTestable);
+    let mut assumes = verdict.assumes;
+    let is_decided = !matches!(verdict.verdict, Verdict::Unclear | Verdict::NotTestable);
     let topologies = topologies(claim, results);
     // From this number on, each topology is one sample, and has its own draw.
     if is_decided && topologies < MIN_TOPOLOGIES && results.description.has_fixed_draws() {
@@ -143,17 +143,17 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     JudgedClaim {
         may_miss,
         caution,
-        points: finding.points,
+        points: verdict.points,
         id: claim.id.clone(),
         source: claim.source.as_ref().map(source_in_words),
         says: claim.says.clone(),
         deviation: claim.deviation.clone(),
         expected,
         seen,
-        verdict: finding.verdict,
+        verdict: verdict.verdict,
         assumes,
         needs: None,
-        trials: finding.trials,
+        trials: verdict.trials,
         ours: claim.ours.clone(),
     }
 }
@@ -198,7 +198,7 @@ pub(super) fn method(
     IntervalMethod::new(
         limits(&metric.name, metric.unit),
         claim.assume,
-        results.conditions.outline.look,
+        results.metadata.metadata.look,
     )
 }
 
@@ -279,32 +279,32 @@ fn find(
         let mut trials = TrialCounts::default();
         for point in &selected {
             let method = if judged.is_empty() { first } else { others };
-            let finding = compare(claim, metric, results, *point, method);
-            if finding.verdict != Verdict::Unclear {
-                assumes.extend(&finding.assumes);
+            let verdict = compare(claim, metric, results, *point, method);
+            if verdict.verdict != Verdict::Unclear {
+                assumes.extend(&verdict.assumes);
             }
-            trials = trials + finding.trials;
-            judged.push((values_in_words(&points[*point].varied), finding));
+            trials = trials + verdict.trials;
+            judged.push((values_in_words(&points[*point].varied), verdict));
         }
         let judged_points: Vec<JudgedPoint> = judged
             .iter()
-            .map(|(at, finding)| JudgedPoint {
+            .map(|(at, verdict)| JudgedPoint {
                 at: at.clone(),
-                verdict: finding.verdict,
-                value: finding.value,
-                interval: finding.interval,
-                reversed: finding.is_reversed,
+                verdict: verdict.verdict,
+                value: verdict.value,
+                interval: verdict.interval,
+                reversed: verdict.is_reversed,
             })
             .collect();
-        let mut finding = if claim.up_to {
+        let mut verdict = if claim.up_to {
             at_best_point(&judged)
         } else {
             over_points(judged, all)
         };
         // The plan as written needs no second mention as a point of the sweep.
         let twin = results
-            .conditions
-            .outline
+            .metadata
+            .metadata
             .twin()
             .filter(|_| selected.contains(&0));
         let others = judged_points
@@ -312,15 +312,15 @@ fn find(
             .zip(&selected)
             .skip(usize::from(!claim.up_to));
         let others = others.filter(|(_, point)| Some(**point) != twin);
-        name_exceptions(&mut finding, others.map(|(point, _)| point));
-        if finding.verdict == Verdict::Unclear {
+        name_exceptions(&mut verdict, others.map(|(point, _)| point));
+        if verdict.verdict == Verdict::Unclear {
             assumes.clear();
         }
         VerdictWithEvidence {
             assumes,
             trials,
             points: judged_points,
-            ..finding
+            ..verdict
         }
     };
     // A verdict that any one point can cause divides the risk among them. One that needs all points

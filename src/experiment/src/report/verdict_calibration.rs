@@ -165,7 +165,7 @@ fn sample<'a>(
         description,
         records: records.collect(),
         simulated: Vec::new(),
-        conditions: RunMetadata::default(),
+        metadata: RunMetadata::default(),
     }
 }
 
@@ -358,14 +358,14 @@ fn until_decided(claim: &Claim, all: &RunResults) -> Verdict {
         repetitions: 3,
         ..all.description.clone()
     };
-    let mut conditions = RunMetadata::default();
+    let mut metadata = RunMetadata::default();
     loop {
-        conditions.outline.look += 1;
+        metadata.metadata.look += 1;
         let results = RunResults {
             description: &description,
             records: all.records[..description.repetitions as usize].to_vec(),
             simulated: Vec::new(),
-            conditions: conditions.clone(),
+            metadata: metadata.clone(),
         };
         let judged = [judge(claim, &results)];
         match next_repetitions(description.repetitions, all.description.repetitions) {

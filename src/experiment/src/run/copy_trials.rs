@@ -63,9 +63,9 @@ impl RunDirectory {
     /// Copies trials between the plan as written and the sweep point that duplicates it.
     pub(crate) fn copy_twins(&self) -> Result<(), DirectoryError> {
         if let Some(points) = self
-            .outline()
+            .metadata()
             .twin()
-            .and_then(|_| self.outline().points_in(self.outline()))
+            .and_then(|_| self.metadata().points_in(self.metadata()))
         {
             self.copy_trials(self, &points)?;
             self.copy_measurements(self, &points)?;
@@ -159,7 +159,10 @@ impl RunDirectory {
                 }
                 let text = source.text(&format!("{kind}/{old}/trial.json"))?;
                 let mut text = renumber(&text, old, id);
-                if let Some((was, is)) = source.outline().digest(old).zip(self.outline().digest(id))
+                if let Some((was, is)) = source
+                    .metadata()
+                    .digest(old)
+                    .zip(self.metadata().digest(id))
                 {
                     text = text.replacen(&was, &is, 1);
                 }

@@ -48,7 +48,7 @@ pub struct RunDirectory {
     pub(super) version: String,
     /// The plan's folder, which contains the strategies' external programs.
     plan_folder: PathBuf,
-    outline: CampaignMetadata,
+    metadata: CampaignMetadata,
 }
 
 impl RunDirectory {
@@ -57,7 +57,7 @@ impl RunDirectory {
             path: path.to_path_buf(),
             version: version.to_owned(),
             plan_folder: plan_folder.to_path_buf(),
-            outline: CampaignMetadata::default(),
+            metadata: CampaignMetadata::default(),
         }
     }
 
@@ -84,7 +84,7 @@ impl RunDirectory {
             let what = "the plan has no sweep points".to_owned();
             return Err(DirectoryError::Content { path: file, what });
         }
-        self.outline.restore_margins(&mut description.claims);
+        self.metadata.restore_margins(&mut description.claims);
         Ok(description)
     }
 
@@ -135,18 +135,18 @@ impl RunDirectory {
         &self.path
     }
 
-    pub(crate) fn outline(&self) -> &CampaignMetadata {
-        &self.outline
+    pub(crate) fn metadata(&self) -> &CampaignMetadata {
+        &self.metadata
     }
 
     pub(crate) fn write_outline(
         &mut self,
-        outline: CampaignMetadata,
+        metadata: CampaignMetadata,
     ) -> Result<(), DirectoryError> {
-        self.outline = outline;
+        self.metadata = metadata;
         let named = WithFormat {
             format: formats::CAMPAIGN,
-            document: &self.outline,
+            document: &self.metadata,
         };
         self.write(OUTLINE, &named.to_json())
     }
@@ -155,7 +155,7 @@ impl RunDirectory {
     pub(super) fn read_outline(&mut self) -> Result<(), DirectoryError> {
         let file = self.path.join(OUTLINE);
         if file.exists() {
-            self.outline = read_json(&file)?;
+            self.metadata = read_json(&file)?;
         }
         Ok(())
     }
@@ -254,7 +254,7 @@ impl RunDirectory {
             caveats: outcome.caveats.clone(),
             tables: tables.map(|table| table.name.clone()).collect(),
             program: self.program_hash(trial),
-            digest: self.outline.digest(id),
+            digest: self.metadata.digest(id),
         };
         let record = WithFormat {
             format: formats::TRIAL,
@@ -293,7 +293,7 @@ impl RunDirectory {
         let mut records = Vec::new();
         for entry in entries.flatten() {
             if entry.path().join("trial.json").exists() {
-                records.push(trial_record::read(&entry.path(), &self.outline)?);
+                records.push(trial_record::read(&entry.path(), &self.metadata)?);
             }
         }
         records.sort_by_key(|record| {

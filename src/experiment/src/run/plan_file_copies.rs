@@ -159,11 +159,11 @@ impl PlanFileCopies {
         text: Option<&str>,
         settings: &[(String, String)],
     ) -> anyhow::Result<Plan> {
-        let settings: Vec<_> = settings.iter().map(PlanOverride::from_words).collect();
+        let overrides: Vec<_> = settings.iter().map(PlanOverride::from_words).collect();
         let sources = Self::beside(run)?.unwrap_or_default();
         let path = run.join("plan.yaml");
         let draws = RunDirectory::draw_default(run);
-        let plan = Plan::load_drawing(draws, &path, &settings, |file: &Path| match text {
+        let plan = Plan::load_drawing(draws, &path, &overrides, |file: &Path| match text {
             _ if file != path => read_bytes(&sources.find(run, file)),
             Some(text) => Ok(text.as_bytes().to_vec()),
             None => read_bytes(file),

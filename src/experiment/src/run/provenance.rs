@@ -214,7 +214,7 @@ impl Provenance {
 
 impl TrialScopes {
     pub(crate) fn new(run: &RunDirectory, description: &RunDescription, id: TrialId) -> Self {
-        let digest = run.outline().digests.get(id.point).cloned();
+        let digest = run.metadata().digests.get(id.point).cloned();
         let own =
             ProvenanceScope::Topology(digest.unwrap_or_else(|| id.point.to_string()), id.topology);
         let mut scopes = Self {
@@ -268,7 +268,7 @@ impl InputDigests {
         found.programs.insert(name.clone(), tool.clone());
         Provenance::from_machine(self, None)
             .join(Provenance::from_machine(&found, None))
-            .map_err(|difference| difference.in_run(run))?;
+            .map_err(|mismatch| mismatch.in_run(run))?;
         self.programs.entry(name).or_insert(tool);
         Ok(())
     }

@@ -32,9 +32,9 @@ impl RunDirectory {
         let kept_text = self.text("plan.yaml").unwrap_or_default();
         let same_text = kept_text == plan.text;
         let scripts = InputDigests::read(self)?.unwrap_or_default().files;
-        let mut outline = CampaignMetadata::new(plan, &scripts);
+        let mut metadata = CampaignMetadata::new(plan, &scripts);
         let kept_outline = self.kept_outline(plan, &kept, kept_text, &scripts);
-        outline.look = kept_outline.look;
+        metadata.look = kept_outline.look;
 
         let changed_file = PlanFileCopies::first_changed(plan, self.path())?;
         let same_files = changed_file.is_none();
@@ -42,7 +42,7 @@ impl RunDirectory {
         let is_unchanged = same_text
             && is_same_plan
             && description.settings == kept.settings
-            && outline == kept_outline;
+            && metadata == kept_outline;
         let mut former = Vec::new();
         if let (Some(own), Some(old)) = (description.points.first(), kept.points.first())
             && own.strategies.len() > old.strategies.len()
@@ -60,7 +60,7 @@ impl RunDirectory {
         }
         let grown = CampaignMetadata {
             former,
-            ..outline.clone()
+            ..metadata.clone()
         };
         if !is_unchanged
             && same_files
@@ -85,12 +85,12 @@ impl RunDirectory {
             });
         }
         // A description omits some fields, such as the variables of a command.
-        let same_values = same_text || outline.digests == kept_outline.digests;
+        let same_values = same_text || metadata.digests == kept_outline.digests;
         if !(is_same_plan && same_values && same_files && self.has_matrices_of(plan)?) {
             return Err(DirectoryError::OtherPlan(self.path().to_path_buf()));
         }
         self.admit(plan, platform)?;
-        if *self.outline() != kept_outline {
+        if *self.metadata() != kept_outline {
             self.write_outline(kept_outline)?;
         }
         Ok(())
@@ -105,8 +105,8 @@ impl RunDirectory {
         text: String,
         scripts: &BTreeMap<String, String>,
     ) -> CampaignMetadata {
-        if !self.outline().digests.is_empty() {
-            return self.outline().clone();
+        if !self.metadata().digests.is_empty() {
+            return self.metadata().clone();
         }
         let mut stored = plan.clone();
         if text != plan.text || kept.settings != plan.settings {
@@ -204,12 +204,12 @@ impl RunDirectory {
         // Keep the run's existing record, which also has the programs' versions.
         remove(&next.path().join(RECORD))?;
         remove(&next.path().join(VIRTUAL))?;
-        let look = self.outline().look;
+        let look = self.metadata().look;
         let look = look + u32::from(look > 0 && description.repetitions > kept.repetitions);
         next.write_outline(CampaignMetadata {
             look,
             former,
-            ..next.outline().clone()
+            ..next.metadata().clone()
         })?;
         rename(next.path(), &self.path().join(MOVING))?;
         self.finish_extension()
@@ -225,12 +225,12 @@ impl RunDirectory {
             self.read_outline()?;
             let (next, _) = Self::existing(&moving)?;
             let points = self
-                .outline()
-                .points_in(next.outline())
+                .metadata()
+                .points_in(next.metadata())
                 .ok_or_else(|| DirectoryError::OtherPlan(moving.clone()))?;
             next.copy_measurements(self, &points)?;
             let is_renumbered = (points.iter().enumerate()).any(|(old, new)| !new.contains(&old));
-            if is_renumbered || !next.outline().former.is_empty() {
+            if is_renumbered || !next.metadata().former.is_empty() {
                 next.copy_failures(self, &points)?;
                 remove(&self.path().join(FAILED))?;
                 next.take_trials(self, &points)?;
@@ -252,12 +252,12 @@ impl RunDirectory {
             remove(&replacing)?;
         }
         self.read_outline()?;
-        if self.outline().former.is_empty() {
+        if self.metadata().former.is_empty() {
             return Ok(());
         }
         self.write_outline(CampaignMetadata {
             former: Vec::new(),
-            ..self.outline().clone()
+            ..self.metadata().clone()
         })
     }
 }

@@ -14,15 +14,15 @@ use longhaul_core::random::fnv1a;
 pub(super) const CLOCK: &str = "clock.json";
 
 /// Reads a trial's record, including its wall-clock metrics. Fails if its input digest does not
-/// match `outline`.
+/// match `metadata`.
 pub(super) fn read(
     folder: &Path,
-    outline: &CampaignMetadata,
+    metadata: &CampaignMetadata,
 ) -> Result<TrialRecord, DirectoryError> {
     let mut record: TrialRecord = read_json(&folder.join("trial.json"))?;
     if record.digest.is_some()
-        && !outline.digests.is_empty()
-        && (record.digest != outline.digest(record.trial_id()) || !folder.ends_with(&record.id))
+        && !metadata.digests.is_empty()
+        && (record.digest != metadata.digest(record.trial_id()) || !folder.ends_with(&record.id))
     {
         return Err(UnusableFolderReason::OtherInputs.at(folder));
     }

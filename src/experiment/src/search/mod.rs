@@ -118,7 +118,7 @@ impl FailureInvestigation<'_> {
         }
         let drawn: SampledFaults = read_json(&file)?;
         let mut candidates = CandidateRunner {
-            search: self,
+            investigation: self,
             id: failed.id,
             reason: reason(&failed.why),
             smallest: None,
@@ -182,11 +182,11 @@ impl FailureInvestigation<'_> {
             executor.recording = RecordingMode::Failed;
         }
         let trials: Vec<_> = plan.trials().filter(|trial| trial.id == id).collect();
-        let ended = execute::run(&trials, &directory, &executor, 1, self.stop, &|_, _| ())?;
-        if ended.run == 0 && ended.failed.is_empty() {
+        let summary = execute::run(&trials, &directory, &executor, 1, self.stop, &|_, _| ())?;
+        if summary.run == 0 && summary.failed.is_empty() {
             return Err(InterruptedError.into());
         }
-        let reason = ended.failed.first().map(|failed| reason(&failed.why));
+        let reason = summary.failed.first().map(|failed| reason(&failed.why));
         Ok(TemporaryRun { folder, reason })
     }
 
@@ -210,7 +210,7 @@ impl FailureInvestigation<'_> {
 
 /// Runs variants of a failed trial with fixed faults.
 struct CandidateRunner<'a> {
-    search: &'a FailureInvestigation<'a>,
+    investigation: &'a FailureInvestigation<'a>,
     id: TrialId,
     reason: String,
     /// The last attempt that has failed for this reason.
@@ -222,7 +222,7 @@ impl CandidateRunner<'_> {
     fn attempt(&self, faults: &[FixedFault]) -> anyhow::Result<TemporaryRun> {
         let FailureInvestigation {
             plan, directory, ..
-        } = self.search;
+        } = self.investigation;
         let text = plan
             .with_fixed_faults(self.id, faults)
             .context("cannot rewrite the plan with fixed faults")?;
@@ -231,7 +231,7 @@ impl CandidateRunner<'_> {
             point: 0,
             ..self.id
         };
-        self.search.attempt(&plan, id)
+        self.investigation.attempt(&plan, id)
     }
 
     fn attempt_all(&self, candidates: &[FaultList]) -> anyhow::Result<Vec<TemporaryRun>> {
@@ -252,9 +252,9 @@ impl FailureOracle for CandidateRunner<'_> {
     type Error = anyhow::Error;
 
     fn first_failing(&mut self, candidates: &[FaultList]) -> anyhow::Result<Option<usize>> {
-        let workers = self.search.workers;
+        let workers = self.investigation.workers;
         for (number, batch) in candidates.chunks(workers).enumerate() {
-            (self.search.steps)(&format!(
+            (self.investigation.steps)(&format!(
                 "shrinking {}, attempt {}",
                 self.id,
                 self.trials + 1

@@ -167,17 +167,17 @@ impl JobRunner {
                 });
             }
         };
-        let merged = job.collect(status)?;
+        let summary = job.collect(status)?;
         // Record this command, because the report shows how to repeat the run and a shard's
         // command would not do that.
         if directory.path().join("run.json").exists() {
             let command = json!({"trials": 0, "command": std::env::args().collect::<Vec<_>>()});
-            run_history::add(directory, vec![command], merged.missing.len())?;
+            run_history::add(directory, vec![command], summary.missing.len())?;
         }
         Ok(if stop.load(Ordering::Relaxed) {
-            JobOutcome::Cancelled(merged)
+            JobOutcome::Cancelled(summary)
         } else {
-            JobOutcome::Merged(merged)
+            JobOutcome::Merged(summary)
         })
     }
 }

@@ -31,7 +31,7 @@ impl RunEnvironment {
             .as_ref()
             .and_then(|run| run.canonicalize().ok());
         let original = PlanFileCopies::origin(plan).filter(|run| run.canonicalize().ok() != output);
-        let mut setup = Self {
+        let mut environment = Self {
             platform: ExecutionPlatform {
                 guest: None,
                 is_job: options.job.is_some(),
@@ -43,14 +43,14 @@ impl RunEnvironment {
         let is_virtual = plan.testbed == TestbedKind::Virtual;
         if !is_virtual {
             resources.reject_kernel_options(USE_VIRTUAL_TIME)?;
-            if options.seeds.is_some() || setup.recording != RecordingMode::None {
+            if options.seeds.is_some() || environment.recording != RecordingMode::None {
                 return Err(SessionError::NeedsVirtualTime);
             }
         }
         if is_virtual && !options.dry_run {
-            setup.add_guest(options, resources, plan)?;
+            environment.add_guest(options, resources, plan)?;
         }
-        Ok(setup)
+        Ok(environment)
     }
 
     fn add_guest(

@@ -42,12 +42,13 @@ impl RunSession<'_> {
         trial: &FailedTrial,
         steps: &(dyn Fn(&str) + Sync),
     ) -> Result<Option<FailureFindings>, SessionError> {
-        let setup = &self.prepared.setup;
-        let (Some(guest), Some(machine)) = (&setup.platform.guest, &setup.machine) else {
+        let environment = &self.prepared.environment;
+        let (Some(guest), Some(machine)) = (&environment.platform.guest, &environment.machine)
+        else {
             return Ok(None);
         };
         let options = self.options();
-        let search = FailureInvestigation {
+        let investigation = FailureInvestigation {
             plan: self.plan(),
             directory,
             guest,
@@ -57,7 +58,7 @@ impl RunSession<'_> {
             stop: self.stop_flag(),
             steps,
         };
-        match findings(&search, trial, !options.no_shrink) {
+        match findings(&investigation, trial, !options.no_shrink) {
             Ok(found) => Ok(Some(found)),
             Err(error) if error.is::<InterruptedError>() => Ok(None),
             Err(error) => Err(SessionError::Investigation(error)),
@@ -76,13 +77,13 @@ fn distinct(failed: &[FailedTrial], limit: usize) -> Vec<&FailedTrial> {
 }
 
 fn findings(
-    search: &FailureInvestigation,
+    investigation: &FailureInvestigation,
     trial: &FailedTrial,
     shrinks: bool,
 ) -> anyhow::Result<FailureFindings> {
-    let replay = search.replay(trial)?;
+    let replay = investigation.replay(trial)?;
     let shrink = (shrinks && replay != ReplayOutcome::Different)
-        .then(|| search.shrink(trial))
+        .then(|| investigation.shrink(trial))
         .transpose()?;
     Ok(FailureFindings { replay, shrink })
 }

@@ -59,8 +59,10 @@ impl RunOptions {
         let Some(run) = self.resumed().filter(|run| run.join("plan.json").exists()) else {
             return Ok(false);
         };
-        let settings = RunDirectory::recorded_settings(run)?;
-        Ok(settings.iter().all(|setting| setting.path() != path))
+        let overrides = RunDirectory::recorded_settings(run)?;
+        Ok(overrides
+            .iter()
+            .all(|plan_override| plan_override.path() != path))
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn run_all(
     let PreparedRun {
         options,
         resources,
-        setup,
+        environment,
         ..
     } = prepared;
     let plan = prepared.plan();
@@ -35,10 +35,10 @@ pub(super) fn run_all(
     let noise = host_info::NoiseMeter::start();
     let start = Instant::now();
     let simulation = SimulationExecutor::from_plan(plan);
-    let machine = setup.machine.as_ref();
+    let machine = environment.machine.as_ref();
     let in_kernels = machine.map(|machine| {
         let mut executor = VirtualTimeExecutor::new(machine, plan, directory, stop);
-        executor.recording = setup.recording;
+        executor.recording = environment.recording;
         executor.stops_at_failure = options.until_failure;
         executor
     });
@@ -46,14 +46,14 @@ pub(super) fn run_all(
     let duration = is_live.then(|| execute::estimate(plan, trials));
     let progress = observer.begin_trials(trials.len(), duration);
     let shown = Arc::clone(&progress);
-    let bring_up = resources.remote_connector();
+    let connector = resources.remote_connector();
     let lab = LabExecutor::new(
         plan,
         directory,
         stop,
         Box::new(move |step| shown.step(step)),
     )
-    .on_hosts(plan.testbed.is_remote().then_some(bring_up))
+    .on_hosts(plan.testbed.is_remote().then_some(connector))
     .with_kubectl(resources.trial_kubectl(plan.testbed)?);
     let executor: &dyn TrialExecutor = match &in_kernels {
         Some(executor) => executor,
@@ -65,7 +65,7 @@ pub(super) fn run_all(
         .iter()
         .any(|trial| trial.point.scenario.is_timed(trial.strategy));
     let workers = options.workers(is_live || is_timed && machine.is_none());
-    let ended = execute::run(
+    let summary = execute::run(
         trials,
         directory,
         executor,
@@ -84,8 +84,8 @@ pub(super) fn run_all(
         "command": std::env::args().collect::<Vec<_>>(),
         "started": humantime::format_rfc3339_seconds(started).to_string(),
         "seconds": seconds,
-        "trials": ended.run,
-        "left": ended.left,
+        "trials": summary.run,
+        "left": summary.left,
         "workers": workers,
         "events": simulation.events(),
         "eventsPerSecond": simulation.events() as f64 / seconds,
@@ -93,7 +93,7 @@ pub(super) fn run_all(
         "machine": host_info::machine(),
         "hostNoise": noise.stop(),
     });
-    if let Some(guest) = &setup.platform.guest {
+    if let Some(guest) = &environment.platform.guest {
         record["virtual"] = json!(guest);
     }
     if let Some(inputs) = InputDigests::read(directory)? {
@@ -105,6 +105,6 @@ pub(super) fn run_all(
         let states = directory.tcp_states(&directory.records()?)?;
         record["tcp"] = states.iter().map(|(state, _)| json!(state)).collect();
     }
-    run_history::add(directory, vec![record], ended.left)?;
-    Ok(ended)
+    run_history::add(directory, vec![record], summary.left)?;
+    Ok(summary)
 }

@@ -50,7 +50,7 @@ pub enum RunPassOutcome {
 impl RunPassOutcome {
     fn is_complete(&self) -> bool {
         match self {
-            Self::Local(ended) => ended.left == 0,
+            Self::Local(summary) => summary.left == 0,
             Self::Job(outcome) => outcome.is_complete(),
         }
     }
@@ -99,7 +99,7 @@ impl<'a> RunSession<'a> {
 
     /// Compares the run with its original, if it is a repeat.
     pub fn compare_with_original(&self) -> Result<Option<RerunComparison>, DirectoryError> {
-        match &self.prepared.setup.original {
+        match &self.prepared.environment.original {
             Some(original) => RerunComparison::compare(original, &self.folder),
             None => Ok(None),
         }
@@ -146,11 +146,15 @@ impl<'a> RunSession<'a> {
 
     /// Creates the run or resumes it.
     fn open(&mut self, observer: &mut dyn SessionObserver) -> Result<RunDirectory, SessionError> {
-        let PreparedRun { options, setup, .. } = &self.prepared;
+        let PreparedRun {
+            options,
+            environment,
+            ..
+        } = &self.prepared;
         let plan = self.prepared.plan();
         let description = RunDescription::new(plan, options.version);
         let mut directory = RunDirectory::open_on(
-            &setup.platform,
+            &environment.platform,
             &self.folder,
             plan,
             &description,
@@ -159,7 +163,7 @@ impl<'a> RunSession<'a> {
         if !self.resume {
             let files = PlanFileCopies::program_files(plan)?;
             observer.notify(SessionEvent::FilesCopied(&files))?;
-            if let Some(original) = &setup.original {
+            if let Some(original) = &environment.original {
                 campaign::inherit_looks(&mut directory, original)?;
             }
         }
@@ -189,11 +193,11 @@ impl<'a> RunSession<'a> {
             let outcome = job.run(&directory, &pending, &self.stop, observer)?;
             return Ok(RunPassOutcome::Job(outcome));
         }
-        let ended = local_trials::run_all(prepared, &directory, &pending, &self.stop, observer)?;
-        self.run += ended.run;
+        let summary = local_trials::run_all(prepared, &directory, &pending, &self.stop, observer)?;
+        self.run += summary.run;
         Ok(RunPassOutcome::Local(RunSummary {
             run: self.run,
-            ..ended
+            ..summary
         }))
     }
 }

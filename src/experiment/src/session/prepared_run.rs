@@ -17,7 +17,7 @@ use crate::trials::Plan;
 pub struct PreparedRun<'a> {
     pub(super) options: RunOptions,
     pub(super) resources: &'a dyn RunResources,
-    pub(super) setup: RunEnvironment,
+    pub(super) environment: RunEnvironment,
     plan: Plan,
     adjustments: PlanAdjustments,
     /// The IDs of `--skip`, which are read once because the file may be a pipe.
@@ -40,11 +40,11 @@ impl<'a> PreparedRun<'a> {
         options.selection.trials(&plan, &skipped)?;
         options.check(&plan)?;
         cluster_job::check(&options, resources, &plan)?;
-        let setup = RunEnvironment::new(&options, resources, &plan)?;
+        let environment = RunEnvironment::new(&options, resources, &plan)?;
         Ok(Self {
             options,
             resources,
-            setup,
+            environment,
             plan,
             adjustments,
             skipped,

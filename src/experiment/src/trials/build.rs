@@ -230,11 +230,11 @@ impl<'a> ParsedPlan<'a> {
         let topologies = self.topologies(read, errors);
         let name = self.fields.value("name").unwrap_or_default();
         let kind = errors.take(self.fields.kind(name));
-        if let Some(spot) = self.fields.value(FAULTS)
+        if let Some(location) = self.fields.value(FAULTS)
             && kind.is_some_and(|kind| !kind.draws_faults())
         {
             let to = "plans with `programs:`";
-            errors.add((spot, PlanErrorKind::Belongs { field: FAULTS, to }));
+            errors.add((location, PlanErrorKind::Belongs { field: FAULTS, to }));
         }
         let strategies = kind.map(|kind| self.strategies(kind, errors));
         let scenario = kind.and_then(|kind| self.scenario(kind, &topologies, read, errors));
@@ -281,7 +281,7 @@ impl<'a> ParsedPlan<'a> {
             .enumerate()
             .map(|(number, entry)| {
                 let built = topology(entry, number, simulator, self.document.tcp.as_ref(), read);
-                errors.take_near(entry.spot().unwrap_or(*spot), built)
+                errors.take_near(entry.location().unwrap_or(*spot), built)
             })
             .collect();
         let names: Vec<String> = value
@@ -361,16 +361,16 @@ impl<'a> ParsedPlan<'a> {
             drawn: &self.drawn,
             simulator: self.simulator(),
         });
-        let spot = self.fields.value(kind.name()).unwrap_or_default();
+        let location = self.fields.value(kind.name()).unwrap_or_default();
         match scenario {
             Ok(scenario) => Some(scenario),
-            Err(error) if are_valid => errors.take_near(spot, Err(error)),
+            Err(error) if are_valid => errors.take_near(location, Err(error)),
             Err(error) => {
                 error
                     .each()
                     .into_iter()
                     .filter(|error| !error.is_about_nodes())
-                    .for_each(|error| errors.add_near(spot, error));
+                    .for_each(|error| errors.add_near(location, error));
                 None
             }
         }

@@ -78,8 +78,8 @@ impl CampaignMetadata {
     }
 
     fn read(plan: &Plan, scripts: &BTreeMap<String, String>, strategies: usize) -> Option<Self> {
-        let settings: Vec<_> = plan.settings.iter().map(PlanOverride::from_words).collect();
-        let text = applied(&parse(plan.text.as_bytes()).ok()?, &settings).ok()?;
+        let overrides: Vec<_> = plan.settings.iter().map(PlanOverride::from_words).collect();
+        let text = applied(&parse(plan.text.as_bytes()).ok()?, &overrides).ok()?;
         let document: PlanDocument = parse(text.as_bytes()).ok()?;
         let mut tree: DocumentTree = parse(text.as_bytes()).ok()?;
         tree.insert("seed", document.seed().into());

@@ -22,9 +22,9 @@ impl TopLevelFields {
                 let names: Vec<_> = kinds().map(|kind| format!("`{}:`", kind.name())).collect();
                 Err((name, PlanErrorKind::NoKind(listed(&names, "or"))))
             }
-            [.., (_, spot)] => {
+            [.., (_, location)] => {
                 let names: Vec<_> = kinds().map(|kind| kind.name().to_owned()).collect();
-                Err((*spot, PlanErrorKind::Kinds(listed(&names, "and"))))
+                Err((*location, PlanErrorKind::Kinds(listed(&names, "and"))))
             }
         }
     }

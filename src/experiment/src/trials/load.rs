@@ -28,20 +28,20 @@ impl Plan {
         Self::load_with(path, &[], read)
     }
 
-    /// Reads and validates a plan with `settings` applied.
+    /// Reads and validates a plan with `overrides` applied.
     pub fn load_with(
         path: &Path,
-        settings: &[PlanOverride],
+        overrides: &[PlanOverride],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
-        Self::load_drawing(DrawDefault::default(), path, settings, read)
+        Self::load_drawing(DrawDefault::default(), path, overrides, read)
     }
 
     /// Like [`Self::load_with`], with the draws of a run that is resumed or repeated.
     pub fn load_drawing(
         default: DrawDefault,
         path: &Path,
-        settings: &[PlanOverride],
+        overrides: &[PlanOverride],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
         let bytes = read(path)?;
@@ -60,10 +60,10 @@ impl Plan {
             draws: default,
             ..Default::default()
         };
-        let plan = if settings.is_empty() {
+        let plan = if overrides.is_empty() {
             build::plan(&bytes, base, &read)
         } else {
-            build_with(&bytes, settings, base, &read)
+            build_with(&bytes, overrides, base, &read)
         };
         let plan = plan.map_err(|error| error.in_file(path))?;
         Ok(Self {
@@ -74,23 +74,23 @@ impl Plan {
     }
 }
 
-/// Builds and validates a plan with `settings` applied.
+/// Builds and validates a plan with `plan_overrides` applied.
 fn build_with(
     bytes: &[u8],
-    settings: &[PlanOverride],
+    plan_overrides: &[PlanOverride],
     base: PlanValueOverrides,
     read: PlanFileReader,
 ) -> Result<Plan, PlanBuildError> {
     let tree: DocumentTree = parse(bytes)?;
-    let text = applied(&tree, settings).map_err(|problem| (YamlLocation::File, problem))?;
-    let plan = match as_overrides(settings, base) {
+    let text = applied(&tree, plan_overrides).map_err(|problem| (YamlLocation::File, problem))?;
+    let plan = match as_overrides(plan_overrides, base) {
         Some(overrides) => build::plan(bytes, overrides, read),
         None => build::plan(text.as_bytes(), base, read),
     };
-    let plan = plan.map_err(|error| locate(error, bytes, read, settings))?;
+    let plan = plan.map_err(|error| locate(error, bytes, read, plan_overrides))?;
     Ok(Plan {
         text: String::from_utf8_lossy(bytes).into_owned(),
-        settings: settings.iter().map(PlanOverride::words).collect(),
+        settings: plan_overrides.iter().map(PlanOverride::words).collect(),
         ..plan
     })
 }
@@ -101,7 +101,7 @@ fn locate(
     error: PlanBuildError,
     bytes: &[u8],
     read: PlanFileReader,
-    settings: &[PlanOverride],
+    overrides: &[PlanOverride],
 ) -> PlanBuildError {
     let mut base_errors = build::plan(bytes, PlanValueOverrides::default(), read)
         .err()
@@ -112,7 +112,7 @@ fn locate(
         if let Some(index) = base_errors.iter().position(|base| base.is_same(&error)) {
             found.add(base_errors.swap_remove(index));
         } else {
-            let values: Vec<_> = settings.iter().map(PlanOverride::words).collect();
+            let values: Vec<_> = overrides.iter().map(PlanOverride::words).collect();
             found.at_point(YamlLocation::File, &values, error);
         }
     }

@@ -12,8 +12,8 @@ const DROPPED: [&str; 4] = [FAULTS, "sweep", "claims", "figures"];
 impl Plan {
     /// Returns the plan's text with its settings applied.
     fn applied_text(&self) -> Option<String> {
-        let settings: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
-        applied(&parse(self.text.as_bytes()).ok()?, &settings).ok()
+        let overrides: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
+        applied(&parse(self.text.as_bytes()).ok()?, &overrides).ok()
     }
 
     /// Returns `true` if an event has `between: random`, and all repetitions get the same nodes.

@@ -13,7 +13,7 @@ pub(super) fn strategy(
     kind: &dyn ExperimentKind,
     entry: YamlLocation,
 ) -> Result<Strategy, LocatedPlanError> {
-    let (policy, spot) = match (&document.policy, &document.program) {
+    let (policy, location) = match (&document.policy, &document.program) {
         (Some(name), _) if kind.policies().is_empty() => {
             return Err((name.spot, PlanErrorKind::OnlyParameters(kind.name())));
         }
@@ -37,7 +37,7 @@ pub(super) fn strategy(
         given.extend(alone);
     }
     let parameters = Parameters::new(policy.name, policy.parameters, &given)
-        .map_err(|error| (spot, error.into()))?;
+        .map_err(|error| (location, error.into()))?;
     let name = document.name.as_ref().map(|at| at.value.clone());
     Ok(Strategy {
         name: name.unwrap_or_else(|| policy.name.to_owned()),

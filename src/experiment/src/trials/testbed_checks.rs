@@ -54,10 +54,10 @@ pub(super) fn check_tcp(
 
 fn reject_in_simulation(
     field: &'static str,
-    spot: Option<YamlLocation>,
+    location: Option<YamlLocation>,
 ) -> Result<(), LocatedPlanError> {
-    match spot {
-        Some(spot) => Err((spot, PlanErrorKind::VirtualTime { field })),
+    match location {
+        Some(location) => Err((location, PlanErrorKind::VirtualTime { field })),
         None => Ok(()),
     }
 }

@@ -16,14 +16,14 @@ fn instance(region: &str, carbon: f64) -> InstanceProperties<'_> {
 #[test]
 fn messages_match_documented_format() {
     let services = ["s1", "s2"].map(str::to_owned);
-    let site = TrialConfig {
+    let config = TrialConfig {
         regions: vec!["n1", "n2"],
         services: &services,
         instances: vec![("i1", instance("n1", 161.0)), ("i2", instance("n2", 228.5))],
         work: Span::from_millis(50),
     };
     assert_eq!(
-        hello(&json!({"weight": 2}), 4_711, &site),
+        hello(&json!({"weight": 2}), 4_711, &config),
         r#"{"hello":"longhaul/policy/v1","kind":"chains","parameters":{"weight":2},"seed":4711,"regions":["n1","n2"],"services":["s1","s2"],"workMs":50,"instances":{"i1":{"region":"n1","places":8,"carbon":161},"i2":{"region":"n2","places":8,"carbon":228.5}}}"#
     );
     let rows = [[0, 7], [4, 0]].map(|row| row.map(Span::from_millis).to_vec());

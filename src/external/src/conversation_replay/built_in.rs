@@ -123,14 +123,14 @@ fn completion(node: usize, instance: usize, request: u64) -> Completion {
 
 /// Returns a query for new weights, which reports ten completed requests to each instance.
 fn weights(now: Moment, node: usize, instances: &[usize]) -> String {
-    let done = instances.iter().map(|instance| {
-        let mut done = CompletionStats::default();
+    let completions = instances.iter().map(|instance| {
+        let mut completions = CompletionStats::default();
         for request in 0..10 {
-            done.count(&completion(node, *instance, request), &QOS);
+            completions.count(&completion(node, *instance, request), &QOS);
         }
-        (INSTANCES[*instance].0, done)
+        (INSTANCES[*instance].0, completions)
     });
-    balancing_protocol::done(now, NODES[node], done)
+    balancing_protocol::done(now, NODES[node], completions)
 }
 
 /// Returns two messages: a query to pick an instance for a request, and the notification that

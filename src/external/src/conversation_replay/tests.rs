@@ -19,10 +19,10 @@ impl<F: FnMut(&Value) -> Value + Send> PolicyConnection for Program<F> {
 }
 
 fn play(
-    rehearsal: &ConversationReplay,
+    replay: &ConversationReplay,
     program: impl FnMut(&Value) -> Value + Send,
 ) -> Result<ReplaySummary, ReplayError> {
-    rehearsal.play(&mut Program(program, Vec::new()))
+    replay.play(&mut Program(program, Vec::new()))
 }
 
 fn balancing() -> ConversationReplay {
@@ -38,11 +38,11 @@ fn weigh_i2(question: &Value) -> Value {
 
 #[test]
 fn weights_subscriber_gets_no_pick_queries() {
-    let rehearsed = play(&balancing(), weigh_i2).expect("right answers");
-    assert_eq!(rehearsed.questions, 1 + 2 * 10);
-    assert_eq!(rehearsed.answers["Oslo"].len(), 10);
+    let replayed = play(&balancing(), weigh_i2).expect("right answers");
+    assert_eq!(replayed.questions, 1 + 2 * 10);
+    assert_eq!(replayed.answers["Oslo"].len(), 10);
     let alone = play(&balancing().only("Oslo"), weigh_i2).expect("right answers");
-    assert_eq!(alone.answers.get("Oslo"), rehearsed.answers.get("Oslo"));
+    assert_eq!(alone.answers.get("Oslo"), replayed.answers.get("Oslo"));
     assert_eq!(alone.questions, 1 + 10);
 }
 
@@ -165,9 +165,9 @@ fn move_nothing(question: &Value) -> Value {
 fn new_answers_are_compared_with_recorded_ones() {
     let text = "→ {\"hello\":\"longhaul/policy/v1\",\"kind\":\"placement\"}\n← {\"ready\":true}\n\
                 → {\"nodes\":{\"n1\":{}},\"services\":{\"a\":{\"on\":\"n1\",\"fixed\":false}}}\n← {\"placement\":{\"a\":\"n1\"}}\n";
-    let rehearsal = ConversationReplay::parse(text).expect("a conversation");
-    let rehearsed = play(&rehearsal, move_nothing).expect("right answers");
-    assert_eq!((rehearsed.questions, rehearsed.differing), (2, 1));
+    let replay = ConversationReplay::parse(text).expect("a conversation");
+    let replayed = play(&replay, move_nothing).expect("right answers");
+    assert_eq!((replayed.questions, replayed.differing), (2, 1));
     for (text, expected) in [
         ("", "the conversation must begin with the `hello` message"),
         (

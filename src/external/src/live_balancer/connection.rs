@@ -238,12 +238,12 @@ fn serve(
     let result = exchange(&mut process, &mut pending, commands, wakeups, shared)
         .and_then(|()| process.end());
     result.map_err(|error| {
-        let mut failure = process.failure(error);
+        let mut error = process.failure(error);
         if let Some(first) = pending.pop_front() {
-            failure.question = Some(first.line);
-            failure.answer = None;
+            error.question = Some(first.line);
+            error.answer = None;
         }
-        Box::new(failure)
+        Box::new(error)
     })
 }
 

@@ -29,7 +29,7 @@ fn config(script: &str) -> LiveBalancerConfig {
 fn live(script: &str) -> LiveBalancer {
     let mut live = LiveBalancer::start(&config(script), QOS, 1, ChaCha8Rng::seed_from_u64(1));
     // Use a long timeout, so that a busy machine cannot fail the test.
-    live.limit = REPLY_TIMEOUT;
+    live.reply_timeout = REPLY_TIMEOUT;
     for (number, name, ms) in [(1, "i1", 20), (2, "i2", 3)] {
         live.name(InstanceId(number), name);
         live.add(
@@ -56,7 +56,7 @@ fn late_reply_falls_back_to_nearest_instance() {
                   read pick; sleep 0.2; echo '{\"instance\":\"i1\"}'; read pick; echo '{\"instance\":\"i1\"}'; read end";
     let mut live = live(script);
     assert_eq!(pick(&mut live, 1), 1);
-    live.limit = Duration::from_millis(1);
+    live.reply_timeout = Duration::from_millis(1);
     assert_eq!(pick(&mut live, 2), 2);
     assert_eq!(pick(&mut live, 3), 2, "it still thinks");
     assert_eq!((questions(&live).asked, questions(&live).late), (3, 2));
@@ -66,12 +66,12 @@ fn late_reply_falls_back_to_nearest_instance() {
         .connection
         .as_ref()
         .expect("it speaks")
-        .is_behind(live.limit)
+        .is_behind(live.reply_timeout)
         && Instant::now() < deadline
     {
         thread::sleep(Duration::from_millis(1));
     }
-    live.limit = REPLY_TIMEOUT;
+    live.reply_timeout = REPLY_TIMEOUT;
     assert_eq!(pick(&mut live, 4), 1);
 }
 
@@ -92,7 +92,7 @@ fn queries_are_pipelined() {
         .collect();
     live.remove(Moment::START, InstanceId(1));
     // Replies stay valid however late they are used.
-    live.limit = Duration::ZERO;
+    live.reply_timeout = Duration::ZERO;
     let chosen: Vec<_> = answers
         .into_iter()
         .map(|(request, line)| (request, live.choose(Some(&line))))
@@ -118,13 +118,13 @@ fn program_sees_plan_time() {
         ..config(script)
     };
     let mut live = LiveBalancer::start(&config, QOS, 1, ChaCha8Rng::seed_from_u64(1));
-    live.limit = REPLY_TIMEOUT;
+    live.reply_timeout = REPLY_TIMEOUT;
     assert_eq!(live.interval(), Some(Span::from_secs(4)));
     live.name(InstanceId(1), "i1");
     live.add(Moment::START, InstanceId(1), Some(Rtt::from_millis(20)));
     live.maintain(Moment::from_millis(400));
     let deadline = Instant::now() + REPLY_TIMEOUT;
-    while live.is_open && Instant::now() < deadline {
+    while live.awaits_weights && Instant::now() < deadline {
         live.take_weights();
         thread::sleep(Duration::from_millis(1));
     }

@@ -52,7 +52,7 @@ fn service(name: &str, cpu: u64, current: usize, allowed: Option<Vec<usize>>) ->
 
 #[test]
 fn messages_match_documented_format() {
-    let situation = QueryContext {
+    let context = QueryContext {
         at: Moment::from_millis(75_000),
         why: Some(ReschedulingTrigger {
             mean_ms: Some(212.5.into()),
@@ -67,7 +67,7 @@ fn messages_match_documented_format() {
         r#""services":{"front":{"on":"n1","cpu":900,"memory":64,"fixed":true},"text":{"on":"n2","cpu":150,"memory":64,"fixed":false}},"#,
         r#""calls":[{"from":"front","to":"text","n":450,"requestBytes":450000,"responseBytes":900}]}"#
     );
-    assert_eq!(question(&problem(), &situation), expected);
+    assert_eq!(question(&problem(), &context), expected);
     assert_eq!(
         hello(&serde_json::json!({}), 7),
         r#"{"hello":"longhaul/policy/v1","kind":"placement","parameters":{},"seed":7}"#
@@ -118,9 +118,9 @@ impl PolicyConnection for Fixed {
 }
 
 fn overload_error(problem: &Problem, keeps_capacity: bool) -> Option<ReplyError> {
-    let mut partner = Fixed(r#"{"placement":{"text":"n1"}}"#);
+    let mut connection = Fixed(r#"{"placement":{"text":"n1"}}"#);
     let parameters = serde_json::json!({});
-    let placer = ProgramPlacer::start(&mut partner, &parameters, 1, keeps_capacity);
+    let placer = ProgramPlacer::start(&mut connection, &parameters, 1, keeps_capacity);
     let mut placer = placer.expect("ready");
     placer.place(problem, longhaul_policies::placement::NO_DEADLINE);
     placer.check().err()

@@ -27,7 +27,7 @@ impl PolicyProcess {
             }
         }
         if let Some(line) = &line {
-            self.conversation.received(line);
+            self.transcript.received(line);
         }
         Ok(line)
     }

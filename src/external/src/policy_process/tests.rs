@@ -49,10 +49,10 @@ fn unsolicited_output_is_an_error() {
 
 #[test]
 fn failure_reports_exit_and_stderr() {
-    let (_, failure) = ask_and_fail("echo no such module >&2; exit 3", REPLY_TIMEOUT);
+    let (_, error) = ask_and_fail("echo no such module >&2; exit 3", REPLY_TIMEOUT);
     let expected = "`sh -c echo no such module >&2; exit 3` ended with exit code 3 instead of answering\n  question: \
                     {\"atMs\":0}\n  last lines of its standard error:\n    no such module";
-    assert_eq!(failure.to_string(), expected);
+    assert_eq!(error.to_string(), expected);
     assert_eq!(
         ask_and_fail("kill -9 $$", REPLY_TIMEOUT).0,
         ReplyError::Ended("was killed by signal 9".to_owned())

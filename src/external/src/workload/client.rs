@@ -38,7 +38,7 @@ pub(super) struct WorkloadClient<'a> {
     number: usize,
     adapter: Option<PolicyProcess>,
     /// The extra time for a new adapter. It grows until one has answered.
-    startup: Duration,
+    startup_allowance: Duration,
     has_answered: bool,
     /// Number of attempted writes. It is part of each written value, so even a retry has its own.
     writes: usize,
@@ -61,7 +61,7 @@ impl<'a> WorkloadClient<'a> {
             history,
             number,
             adapter: None,
-            startup: Duration::ZERO,
+            startup_allowance: Duration::ZERO,
             has_answered: false,
             writes: 0,
         }
@@ -149,7 +149,7 @@ impl<'a> WorkloadClient<'a> {
 
     fn insist(&mut self, operation: Operation, deadline: Instant) -> Result<(), DriverError> {
         // An adapter that has never answered would only time out again for each key.
-        if !self.startup.is_zero() && !self.has_answered && Instant::now() >= deadline {
+        if !self.startup_allowance.is_zero() && !self.has_answered && Instant::now() >= deadline {
             return Ok(());
         }
         while !self.perform(operation)? && Instant::now() < deadline {
@@ -219,8 +219,12 @@ impl<'a> WorkloadClient<'a> {
         let adapter = match &mut self.adapter {
             Some(adapter) => adapter,
             none => none.insert(
-                PolicyProcess::start(self.command, Path::new("."), timeout + self.startup)
-                    .map_err(|error| error.cause)?,
+                PolicyProcess::start(
+                    self.command,
+                    Path::new("."),
+                    timeout + self.startup_allowance,
+                )
+                .map_err(|error| error.cause)?,
             ),
         };
         adapter.forget_conversation();
@@ -228,9 +232,9 @@ impl<'a> WorkloadClient<'a> {
         adapter.set_timeout(timeout);
         self.has_answered |= answer.is_ok();
         if !self.has_answered && matches!(answer, Err(ReplyError::Silent(_))) {
-            self.startup = MAX_STARTUP
+            self.startup_allowance = MAX_STARTUP
                 .min(self.config.settings.recovery)
-                .min(2 * self.startup + timeout);
+                .min(2 * self.startup_allowance + timeout);
         }
         answer
     }

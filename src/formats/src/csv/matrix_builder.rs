@@ -25,7 +25,7 @@ impl FormatProblem for ColumnWithoutRow {}
 /// Reads names and row-major delays from the rows of a sheet.
 pub(super) fn read(
     sheet: &Sheet<'_>,
-    meaning: &mut ValueDeclarations,
+    declarations: &mut ValueDeclarations,
     options: ReadOptions,
 ) -> Result<(Vec<NodeName>, Vec<Delay>), ReadError> {
     let mut rows = sheet.rows();
@@ -36,15 +36,15 @@ pub(super) fn read(
     let layout = NameLayout::detect(sheet, delay_cell::looks_like_number)
         .map_err(|problem| sheet.read_error(Place::Line(first.line), problem))?;
     if layout.corner() == 1 {
-        meaning.apply_corner(sheet, &first)?;
+        declarations.apply_corner(sheet, &first)?;
     }
-    let scale = meaning.resolve(sheet, options)?;
+    let format = declarations.resolve(sheet, options)?;
     let columns = first.len() - layout.corner();
     check_size(sheet, &first, columns)?;
     let mut table = MatrixBuilder {
         sheet,
         numbers: sheet.numbers(),
-        scale,
+        format,
         layout,
         first_line: first.line,
         names: vec![],
@@ -144,7 +144,7 @@ pub(crate) fn check_row_name(
 struct MatrixBuilder<'a> {
     sheet: &'a Sheet<'a>,
     numbers: NumberFormatDetector,
-    scale: ValueFormat,
+    format: ValueFormat,
     layout: NameLayout,
     first_line: u64,
     names: Vec<NodeName>,
@@ -205,13 +205,13 @@ impl MatrixBuilder<'_> {
         if self.rows == to && is_missing_value(text) {
             return Ok(Delay::ZERO);
         }
-        let ns = delay_cell::read(text, self.numbers, self.scale.kind, self.scale.unit)?;
+        let ns = delay_cell::read(text, self.numbers, self.format.kind, self.format.unit)?;
         if self.rows == to && ns != 0 {
             let text = delay_cell::excerpt(text);
             let name = self.names[to].clone();
             return Err(Problem::Diagonal { text, name });
         }
-        Ok(match self.scale.kind {
+        Ok(match self.format.kind {
             Kind::OneWay => Delay::from_nanos(ns),
             Kind::Rtt => half(Rtt::from_nanos(ns), self.rows < to),
         })

@@ -36,11 +36,11 @@ pub(super) fn parse(
             .map_err(|problem| ReadError::new(file, Place::File, problem));
     }
     let (sheet, notes) = normalize::arrange(sheet);
-    let mut meaning = ValueDeclarations::from_notes(&sheet)?;
-    let (names, delays) = matrix_builder::read(&sheet, &mut meaning, options)?;
+    let mut declarations = ValueDeclarations::from_notes(&sheet)?;
+    let (names, delays) = matrix_builder::read(&sheet, &mut declarations, options)?;
     let mut matrix = DelayMatrix::new(names, delays)
         .map_err(|error| ReadError::new(file, Place::File, error))?;
-    matrix.metadata = meaning.metadata;
+    matrix.metadata = declarations.metadata;
     for note in notes {
         matrix.remark(note);
     }
@@ -50,7 +50,7 @@ pub(super) fn parse(
              line `# kind: one-way`";
         matrix.remark(note.to_owned());
     }
-    meaning
+    declarations
         .orientation
         .apply(matrix, options.rows)
         .map(ImportedNetwork::from)

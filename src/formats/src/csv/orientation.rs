@@ -16,8 +16,8 @@ pub(crate) struct Orientation {
     corner: Option<(Option<RowEnds>, String)>,
 }
 
-fn ends(field: ColumnMeaning) -> RowEnds {
-    if field == ColumnMeaning::To {
+fn ends(meaning: ColumnMeaning) -> RowEnds {
+    if meaning == ColumnMeaning::To {
         RowEnds::Receivers
     } else {
         RowEnds::Senders

@@ -36,25 +36,25 @@ impl ValueDeclarations {
     /// Reads the unit and kind (one-way or round-trip) of a sheet's values: first from directives
     /// such as `# unit: ms`, then from titles.
     pub(crate) fn from_notes(sheet: &Sheet<'_>) -> Result<Self, ReadError> {
-        let mut meaning = Self::default();
+        let mut declarations = Self::default();
         if let Some(first) = sheet.rows().next()
-            && let Some(columns) = HeaderRow::from_row(&first)
-            && columns.find(ColumnMeaning::Latitude).is_some()
-            && columns.find(ColumnMeaning::Longitude).is_some()
-            && columns
+            && let Some(header) = HeaderRow::from_row(&first)
+            && header.find(ColumnMeaning::Latitude).is_some()
+            && header.find(ColumnMeaning::Longitude).is_some()
+            && header
                 .find(ColumnMeaning::From)
-                .and(columns.find(ColumnMeaning::To))
+                .and(header.find(ColumnMeaning::To))
                 .is_none()
             && !sheet.repeats_names()
         {
             return Err(sheet.read_error(Place::Line(first.line), Problem::Coordinates));
         }
         for note in sheet.notes() {
-            meaning
+            declarations
                 .apply_note(note)
                 .map_err(|problem| sheet.read_error(Place::Line(note.line), problem))?;
         }
-        let has_unit = meaning.unit.is_some();
+        let has_unit = declarations.unit.is_some();
         // Captions below the table are considered as well.
         for note in sheet.notes() {
             // longhaul's own matrices always hold delays, and may have one-word comments such as
@@ -69,10 +69,10 @@ impl ValueDeclarations {
                 (column.unit, column.odd_unit) = (None, None);
             }
             if matches!(column.field, None | Some(ColumnMeaning::Rtt)) && note.stated().is_none() {
-                meaning.apply_header(sheet, note.line, &column)?;
+                declarations.apply_header(sheet, note.line, &column)?;
             }
         }
-        Ok(meaning)
+        Ok(declarations)
     }
 
     fn apply_note(&mut self, note: &SheetNote) -> Result<(), Problem> {
@@ -238,9 +238,9 @@ mod tests {
             ..ReadOptions::default()
         };
         let scale = ValueDeclarations::from_notes(&sheet)
-            .and_then(|meaning| meaning.resolve(&sheet, options));
+            .and_then(|declarations| declarations.resolve(&sheet, options));
         scale
-            .map(|scale| (scale.unit, scale.kind))
+            .map(|format| (format.unit, format.kind))
             .map_err(|error| error.to_string())
     }
 

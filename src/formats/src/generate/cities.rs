@@ -142,11 +142,11 @@ pub fn parse_cities_with_note(
     let mut rows = sheet.rows().peekable();
     let header = rows.next_if(|first| first.len() > 2 && HeaderRow::from_row(first).is_some());
     let columns = match header.as_ref().and_then(HeaderRow::from_row) {
-        Some(columns) => {
+        Some(header_row) => {
             let line = header.as_ref().map_or(0, |header| header.line);
-            let indices = CityColumns::named(&sheet, &columns)
+            let indices = CityColumns::named(&sheet, &header_row)
                 .map_err(|problem| sheet.error(line, problem))?;
-            columns.check_unnamed(&sheet)?;
+            header_row.check_unnamed(&sheet)?;
             indices
         }
         None => CityColumns::unnamed(),
@@ -154,10 +154,10 @@ pub fn parse_cities_with_note(
     check_degrees(&sheet)?;
     let mut cities = Vec::new();
     let mut lines = Vec::new();
-    let mut roster = NodeNameIndex::default();
+    let mut name_index = NodeNameIndex::default();
     for row in rows {
         let city = city(&sheet, &row, columns)?;
-        let index = roster
+        let index = name_index
             .get_or_insert(city.name.as_str(), row.line)
             .map_err(|error| sheet.cell_error(row.line, columns.name, error))?;
         if let Some(first) = lines.get(index).copied() {
@@ -210,8 +210,8 @@ impl CityColumns {
     }
 
     /// Finds the columns by their headers.
-    fn named(sheet: &Sheet<'_>, columns: &HeaderRow) -> Result<Self, SheetErrorKind> {
-        let all = columns.all();
+    fn named(sheet: &Sheet<'_>, header: &HeaderRow) -> Result<Self, SheetErrorKind> {
+        let all = header.all();
         for second in all.iter().filter(|column| is_degrees(column)) {
             let earlier = &all[..second.place];
             if let Some(first) = earlier.iter().find(|first| first.field == second.field) {
@@ -224,13 +224,13 @@ impl CityColumns {
         let others = all
             .iter()
             .filter(|column| !is_degrees(column) && !column.text.is_empty());
-        let name = columns
+        let name = header
             .find(ColumnMeaning::Name)
             .or_else(|| others.min_by_key(|column| NameSource::classify(sheet, column)))
             .ok_or(SheetErrorKind::MissingColumn("name"))?;
-        let latitude = coordinate_index(columns, ColumnMeaning::Latitude)?;
-        let longitude = coordinate_index(columns, ColumnMeaning::Longitude)?;
-        if let Some(unit) = columns.find(ColumnMeaning::Unit) {
+        let latitude = coordinate_index(header, ColumnMeaning::Latitude)?;
+        let longitude = coordinate_index(header, ColumnMeaning::Longitude)?;
+        if let Some(unit) = header.find(ColumnMeaning::Unit) {
             return Err(SheetErrorKind::UnitColumn(unit.text.clone()));
         }
         Ok(Self {
@@ -289,9 +289,9 @@ fn is_degrees(column: &ColumnHeader) -> bool {
 }
 
 /// Returns the index of the latitude or longitude column, checking its unit.
-fn coordinate_index(columns: &HeaderRow, field: ColumnMeaning) -> Result<usize, SheetErrorKind> {
-    let column = columns.need(field)?;
-    column.unit_for(field).map(|_| column.place)
+fn coordinate_index(header: &HeaderRow, meaning: ColumnMeaning) -> Result<usize, SheetErrorKind> {
+    let column = header.need(meaning)?;
+    column.unit_for(meaning).map(|_| column.place)
 }
 
 fn city(sheet: &Sheet<'_>, row: &Row, indices: CityColumns) -> Result<City, ReadError> {

@@ -97,7 +97,7 @@ impl ListColumns {
         };
         let there = fields
             .into_iter()
-            .find_map(|field| with_field(columns, field).min_by_key(|column| vagueness(column)))
+            .find_map(|meaning| with_field(columns, meaning).min_by_key(|column| vagueness(column)))
             .ok_or_else(|| no_delays(columns))?
             .place;
         let (from, to) = ends(columns, there)?;
@@ -122,21 +122,21 @@ impl ListColumns {
 }
 
 /// Identifies the columns from the header, and records the delays' unit and kind (one-way or
-/// round-trip) in `meaning`. Also returns a note that lists the unused columns. A jitter column is
-/// unused unless `reads_jitter` is set.
+/// round-trip) in `declarations`. Also returns a note that lists the unused columns. A jitter
+/// column is unused unless `reads_jitter` is set.
 pub(super) fn read_header(
     sheet: &Sheet<'_>,
     header: &Row,
     options: ReadOptions,
     reads_jitter: bool,
-    meaning: &mut ValueDeclarations,
+    declarations: &mut ValueDeclarations,
 ) -> Result<(ListColumns, Option<String>), ReadError> {
     let columns: Vec<ColumnHeader> = header
         .cells()
         .enumerate()
         .map(|(index, text)| ColumnHeader::from_header(text, index))
         .collect();
-    let quantities = read_quantities(sheet, &columns, meaning)?;
+    let quantities = read_quantities(sheet, &columns, declarations)?;
     let mut layout = ListColumns::named(&columns, options)
         .map_err(|problem| sheet.read_error(Place::Line(header.line), problem))?;
     if let Some(column) = with_field(&columns, ColumnMeaning::Jitter)
@@ -147,8 +147,8 @@ pub(super) fn read_header(
             .map_err(|problem| sheet.cell_error(header.line, column.place, problem))?;
         layout.jitter = Some((column.place, unit.and_then(DeclaredUnit::time)));
     }
-    if let Some(columns) = HeaderRow::from_row(header) {
-        columns.check_unnamed(sheet)?;
+    if let Some(header) = HeaderRow::from_row(header) {
+        header.check_unnamed(sheet)?;
     }
     let value = &columns[layout.there];
     let unused: Vec<&ColumnHeader> = columns
@@ -161,7 +161,7 @@ pub(super) fn read_header(
             .map_err(|(index, problem)| sheet.field_error(header.line, index, problem))?;
     }
     for index in [Some(layout.there), layout.back].into_iter().flatten() {
-        meaning.apply_header(sheet, header.line, &columns[index])?;
+        declarations.apply_header(sheet, header.line, &columns[index])?;
     }
     // Only tools that measure round trips call their deviation `mdev`.
     let mdev = columns
@@ -176,11 +176,11 @@ pub(super) fn read_header(
             strange: None,
             ..mdev.clone()
         };
-        meaning.apply_header(sheet, header.line, &round_trips)?;
+        declarations.apply_header(sheet, header.line, &round_trips)?;
     }
     if !unused.is_empty() {
         let comment = format!("dropped: columns {}", list_headers(unused.iter().copied()));
-        meaning.metadata.comments.push(comment);
+        declarations.metadata.comments.push(comment);
     }
     let unused: Vec<usize> = unused.iter().map(|column| column.place).collect();
     Ok((
@@ -197,11 +197,11 @@ fn is_delay_jitter(column: &ColumnHeader) -> bool {
 
 fn with_field(
     columns: &[ColumnHeader],
-    field: ColumnMeaning,
+    meaning: ColumnMeaning,
 ) -> impl Iterator<Item = &ColumnHeader> {
     columns
         .iter()
-        .filter(move |column| column.field == Some(field))
+        .filter(move |column| column.field == Some(meaning))
 }
 
 fn list_headers<'c>(columns: impl Iterator<Item = &'c ColumnHeader>) -> String {
@@ -236,12 +236,12 @@ fn is_unit_of_delays(column: &ColumnHeader) -> bool {
     matches!(statement.stated(), Some((DirectiveKey::Unit, _)))
 }
 
-/// Records in `meaning` the quantity named by a column such as `metric`, and fails if rows name
-/// different quantities. Returns the indices of such columns that are constant.
+/// Records in `declarations` the quantity named by a column such as `metric`, and fails if rows
+/// name different quantities. Returns the indices of such columns that are constant.
 fn read_quantities(
     sheet: &Sheet<'_>,
     columns: &[ColumnHeader],
-    meaning: &mut ValueDeclarations,
+    declarations: &mut ValueDeclarations,
 ) -> Result<Vec<usize>, ReadError> {
     let mut used = Vec::new();
     for column in columns {
@@ -266,7 +266,7 @@ fn read_quantities(
             first
                 .check_subject(ColumnMeaning::Delay)
                 .map_err(|problem| sheet.error(0, problem))?;
-            meaning.apply_header(sheet, 0, &first)?;
+            declarations.apply_header(sheet, 0, &first)?;
             used.extend(is_constant.then_some(column.place));
         }
     }
@@ -276,9 +276,9 @@ fn read_quantities(
 /// Returns the measured quantity that a cell names, or `None` for other labels such as `fibre` or
 /// `cloud`.
 fn quantity(cell: &ColumnHeader) -> Option<ColumnMeaning> {
-    cell.field.filter(|field| {
-        matches!(field, ColumnMeaning::Hops | ColumnMeaning::Count)
-            || field.takes(DeclaredUnit::PerCent).is_some()
+    cell.field.filter(|meaning| {
+        matches!(meaning, ColumnMeaning::Hops | ColumnMeaning::Count)
+            || meaning.takes(DeclaredUnit::PerCent).is_some()
     })
 }
 
@@ -334,12 +334,12 @@ fn check_unused(
     layout: ListColumns,
     options: ReadOptions,
 ) -> Result<(), (usize, Problem)> {
-    let roles: Vec<(&ColumnHeader, UnusedColumnKind)> = unused
+    let kinds: Vec<(&ColumnHeader, UnusedColumnKind)> = unused
         .iter()
         .map(|column| (*column, role(column, value)))
         .filter(|(_, role)| *role != UnusedColumnKind::Remark)
         .collect();
-    if roles.is_empty() {
+    if kinds.is_empty() {
         return Ok(());
     }
     let way = match options.split_rtt {
@@ -348,9 +348,9 @@ fn check_unused(
     };
     // For each unknown column, `true` if every cell is a unit or names the kind (one-way or
     // round-trip) opposite to `way`, and `None` if the column is empty.
-    let mut states_meaning = vec![None; roles.len()];
+    let mut states_meaning = vec![None; kinds.len()];
     let mut first_lines: HashMap<(String, String), Row> = HashMap::new();
-    let has_unknown = roles
+    let has_unknown = kinds
         .iter()
         .any(|(_, role)| *role == UnusedColumnKind::Unknown);
     for row in sheet.rows().skip(1) {
@@ -363,7 +363,7 @@ fn check_unused(
             }
         }
         let len = row.len().max(first.map_or(0, Row::len));
-        let present = roles.iter().take_while(|(column, _)| column.place < len);
+        let present = kinds.iter().take_while(|(column, _)| column.place < len);
         for ((column, role), states_meaning) in present.zip(&mut states_meaning) {
             let cell = row.get(column.place);
             if let Some(problem) = cell_problem(column, *role, value, &row, first) {
@@ -381,7 +381,7 @@ fn check_unused(
     }
     match states_meaning.iter().position(|all| *all == Some(true)) {
         Some(index) => {
-            let (column, _) = roles[index];
+            let (column, _) = kinds[index];
             let problem = ListColumnError::MayBeMeaning(column.text.clone());
             Err((column.place, problem.into()))
         }
@@ -393,7 +393,7 @@ fn check_unused(
 /// is the delay column, and `first` is an earlier row for the same path.
 fn cell_problem(
     column: &ColumnHeader,
-    role: UnusedColumnKind,
+    kind: UnusedColumnKind,
     value: &ColumnHeader,
     row: &Row,
     first: Option<&Row>,
@@ -401,7 +401,7 @@ fn cell_problem(
     let cell = row.get(column.place);
     let is_filled = !is_missing_value(cell);
     let header = &column.text;
-    Some(match role {
+    Some(match kind {
         UnusedColumnKind::Impairment if is_filled && !is_zero(cell) => {
             Problem::ListColumn(header.clone())
         }

@@ -54,20 +54,20 @@ pub(crate) fn is_list(sheet: &Sheet<'_>) -> bool {
     if sheet.repeats_names() {
         return false;
     }
-    let Some(columns) = HeaderRow::from_row(first) else {
+    let Some(header) = HeaderRow::from_row(first) else {
         let head = &sample[..sample.len().min(2)];
         return head
             .iter()
             .all(|row| (3..=4).contains(&row.len()) && starts_with_names(row))
             && head.iter().any(|row| is_number(row.get(2)));
     };
-    let has_delays = columns
+    let has_delays = header
         .find(ColumnMeaning::Delay)
-        .or(columns.find(ColumnMeaning::Rtt))
+        .or(header.find(ColumnMeaning::Rtt))
         .is_some();
     if let (Some(from), Some(_)) = (
-        columns.find(ColumnMeaning::From),
-        columns.find(ColumnMeaning::To),
+        header.find(ColumnMeaning::From),
+        header.find(ColumnMeaning::To),
     ) {
         // If names follow the header, this is a list even without a delay column, although an
         // invalid one.
@@ -141,9 +141,9 @@ fn read_rows(
     if options.rows.is_some() {
         return Err(sheet.read_error(Place::File, Problem::NoRows));
     }
-    let mut meaning = ValueDeclarations::from_notes(sheet)?;
+    let mut declarations = ValueDeclarations::from_notes(sheet)?;
     let (layout, unused) = match header {
-        Some(header) => read_header(sheet, header, options, reads_jitter, &mut meaning)?,
+        Some(header) => read_header(sheet, header, options, reads_jitter, &mut declarations)?,
         None => (ListColumns::UNNAMED, None),
     };
     let mut rows = sheet.rows().skip(usize::from(header.is_some())).peekable();
@@ -151,16 +151,16 @@ fn read_rows(
         let problem = SheetErrorKind::MissingColumn(ColumnMeaning::Delay.name());
         return Err(sheet.read_error(Place::Line(first.line), problem));
     }
-    let scale = meaning.resolve(sheet, options)?;
+    let format = declarations.resolve(sheet, options)?;
     let mut list = ListReader {
         sheet,
         numbers: sheet.numbers(),
-        scale,
-        header_unit: meaning
+        format,
+        header_unit: declarations
             .stated_unit()
             .filter(|(_, line)| header.is_some_and(|header| header.line == *line)),
         layout,
-        roster: NodeNameIndex::default(),
+        name_index: NodeNameIndex::default(),
         samples: vec![],
         jitters: vec![],
         gaps: 0,
@@ -169,8 +169,8 @@ fn read_rows(
     for row in rows {
         list.add(&row)?;
     }
-    let edges = MergedSamples::from_samples(list.samples, scale.kind);
-    let mut metadata = meaning.metadata;
+    let edges = MergedSamples::from_samples(list.samples, format.kind);
+    let mut metadata = declarations.metadata;
     let comments = &mut metadata.comments;
     if list.self_pairs > 0 {
         let pairs = interpretation_notes::counted(list.self_pairs, "pair");
@@ -184,10 +184,10 @@ fn read_rows(
         let paths = interpretation_notes::counted(edges.sampled, "path");
         comments.push(format!("used the median for {paths} with several samples"));
     }
-    let names = list.roster.into_names();
+    let names = list.name_index.into_names();
     let filled = interpretation_notes::filled_paths(&names, &edges.filled);
-    let has_times = header.and_then(HeaderRow::from_row).is_some_and(|columns| {
-        columns
+    let has_times = header.and_then(HeaderRow::from_row).is_some_and(|header| {
+        header
             .find(ColumnMeaning::Time)
             .is_some_and(|time| time.place != layout.there)
     });
@@ -197,7 +197,7 @@ fn read_rows(
     });
     let jitter = header.zip(layout.jitter).map(|(header, (index, _))| {
         // The variances of independent directions add up.
-        let factor = if scale.kind == Kind::Rtt {
+        let factor = if format.kind == Kind::Rtt {
             FRAC_1_SQRT_2
         } else {
             1.0
@@ -219,7 +219,7 @@ fn read_rows(
         given: edges.all,
         metadata,
         notes: unused.into_iter().chain(filled).chain(flattened).collect(),
-        quantities: jitter.unwrap_or_default(),
+        impairments: jitter.unwrap_or_default(),
     })
 }
 
@@ -242,11 +242,11 @@ struct PathSample {
 struct ListReader<'a> {
     sheet: &'a Sheet<'a>,
     numbers: NumberFormatDetector,
-    scale: ValueFormat,
+    format: ValueFormat,
     /// The unit in the delay column's header, and the header's line.
     header_unit: Option<(DelayUnit, u64)>,
     layout: ListColumns,
-    roster: NodeNameIndex,
+    name_index: NodeNameIndex,
     samples: Vec<PathSample>,
     jitters: Vec<PathSample>,
     /// Number of lines without a value.
@@ -271,9 +271,9 @@ impl ListReader<'_> {
             self.self_pairs += 1;
             return Ok(());
         }
-        let scale = ValueFormat {
+        let format = ValueFormat {
             unit: self.unit(row)?,
-            ..self.scale
+            ..self.format
         };
         let back = layout
             .back
@@ -281,7 +281,7 @@ impl ListReader<'_> {
         if let Some(back) = back {
             let sample = PathSample {
                 way: (to, from),
-                ns: self.read_cell(row, back, scale)?,
+                ns: self.read_cell(row, back, format)?,
                 is_back: true,
             };
             self.samples.push(sample);
@@ -292,7 +292,7 @@ impl ListReader<'_> {
         }
         let sample = PathSample {
             way: (from, to),
-            ns: self.read_cell(row, layout.there, scale)?,
+            ns: self.read_cell(row, layout.there, format)?,
             is_back: false,
         };
         self.samples.push(sample);
@@ -300,8 +300,8 @@ impl ListReader<'_> {
             .jitter
             .filter(|(index, _)| !is_missing_value(row.get(*index)))
         {
-            let unit = unit.unwrap_or(scale.unit);
-            let ns = self.read_cell(row, index, ValueFormat { unit, ..scale })?;
+            let unit = unit.unwrap_or(format.unit);
+            let ns = self.read_cell(row, index, ValueFormat { unit, ..format })?;
             self.jitters.push(PathSample { ns, ..sample });
         }
         Ok(())
@@ -309,14 +309,14 @@ impl ListReader<'_> {
 
     /// Returns the node named in the cell at `index`, adding it if it is new.
     fn node(&mut self, row: &Row, index: usize) -> Result<NodeIndex, ReadError> {
-        self.roster
+        self.name_index
             .get_or_insert(row.get(index), row.line)
             .map_err(|problem| self.sheet.cell_error(row.line, index, problem).into())
     }
 
     /// Parses the cell at `index` into nanoseconds.
-    fn read_cell(&self, row: &Row, index: usize, scale: ValueFormat) -> Result<u64, ReadError> {
-        delay_cell::read(row.get(index), self.numbers, scale.kind, scale.unit)
+    fn read_cell(&self, row: &Row, index: usize, format: ValueFormat) -> Result<u64, ReadError> {
+        delay_cell::read(row.get(index), self.numbers, format.kind, format.unit)
             .map_err(|problem| self.sheet.field_error(row.line, index, problem))
     }
 
@@ -339,7 +339,7 @@ impl ListReader<'_> {
             .unit
             .filter(|index| !is_missing_value(row.get(*index)))
         else {
-            return Ok(self.scale.unit);
+            return Ok(self.format.unit);
         };
         let text = delay_cell::excerpt(row.get(index));
         let problem = match (

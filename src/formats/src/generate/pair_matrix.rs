@@ -24,7 +24,7 @@ pub struct Pairs {
     pub(super) metadata: Metadata,
     /// Notes on how the list was read.
     pub(crate) notes: Vec<String>,
-    pub(super) quantities: NonDelayImpairments,
+    pub(super) impairments: NonDelayImpairments,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -91,7 +91,7 @@ impl Pairs {
         if given == all {
             return Ok(ImportedNetwork {
                 matrix: self.generate()?,
-                quantities: self.quantities,
+                impairments: self.impairments,
             });
         }
         let n = self.names.len();
@@ -297,7 +297,7 @@ mod tests {
             .map(|index| (index / n, index % n))
             .filter(|(from, to)| from != to);
         let pairs = Pairs {
-            quantities: NonDelayImpairments::default(),
+            impairments: NonDelayImpairments::default(),
             names: (1..=n).map(NodeName::numbered).collect(),
             given: ways
                 .map(|way| (way, Delay::from_nanos(way.1 as u64 + 1)))

@@ -67,15 +67,15 @@ impl<'a> Spread<'a> {
         let mut name = 0;
         let mut region = 1;
         let mut header = None;
-        if let Some(columns) = rows.peek().and_then(HeaderRow::from_row)
-            && let Some(first) = columns.find(ColumnMeaning::Name)
-            && let Some(second) = columns.find(ColumnMeaning::Region)
+        if let Some(header_row) = rows.peek().and_then(HeaderRow::from_row)
+            && let Some(first) = header_row.find(ColumnMeaning::Name)
+            && let Some(second) = header_row.find(ColumnMeaning::Region)
         {
             name = first.place;
             region = second.place;
             header = rows.next();
         }
-        let mut roster = NodeNameIndex::default();
+        let mut name_index = NodeNameIndex::default();
         let mut nodes = Vec::new();
         for row in rows {
             if row.len() < 2 {
@@ -83,14 +83,14 @@ impl<'a> Spread<'a> {
             }
             let home = Self::region(table, &row, region)
                 .map_err(|problem| sheet.field_error(row.line, region, problem))?;
-            let index = roster
+            let index = name_index
                 .get_or_insert(row.get(name), row.line)
                 .map_err(|problem| sheet.field_error(row.line, name, problem))?;
             if index != nodes.len() {
                 let twice = Problem::NodeTwice(row.get(name).to_owned());
                 return Err(sheet.field_error(row.line, name, twice));
             }
-            nodes.push((roster.names()[index].clone(), home));
+            nodes.push((name_index.names()[index].clone(), home));
         }
         let spread = Self {
             table,

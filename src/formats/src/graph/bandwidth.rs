@@ -61,10 +61,10 @@ impl BandwidthParser {
         rate
     }
 
-    /// Returns the first valid rate for each of `roles`.
+    /// Returns the first valid rate for each of `keys`.
     fn read<'a, const N: usize>(
         &mut self,
-        roles: [BandwidthKey; N],
+        keys: [BandwidthKey; N],
         attributes: impl Iterator<Item = (&'a str, Cow<'a, str>)>,
     ) -> [Option<Rate>; N] {
         let mut rates = [None; N];
@@ -76,7 +76,7 @@ impl BandwidthParser {
                 continue;
             };
             match (
-                roles.iter().position(|wanted| *wanted == role),
+                keys.iter().position(|wanted| *wanted == role),
                 parse(&text, unit),
             ) {
                 (Some(index), Some(rate)) if rates[index].is_none_or(|first| first == rate) => {

@@ -33,11 +33,11 @@ pub(crate) struct RawEdgeList {
     /// An interned number for each node id used by an edge. The node may be declared later in the
     /// file.
     numbers: HashMap<Box<str>, u32>,
-    links: Vec<ResolvedEdge>,
+    edges: Vec<ResolvedEdge>,
     has_latency: bool,
     /// The first error from parsing an edge's latency, deferred so that syntax and node errors are
     /// reported first.
-    failure: Option<ErrorAtLine>,
+    error: Option<ErrorAtLine>,
 }
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl RawEdgeList {
         latencies: &mut LatencyParser,
     ) {
         self.has_latency |= edge.latency.is_some();
-        if self.failure.is_some() {
+        if self.error.is_some() {
             return;
         }
         let ends = [self.number(&edge.source), self.number(&edge.target)];
@@ -67,10 +67,10 @@ impl RawEdgeList {
         if ends[0] != ends[1] {
             match latency(edge, latencies) {
                 Ok(read) => delay = read,
-                Err(failure) => self.failure = Some(failure),
+                Err(failure) => self.error = Some(failure),
             }
         }
-        self.links.push(ResolvedEdge {
+        self.edges.push(ResolvedEdge {
             ends,
             directed: edge.directed,
             delay,
@@ -82,7 +82,7 @@ impl RawEdgeList {
 
     /// Returns `true` if there are edges, and none has a latency.
     pub(super) fn lacks_latencies(&self) -> bool {
-        !self.links.is_empty() && !self.has_latency
+        !self.edges.is_empty() && !self.has_latency
     }
 
     fn number(&mut self, id: &str) -> u32 {
@@ -106,7 +106,7 @@ impl RawEdgeList {
             .zip(ids)
             .map(|(number, id)| {
                 indices.get(id).copied().ok_or_else(|| {
-                    let first = self.links.iter().find(|link| link.ends.contains(&number));
+                    let first = self.edges.iter().find(|link| link.ends.contains(&number));
                     let problem = GraphProblem::UnknownId(delay_cell::excerpt(id));
                     (first.map_or(0, |link| link.line), problem.into())
                 })
@@ -144,19 +144,23 @@ impl ResolvedEdges {
         indices: &VertexIds<'_>,
     ) -> Result<Self, ErrorAtLine> {
         let nodes = list.nodes(indices)?;
-        if let Some(failure) = list.failure {
-            return Err(failure);
+        if let Some(error) = list.error {
+            return Err(error);
         }
-        let mut links = list.links;
-        let all = links.len();
-        links.retain(|link| link.ends[0] != link.ends[1]);
-        let loops = all - links.len();
+        let mut resolved_edges = list.edges;
+        let all = resolved_edges.len();
+        resolved_edges.retain(|link| link.ends[0] != link.ends[1]);
+        let loops = all - resolved_edges.len();
         let mut neighbours = vec![Vec::new(); graph.vertices.len()];
-        let has_rates = links.iter().any(|link| link.bits_per_second.is_some());
-        let has_losses = links.iter().any(|link| link.loss != Probability::ZERO);
+        let has_rates = resolved_edges
+            .iter()
+            .any(|link| link.bits_per_second.is_some());
+        let has_losses = resolved_edges
+            .iter()
+            .any(|link| link.loss != Probability::ZERO);
         let mut directed =
-            (has_rates || has_losses || links.len() <= MAX_DIRECTED_LINKS).then(Vec::new);
-        for link in &links {
+            (has_rates || has_losses || resolved_edges.len() <= MAX_DIRECTED_LINKS).then(Vec::new);
+        for link in &resolved_edges {
             let (source, target) = link.between(&nodes);
             let back = (!link.is_directed(graph)).then_some((target, source));
             for (from, to) in std::iter::once((source, target)).chain(back) {
@@ -172,7 +176,7 @@ impl ResolvedEdges {
             has_rates,
             has_losses,
             notes: Vec::new(),
-            parallel: check_repeated(links, &nodes, graph)?,
+            parallel: check_repeated(resolved_edges, &nodes, graph)?,
         };
         edges.notes.extend(edges.parallel_note());
         if loops > 0 {
@@ -196,27 +200,27 @@ impl ResolvedEdges {
         } else {
             Routing::ShortestDelay
         };
-        let mut quantities = NonDelayImpairments::default();
+        let mut impairments = NonDelayImpairments::default();
         let Some(links) = &self.links else {
-            return quantities;
+            return impairments;
         };
-        quantities.links = LinkGraph::new(matrix.names(), links, routing);
+        impairments.links = LinkGraph::new(matrix.names(), links, routing);
         if self.has_rates || self.has_losses {
             let n = matrix.len();
             let routes = routes::between(links, [n, n], routing);
-            quantities.rate = routes.grid(n, |effects| effects.rate);
-            quantities.loss = routes.grid(n, |effects| {
+            impairments.rate = routes.grid(n, |effects| effects.rate);
+            impairments.loss = routes.grid(n, |effects| {
                 Some(effects.loss).filter(|loss| *loss != Probability::ZERO)
             });
-            let remark = routes.sharing.note(matrix.names());
-            if let Some(graph) = &mut quantities.links {
+            let remark = routes.link_loads.note(matrix.names());
+            if let Some(graph) = &mut impairments.links {
                 graph.unshared_remark.clone_from(&remark);
             }
             if let Some(remark) = remark {
                 matrix.remark(remark);
             }
         }
-        quantities
+        impairments
     }
 
     pub(super) fn parallel_note(&self) -> Option<String> {
@@ -325,13 +329,13 @@ impl ResolvedEdge {
 /// fails if an undirected edge is listed in both directions with different delays, which is
 /// ambiguous.
 fn check_repeated(
-    mut links: Vec<ResolvedEdge>,
+    mut edges: Vec<ResolvedEdge>,
     nodes: &[NodeIndex],
     graph: &Graph<'_>,
 ) -> Result<usize, ErrorAtLine> {
-    links.sort_unstable_by_key(|link| (link.path(nodes, graph), link.line));
+    edges.sort_unstable_by_key(|link| (link.path(nodes, graph), link.line));
     let mut parallel = 0;
-    for pair in links.windows(2) {
+    for pair in edges.windows(2) {
         let [first, second] = pair else {
             continue;
         };

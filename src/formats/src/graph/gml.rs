@@ -68,12 +68,15 @@ pub(super) fn parse<'a>(
         if matches!(entry.value, GmlValue::List(_)) && entry.key != "graph" {
             reader
                 .graph
-                .unread
+                .ignored
                 .check(IgnoredItemKind::Element, entry.key);
         }
     }
     if reader.graphs > 1 {
-        reader.graph.unread.check(IgnoredItemKind::Element, "graph");
+        reader
+            .graph
+            .ignored
+            .check(IgnoredItemKind::Element, "graph");
     }
     let graph = entries.into_iter().find_map(|entry| match entry.value {
         GmlValue::List(list) if entry.key == "graph" => Some(list),
@@ -96,9 +99,9 @@ pub(super) fn parse<'a>(
                 .extend(entry.value.text().map(Cow::into_owned)),
             "graphics" | "LabelGraphics" => {}
             key if matches!(entry.value, GmlValue::List(_)) => {
-                graph.unread.check(IgnoredItemKind::Element, key);
+                graph.ignored.check(IgnoredItemKind::Element, key);
             }
-            key => graph.unread.check(IgnoredItemKind::GraphAttribute, key),
+            key => graph.ignored.check(IgnoredItemKind::GraphAttribute, key),
         }
     }
     Ok(graph)
@@ -196,14 +199,14 @@ impl<'a> GmlParser<'a, '_> {
     fn vertex(&mut self, list: &[GmlEntry<'a>], line: u64) -> Result<Vertex<'a>, ErrorAtLine> {
         let id = required(list, line, "a node", "id")?;
         let label = label(&id, attribute(list, "label")?, attribute(list, "name")?);
-        let unread = &mut self.graph.unread;
+        let ignored = &mut self.graph.ignored;
         for GmlEntry { key, .. } in list {
             if ["graph", "node", "edge"].contains(key) {
-                unread.check(IgnoredItemKind::Element, key);
+                ignored.check(IgnoredItemKind::Element, key);
             }
-            unread.check(IgnoredItemKind::NodeAttribute, key);
+            ignored.check(IgnoredItemKind::NodeAttribute, key);
             if label.as_ref().is_none_or(|label| *label == id) {
-                unread.check(IgnoredItemKind::NodeName, key);
+                ignored.check(IgnoredItemKind::NodeName, key);
             }
         }
         let access = self.graph.bandwidths.access(attributes(list));
@@ -218,7 +221,7 @@ impl<'a> GmlParser<'a, '_> {
     fn edge(&mut self, list: &[GmlEntry<'a>], line: u64) -> Result<RawEdge<'a>, ErrorAtLine> {
         for entry in list {
             self.graph
-                .unread
+                .ignored
                 .check(IgnoredItemKind::EdgeAttribute, entry.key);
         }
         let keys = &mut self.keys;

@@ -75,20 +75,20 @@ fn build_graph(
     }
     for node in elements(list, "node") {
         let vertex = reader.vertex(node, graph.bandwidths.access(reader.attributes(node)))?;
-        reader.check(node, IgnoredItemKind::NodeAttribute, &mut graph.unread);
+        reader.check(node, IgnoredItemKind::NodeAttribute, &mut graph.ignored);
         if vertex
             .label
             .as_ref()
             .is_none_or(|label| *label == vertex.id)
         {
-            reader.check(node, IgnoredItemKind::NodeName, &mut graph.unread);
+            reader.check(node, IgnoredItemKind::NodeName, &mut graph.ignored);
         }
         graph.vertices.push(vertex);
     }
-    reader.check_frame(root, list, &mut graph.unread);
+    reader.check_frame(root, list, &mut graph.ignored);
     let mut add_edges = |parent: Node<'_, '_>, lines: &LineEnds| {
         elements(parent, "edge").try_for_each(|edge| {
-            reader.check(edge, IgnoredItemKind::EdgeAttribute, &mut graph.unread);
+            reader.check(edge, IgnoredItemKind::EdgeAttribute, &mut graph.ignored);
             let rate = graph.bandwidths.edge(reader.attributes(edge));
             let mut raw = reader.edge(edge, lines, latencies)?;
             let distances = &mut graph.distances;
@@ -158,28 +158,28 @@ impl<'a> GraphmlReader<'a> {
         self.lines.line(node)
     }
 
-    /// Records in `unread` what the parser ignores in the root element, its `<key>` elements and
+    /// Records in `ignored` what the parser ignores in the root element, its `<key>` elements and
     /// the first `<graph>`.
-    fn check_frame(&self, root: Node<'_, '_>, graph: Node<'_, '_>, unread: &mut IgnoredItems) {
+    fn check_frame(&self, root: Node<'_, '_>, graph: Node<'_, '_>, ignored: &mut IgnoredItems) {
         for parent in [root, graph] {
-            self.check(parent, IgnoredItemKind::GraphAttribute, unread);
+            self.check(parent, IgnoredItemKind::GraphAttribute, ignored);
         }
         for key in elements(root, "key").filter(|key| elements(*key, "default").count() > 0) {
             let name = key.attribute("attr.name").or(key.attribute("id"));
-            let part = match key.attribute("for") {
+            let kind = match key.attribute("for") {
                 Some("node") => IgnoredItemKind::NodeAttribute,
                 Some("graph" | "graphml") => IgnoredItemKind::GraphAttribute,
                 _ => IgnoredItemKind::EdgeAttribute,
             };
-            unread.check(part, name.unwrap_or_default());
+            ignored.check(kind, name.unwrap_or_default());
         }
         if elements(root, "graph").count() > 1 {
-            unread.check(IgnoredItemKind::Element, "graph");
+            ignored.check(IgnoredItemKind::Element, "graph");
         }
     }
 
     /// Records the attributes and child elements of `element` that the parser ignores.
-    fn check(&self, element: Node<'_, '_>, part: IgnoredItemKind, unread: &mut IgnoredItems) {
+    fn check(&self, element: Node<'_, '_>, kind: IgnoredItemKind, ignored: &mut IgnoredItems) {
         let parent = element.tag_name().name();
         // `<edge latency="5ms">` is not valid GraphML, but is an easy mistake to make.
         for attribute in element.attributes() {
@@ -187,7 +187,7 @@ impl<'a> GraphmlReader<'a> {
                 && (EdgeAttributeKind::from_key(attribute.name()).is_some()
                     || is_bandwidth(attribute.name()))
             {
-                unread.check(IgnoredItemKind::Element, &format!("{}=", attribute.name()));
+                ignored.check(IgnoredItemKind::Element, &format!("{}=", attribute.name()));
             }
         }
         for child in element.children().filter(Node::is_element) {
@@ -196,13 +196,13 @@ impl<'a> GraphmlReader<'a> {
                 (_, "data") if child.first_element_child().is_some() => {}
                 (_, "data") => {
                     let id = child.attribute("key").unwrap_or_default();
-                    unread.check(part, self.keys.get(id).map_or(id, |(name, _)| name));
+                    ignored.check(kind, self.keys.get(id).map_or(id, |(name, _)| name));
                 }
                 (_, "desc")
                 | ("graphml", "key" | "graph")
                 | ("graph", "node" | "edge")
                 | ("node", "port") => {}
-                (_, other) => unread.check(IgnoredItemKind::Element, other),
+                (_, other) => ignored.check(IgnoredItemKind::Element, other),
             }
         }
     }

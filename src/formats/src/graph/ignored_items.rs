@@ -49,10 +49,10 @@ pub(crate) struct IgnoredItems {
 impl IgnoredItems {
     /// Records a key that the parser skipped. It is reported if it might affect a delay, link or
     /// name.
-    pub(crate) fn check(&mut self, part: IgnoredItemKind, key: &str) {
-        let keys = self.keys.entry(part).or_default();
+    pub(crate) fn check(&mut self, kind: IgnoredItemKind, key: &str) {
+        let keys = self.keys.entry(kind).or_default();
         if !keys.contains_key(key) {
-            keys.insert(key.to_owned(), part.could_depend_on(key));
+            keys.insert(key.to_owned(), kind.could_depend_on(key));
         }
     }
 
@@ -69,7 +69,7 @@ impl IgnoredItems {
     }
 
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        self.keys.iter().filter_map(|(part, keys)| {
+        self.keys.iter().filter_map(|(kind, keys)| {
             let mut names: Vec<String> = keys
                 .iter()
                 .filter(|(_, is_reported)| **is_reported)
@@ -79,7 +79,7 @@ impl IgnoredItems {
                 let more = names.split_off(MAX_NAMES).len();
                 names.push(format!("and {more} more"));
             }
-            (!names.is_empty()).then(|| part.note(&names.join(", ")))
+            (!names.is_empty()).then(|| kind.note(&names.join(", ")))
         })
     }
 }

@@ -154,20 +154,20 @@ impl LatencyParser {
                     odd = Some(key);
                     self.skip(key);
                 }
-                EdgeAttributeKind::Latency(meaning) => {
+                EdgeAttributeKind::Latency(latency_key) => {
                     let Some((known, first)) = &best else {
-                        best = Some((meaning, value));
+                        best = Some((latency_key, value));
                         best_key = key;
                         continue;
                     };
-                    if known.round_trip == meaning.round_trip
-                        && known.rank.max(meaning.rank) < PLAIN_RANK_LIMIT
+                    if known.round_trip == latency_key.round_trip
+                        && known.rank.max(latency_key.rank) < PLAIN_RANK_LIMIT
                         && text(first) != text(&value)
                     {
                         return Err(GraphProblem::Twice(delay_cell::excerpt(key)).into());
                     }
-                    if self.priority(meaning) < self.priority(*known) {
-                        best = Some((meaning, value));
+                    if self.priority(latency_key) < self.priority(*known) {
+                        best = Some((latency_key, value));
                         self.skip(std::mem::replace(&mut best_key, key));
                     } else {
                         self.skip(key);
@@ -184,8 +184,8 @@ impl LatencyParser {
     }
 
     /// Returns a sort key for choosing between latency attributes; lower is preferred.
-    fn priority(&self, meaning: LatencyKey) -> (bool, u8) {
-        (meaning.round_trip != self.splits(), meaning.rank)
+    fn priority(&self, latency_key: LatencyKey) -> (bool, u8) {
+        (latency_key.round_trip != self.splits(), latency_key.rank)
     }
 
     fn skip(&mut self, key: &str) {
@@ -221,11 +221,11 @@ impl LatencyParser {
 
     /// Parses a latency value. Round trips are returned unhalved; [`parse`](crate::parse) halves
     /// the whole matrix.
-    pub(crate) fn read(&mut self, text: &str, meaning: LatencyKey) -> Result<Delay, Problem> {
+    pub(crate) fn read(&mut self, text: &str, latency_key: LatencyKey) -> Result<Delay, Problem> {
         let plain = plain(text);
         let number = plain.parse::<f64>();
         let is_bare = number.is_ok_and(|number| number.is_finite() && number >= 0.0);
-        let unit = match (meaning.unit, self.options.latency_unit) {
+        let unit = match (latency_key.unit, self.options.latency_unit) {
             _ if !is_bare => DelayUnit::Ms,
             (Some(unit), _) => unit,
             (None, Some(unit)) => {
@@ -236,7 +236,7 @@ impl LatencyParser {
                 .default
                 .ok_or_else(|| GraphProblem::NoUnit(delay_cell::excerpt(&plain)))?,
         };
-        if meaning.round_trip && !self.splits() {
+        if latency_key.round_trip && !self.splits() {
             return Err(Problem::SplitNeeded);
         }
         // On failure, parse the original text so that the error quotes the file.

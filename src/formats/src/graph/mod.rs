@@ -49,7 +49,7 @@ pub(super) struct Graph<'a> {
     /// [`to_graphml`].
     pub(super) direct: bool,
     pub(super) metadata: Metadata,
-    pub(super) unread: IgnoredItems,
+    pub(super) ignored: IgnoredItems,
     pub(super) bandwidths: BandwidthParser,
     pub(super) distances: DistanceParser,
 }
@@ -154,9 +154,9 @@ fn build(
     if let Some(parallel) = edges.parallel_note() {
         matrix.remark(parallel);
     }
-    graph.unread.add_latencies(latencies.unused());
-    graph.unread.remove_edge_attributes(&graph.distances.used);
-    let notes = graph.unread.notes().chain(graph.bandwidths.note());
+    graph.ignored.add_latencies(latencies.unused());
+    graph.ignored.remove_edge_attributes(&graph.distances.used);
+    let notes = graph.ignored.notes().chain(graph.bandwidths.note());
     for note in notes.chain(graph.distances.note()) {
         matrix.remark(note);
     }
@@ -165,14 +165,14 @@ fn build(
     latencies
         .finish(&mut matrix.metadata)
         .map_err(|problem| (0, problem))?;
-    let mut quantities = NonDelayImpairments::default();
+    let mut impairments = NonDelayImpairments::default();
     if scope == ImportScope::All {
-        quantities = edges.quantities(&mut matrix, is_direct);
+        impairments = edges.quantities(&mut matrix, is_direct);
         for (node, Vertex { access, .. }) in graph.vertices.iter().enumerate() {
-            quantities
+            impairments
                 .uplinks
                 .extend(access.up.map(|rate| (node, rate)));
-            quantities
+            impairments
                 .downlinks
                 .extend(access.down.map(|rate| (node, rate)));
         }
@@ -188,7 +188,10 @@ fn build(
             drop_rates(&mut matrix, "node bandwidths");
         }
     }
-    Ok(ImportedNetwork { matrix, quantities })
+    Ok(ImportedNetwork {
+        matrix,
+        impairments,
+    })
 }
 
 type VertexIds<'a> = HashMap<&'a str, NodeIndex>;

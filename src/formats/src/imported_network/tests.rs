@@ -11,7 +11,7 @@ fn read(text: &str) -> ImportedNetwork {
 }
 
 fn rate(import: &ImportedNetwork, from: NodeIndex, to: NodeIndex) -> String {
-    let rates = import.quantities.rate.as_ref().unwrap();
+    let rates = import.impairments.rate.as_ref().unwrap();
     rates
         .get(from, to)
         .map_or("none".to_owned(), |rate| rate.to_string())
@@ -49,7 +49,7 @@ fn graphs_keep_bandwidths_of_nodes_and_edges() {
         let import = read(text);
         let NonDelayImpairments {
             uplinks, downlinks, ..
-        } = &import.quantities;
+        } = &import.impairments;
         assert_eq!(
             *uplinks,
             [(0, Rate::from_bits_per_second(5_000_000))].into(),
@@ -118,8 +118,8 @@ fn unread_quantities_are_named() {
 
 #[test]
 fn json_records_have_the_jitter_of_csv() {
-    let json = read(r#"[{"from": "a", "to": "b", "delay_ms": 40, "std": 4}]"#).quantities;
-    assert_eq!(json, read("from,to,delay_ms,std\na,b,40,4\n").quantities);
+    let json = read(r#"[{"from": "a", "to": "b", "delay_ms": 40, "std": 4}]"#).impairments;
+    assert_eq!(json, read("from,to,delay_ms,std\na,b,40,4\n").impairments);
     assert!(json.is_jitter_deviation);
     assert_eq!(json.jitter.unwrap().get(0, 1), Some(Span::from_millis(4)));
 }
@@ -160,8 +160,11 @@ fn shared_links_are_named_with_their_factor() {
 #[test]
 fn paths_between_separate_components_are_cut() {
     let text = dumbbell("");
-    let ImportedNetwork { matrix, quantities } = read(&text);
-    let loss = quantities.loss.unwrap();
+    let ImportedNetwork {
+        matrix,
+        impairments,
+    } = read(&text);
+    let loss = impairments.loss.unwrap();
     assert_eq!(
         [loss.get(0, 1), loss.get(0, 2)],
         [None, Some(Probability::ONE)]

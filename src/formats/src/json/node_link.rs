@@ -81,12 +81,12 @@ fn attributes(object: &OrderedJson) -> impl Iterator<Item = (&str, Cow<'_, str>)
 
 /// Records the numbers of `object` that are not read. Its strings may be annotations such as a
 /// unit.
-fn check_numbers(object: &OrderedJson, part: IgnoredItemKind, graph: &mut Graph<'_>) {
+fn check_numbers(object: &OrderedJson, kind: IgnoredItemKind, graph: &mut Graph<'_>) {
     for (key, _) in object
         .entries()
         .iter()
         .filter(|(_, value)| value.is_amount())
     {
-        graph.unread.check(part, key);
+        graph.ignored.check(kind, key);
     }
 }

@@ -71,7 +71,7 @@ impl PathSamples {
         &mut self,
         ends: (NodeIndex, NodeIndex),
         value: &OrderedJson,
-        meaning: LatencyKey,
+        latency_key: LatencyKey,
         latencies: &mut LatencyParser,
     ) -> Result<(), Problem> {
         let (meaning, value) = if let OrderedJson::Object(entries) = value {
@@ -85,7 +85,7 @@ impl PathSamples {
             }
             latency(value, latencies)?.ok_or(JsonProblem::Shape)?
         } else {
-            (meaning, value)
+            (latency_key, value)
         };
         let text = match value {
             OrderedJson::Null => return Ok(()),

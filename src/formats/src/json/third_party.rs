@@ -35,13 +35,13 @@ pub(super) fn pairs(
     if nodes_and_links(json).is_some() {
         return Ok(None);
     }
-    let payload = if is_path(json) {
+    let matrix = if is_path(json) {
         JsonDelayMatrix::plain(json)
     } else {
         JsonDelayMatrix::extract(json)
             .map_err(|problem| ReadError::new(file, Place::File, problem))?
     };
-    let rows = match payload.content {
+    let rows = match matrix.content {
         OrderedJson::List(rows) if are_records(rows) && !are_matrix_rows(rows) => rows,
         // A JSON Lines file may consist of a single record.
         record if is_path(record) => std::slice::from_ref(record),
@@ -49,7 +49,7 @@ pub(super) fn pairs(
     };
     let LatencyKey {
         unit, round_trip, ..
-    } = payload.meaning;
+    } = matrix.latency_key;
     let notes = unit
         .map(|unit| format!("unit: {unit}"))
         .into_iter()
@@ -60,7 +60,7 @@ pub(super) fn pairs(
     let sheet = records_to_rows::to_sheet(file, rows, notes, unit)?;
     let mut pairs = read_records(&sheet, options, scope)
         .map_err(|error| records_to_rows::locate(error, &sheet))?;
-    pairs.notes.extend(unused_keys(&payload.unused));
+    pairs.notes.extend(unused_keys(&matrix.unused));
     Ok(Some(pairs))
 }
 
@@ -123,12 +123,12 @@ pub(super) fn parse(
 }
 
 fn parse_table(json: &OrderedJson, options: ReadOptions) -> Result<DelayMatrix, Problem> {
-    let payload = JsonDelayMatrix::extract(json)?;
+    let json_delay_matrix = JsonDelayMatrix::extract(json)?;
     let mut latencies = LatencyParser::for_table(options);
     let mut paths = PathSamples::default();
-    read(&payload, &mut paths, &mut latencies)?;
+    read(&json_delay_matrix, &mut paths, &mut latencies)?;
     let round_trips = options.split_rtt.is_some();
-    let unused = &payload.unused | &paths.unused;
+    let unused = &json_delay_matrix.unused | &paths.unused;
     let mut matrix = paths.matrix(round_trips)?;
     latencies.finish(&mut matrix.metadata)?;
     if let Some(note) = unused_keys(&(&unused | latencies.unused())) {
@@ -137,7 +137,8 @@ fn parse_table(json: &OrderedJson, options: ReadOptions) -> Result<DelayMatrix, 
     if options.rows == Some(RowEnds::Receivers) {
         matrix = matrix.transposed();
     }
-    if payload.content.get("columns").is_none() && matches!(payload.content, OrderedJson::Object(_))
+    if json_delay_matrix.content.get("columns").is_none()
+        && matches!(json_delay_matrix.content, OrderedJson::Object(_))
     {
         let outer = match options.rows {
             Some(RowEnds::Receivers) => "receivers",
@@ -181,7 +182,7 @@ struct JsonDelayMatrix<'a> {
     content: &'a OrderedJson,
     /// The nodes in the order of rows and columns.
     names: Option<&'a [OrderedJson]>,
-    meaning: LatencyKey,
+    latency_key: LatencyKey,
     /// The keys beside `content` that hold other quantities.
     unused: BTreeSet<String>,
 }
@@ -191,7 +192,7 @@ impl<'a> JsonDelayMatrix<'a> {
         Self {
             content,
             names: None,
-            meaning: LatencyKey::default(),
+            latency_key: LatencyKey::default(),
             unused: BTreeSet::new(),
         }
     }
@@ -235,7 +236,7 @@ impl<'a> JsonDelayMatrix<'a> {
                 })
                 .map(|(other, _)| other.clone())
                 .collect(),
-            meaning: LatencyKey {
+            latency_key: LatencyKey {
                 rank: 0,
                 round_trip: annotations.round_trip.or(by_key.round_trip) == Some(true),
                 unit: annotations.unit.or(by_key.unit),
@@ -245,12 +246,12 @@ impl<'a> JsonDelayMatrix<'a> {
 }
 
 fn read(
-    payload: &JsonDelayMatrix<'_>,
+    matrix: &JsonDelayMatrix<'_>,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
 ) -> Result<(), Problem> {
-    let json = payload.content;
-    let meaning = payload.meaning;
+    let json = matrix.content;
+    let latency_key = matrix.latency_key;
     if let (Some(columns), Some(rows)) = (json.get("columns"), json.get("data")) {
         // This is the layout that pandas writes with `to_json(orient="split")`.
         let index = json
@@ -258,7 +259,7 @@ fn read(
             .map(OrderedJson::elements)
             .filter(|index| index.iter().all(is_name));
         let names = (Some(columns.elements()), index);
-        return square(names, rows.elements(), meaning, paths, latencies);
+        return square(names, rows.elements(), latency_key, paths, latencies);
     }
     match json {
         OrderedJson::List(rows) if rows.iter().all(|row| matches!(row, OrderedJson::List(_))) => {
@@ -268,11 +269,11 @@ fn read(
                 }
                 _ => (None, &rows[..]),
             };
-            let names = (payload.names.or(header), None);
-            square(names, rows, meaning, paths, latencies)
+            let names = (matrix.names.or(header), None);
+            square(names, rows, latency_key, paths, latencies)
         }
         OrderedJson::List(rows) if are_records(rows) => {
-            matrix_rows(rows, meaning, paths, latencies)
+            matrix_rows(rows, latency_key, paths, latencies)
         }
         OrderedJson::Object(rows)
             if !rows.is_empty()
@@ -286,7 +287,7 @@ fn read(
             for (from, row) in rows {
                 for (to, value) in row.entries() {
                     let ends = (paths.place(from)?, paths.place(to)?);
-                    paths.add(ends, value, meaning, latencies)?;
+                    paths.add(ends, value, latency_key, latencies)?;
                 }
             }
             Ok(())
@@ -341,7 +342,7 @@ fn first_cell(row: &OrderedJson) -> Option<String> {
 fn square(
     (names, index): (Option<&[OrderedJson]>, Option<&[OrderedJson]>),
     rows: &[OrderedJson],
-    meaning: LatencyKey,
+    latency_key: LatencyKey,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
 ) -> Result<(), Problem> {
@@ -350,10 +351,10 @@ fn square(
         .and_then(|names| names[0].scalar())
         .unwrap_or_default();
     let corner = ValueAnnotations::from_column(&ColumnHeader::from_header(&corner, 0))?;
-    let meaning = LatencyKey {
-        unit: meaning.unit.or(corner.unit),
-        round_trip: meaning.round_trip || corner.round_trip == Some(true),
-        ..meaning
+    let latency_key = LatencyKey {
+        unit: latency_key.unit.or(corner.unit),
+        round_trip: latency_key.round_trip || corner.round_trip == Some(true),
+        ..latency_key
     };
     let names: Vec<String> = match names {
         Some(names) => {
@@ -399,7 +400,7 @@ fn square(
         };
         let from = name.map_or(Ok(columns[row_index]), |name| paths.place(&name))?;
         for (to, value) in columns.iter().zip(elements) {
-            paths.add((from, *to), value, meaning, latencies)?;
+            paths.add((from, *to), value, latency_key, latencies)?;
         }
     }
     Ok(())
@@ -408,7 +409,7 @@ fn square(
 /// Reads a matrix from one JSON object per row, whose keys are node names.
 fn matrix_rows(
     records: &[OrderedJson],
-    meaning: LatencyKey,
+    latency_key: LatencyKey,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
 ) -> Result<(), Problem> {
@@ -442,7 +443,7 @@ fn matrix_rows(
         }
         rows.push(OrderedJson::List(cells));
     }
-    square((Some(&names), None), &rows, meaning, paths, latencies)
+    square((Some(&names), None), &rows, latency_key, paths, latencies)
 }
 
 #[derive(Debug, thiserror::Error)]

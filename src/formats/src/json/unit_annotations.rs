@@ -108,13 +108,13 @@ pub(super) fn latency<'a>(
         .iter()
         .filter(|(_, value)| *value != OrderedJson::Null)
         .filter_map(|(key, value)| Some((&key[..], EdgeAttributeKind::from_key(key)?, value)));
-    let Some((mut meaning, value)) =
+    let Some((mut latency_key, value)) =
         latencies.choose(known, |value| value.scalar().map(Cow::Owned))?
     else {
         return Ok(None);
     };
     let annotations = ValueAnnotations::from_object(attributes)?;
-    meaning.unit = meaning.unit.or(annotations.unit);
-    meaning.round_trip |= annotations.round_trip == Some(true);
-    Ok(Some((meaning, value)))
+    latency_key.unit = latency_key.unit.or(annotations.unit);
+    latency_key.round_trip |= annotations.round_trip == Some(true);
+    Ok(Some((latency_key, value)))
 }

@@ -36,17 +36,16 @@ pub(super) struct PingTarget {
     pub(super) line: u64,
     pub(super) results: CombinedPingResults,
     /// The route's last hop, if the results come from an mtr report.
-    pub(super) route: Option<MtrLastHop>,
+    pub(super) last_hop: Option<MtrLastHop>,
 }
 
 impl PingTarget {
     /// Returns `true` if the log identifies the probed host.
     pub(super) fn is_identified(&self) -> bool {
         !self.host.text.is_empty()
-            && self
-                .route
-                .as_ref()
-                .is_none_or(|route| route.destination.is_some() || route.check_end(None).is_ok())
+            && self.last_hop.as_ref().is_none_or(|last_hop| {
+                last_hop.destination.is_some() || last_hop.check_end(None).is_ok()
+            })
     }
 }
 
@@ -83,14 +82,14 @@ pub(super) struct CombinedPingResults {
 }
 
 impl From<HostPingResult> for CombinedPingResults {
-    fn from(run: HostPingResult) -> Self {
-        let average = run.average.filter(|_| run.replies.is_empty());
-        let shown = (run.replies.len() + usize::from(average.is_some())) as u64;
+    fn from(result: HostPingResult) -> Self {
+        let average = result.average.filter(|_| result.replies.is_empty());
+        let shown = (result.replies.len() + usize::from(average.is_some())) as u64;
         Self {
-            replies: run.replies,
+            replies: result.replies,
             averages: average.into_iter().collect(),
-            sent: run.sent.unwrap_or(0).max(shown + run.timeouts),
-            answered: run.answered.unwrap_or(0).max(shown),
+            sent: result.sent.unwrap_or(0).max(shown + result.timeouts),
+            answered: result.answered.unwrap_or(0).max(shown),
         }
     }
 }

@@ -105,7 +105,7 @@ fn head_contains(text: &str, patterns: &[&str]) -> bool {
 /// A ping run that is still being read.
 #[derive(Default)]
 struct PingRun {
-    run: HostPingResult,
+    result: HostPingResult,
     responder: Option<IpAddr>,
     sequences: HashSet<u64>,
     /// True if the run's closing statistics line with the average RTT has been read.
@@ -115,7 +115,7 @@ struct PingRun {
 /// An fping run that is still being read.
 #[derive(Default)]
 struct FpingRun {
-    run: HostPingResult,
+    result: HostPingResult,
     /// The interval summaries of `fping -Q`, which are used only if the final summary is missing.
     intervals: Vec<HostPingResult>,
     /// Sequence number of the `fping -Q` interval that was last added to `intervals`.
@@ -181,20 +181,20 @@ impl<'a> PingLogReader<'a> {
         if let Some(name) = statistics_header(line) {
             self.switch_to(name);
         } else if let Some(summary) = reply::cisco_summary(line)? {
-            let ping = self.ping_unless(|ping| ping.run.sent.is_some())?;
-            ping.run.sent = Some(summary.sent);
-            ping.run.answered = Some(summary.answered);
-            ping.run.average = summary.average;
+            let ping = self.ping_unless(|ping| ping.result.sent.is_some())?;
+            ping.result.sent = Some(summary.sent);
+            ping.result.answered = Some(summary.answered);
+            ping.result.average = summary.average;
         } else if let Some(average) = reply::average(line) {
             let ping = self.ping_unless(|ping| ping.is_complete)?;
-            ping.run.average = Some(milliseconds(average)?);
+            ping.result.average = Some(milliseconds(average)?);
             // iputils prints this form on SIGQUIT and keeps running.
             ping.is_complete = !line.contains("/ewma/max");
         } else if let Some((sent, answered)) = reply::transmitted(line, self.below_dashes) {
             // Windows prints running totals on Ctrl+Break.
-            let ping = self.ping_unless(|ping| ping.run.answered.is_some())?;
-            ping.run.sent = Some(sent);
-            ping.run.answered = answered;
+            let ping = self.ping_unless(|ping| ping.result.answered.is_some())?;
+            ping.result.sent = Some(sent);
+            ping.result.answered = answered;
         } else {
             return Ok(false);
         }
@@ -254,7 +254,7 @@ impl<'a> PingLogReader<'a> {
             .sequence
             .is_some_and(|sequence| !ping.sequences.insert(sequence));
         if !(reply.duplicate || is_repeated && reply.has_remark) {
-            ping.run.replies.push(reply.time);
+            ping.result.replies.push(reply.time);
         }
         Ok(())
     }
@@ -263,7 +263,7 @@ impl<'a> PingLogReader<'a> {
     fn is_running(&self, index: usize) -> bool {
         self.pings
             .get(&index)
-            .is_some_and(|ping| ping.run.answered.is_none() && !ping.is_complete)
+            .is_some_and(|ping| ping.result.answered.is_none() && !ping.is_complete)
     }
 
     /// Makes the host named in a `--- NAME ping statistics ---` line the current target.
@@ -320,7 +320,7 @@ impl<'a> PingLogReader<'a> {
             self.by_address.insert(address, index);
         }
         if let Some(before) = self.pings.insert(index, PingRun::default()) {
-            target.results.merge(&before.run.into());
+            target.results.merge(&before.result.into());
         }
         self.current = Some(index);
         index
@@ -330,7 +330,7 @@ impl<'a> PingLogReader<'a> {
         let index = self.target_index(host);
         let open = self.fpings.entry(index).or_default();
         match event {
-            FpingEvent::Probe(time) => return open.run.probe(time),
+            FpingEvent::Probe(time) => return open.result.probe(time),
             FpingEvent::Duplicate => return,
             FpingEvent::List(times) => {
                 let mut listed = HostPingResult::default();
@@ -339,8 +339,8 @@ impl<'a> PingLogReader<'a> {
                 }
                 // The final list repeats the results of the per-probe lines, but it may be
                 // truncated.
-                if listed.replies.len() >= open.run.replies.len() {
-                    open.run = listed;
+                if listed.replies.len() >= open.result.replies.len() {
+                    open.result = listed;
                 }
             }
             FpingEvent::Summary {
@@ -348,20 +348,20 @@ impl<'a> PingLogReader<'a> {
                 answered,
                 average,
             } => {
-                open.run.sent = sent;
-                open.run.answered = answered;
-                open.run.average = average;
+                open.result.sent = sent;
+                open.result.answered = answered;
+                open.result.average = average;
                 // An interval has one line for each target, and the final summary follows it.
                 if self.interval > open.interval {
                     open.interval = self.interval;
-                    open.intervals.push(std::mem::take(&mut open.run));
+                    open.intervals.push(std::mem::take(&mut open.result));
                     return;
                 }
             }
         }
         self.interval = 0;
         if let Some(ended) = self.fpings.remove(&index) {
-            self.targets[index].results.merge(&ended.run.into());
+            self.targets[index].results.merge(&ended.result.into());
         }
     }
 
@@ -387,10 +387,10 @@ impl<'a> PingLogReader<'a> {
 
     fn finish(mut self) -> Result<Vec<PingTarget>, ErrorAtLine> {
         for (index, ping) in self.pings {
-            self.targets[index].results.merge(&ping.run.into());
+            self.targets[index].results.merge(&ping.result.into());
         }
         for (index, open) in self.fpings {
-            for run in open.intervals.into_iter().chain([open.run]) {
+            for run in open.intervals.into_iter().chain([open.result]) {
                 self.targets[index].results.merge(&run.into());
             }
         }

@@ -51,7 +51,7 @@ impl MtrReport {
         self.values = COLUMNS.map(value);
     }
 
-    fn route(&self) -> MtrLastHop {
+    fn last_hop(&self) -> MtrLastHop {
         let last = self.last.as_deref().unwrap_or(SILENT);
         // An address without its closing bracket was truncated, and could be mistaken for a
         // different address.
@@ -69,13 +69,13 @@ impl MtrReport {
     }
 
     fn target(&self) -> Result<PingTarget, Problem> {
-        let route = self.route();
-        let host = match &route.destination {
-            Some(name) if route.ends_at(name) => PingedHost::new(name, route.address),
+        let last_hop = self.last_hop();
+        let host = match &last_hop.destination {
+            Some(name) if last_hop.ends_at(name) => PingedHost::new(name, last_hop.address),
             Some(name) => PingedHost::new(name, parse_address(name)),
-            None => PingedHost::new(&route.hop, route.address),
+            None => PingedHost::new(&last_hop.hop, last_hop.address),
         };
-        let run = if route.hop == SILENT {
+        let run = if last_hop.hop == SILENT {
             HostPingResult::default()
         } else {
             self.run()?
@@ -84,7 +84,7 @@ impl MtrReport {
             host,
             line: self.line,
             results: run.into(),
-            route: Some(route),
+            last_hop: Some(last_hop),
         })
     }
 
@@ -187,8 +187,8 @@ impl<'a> MtrReportCollector<'a> {
         if self.titles.take().is_some()
             && let Some(report) = self.reports.last_mut()
         {
-            let route = report.route();
-            let named = self.arguments.iter().find(|word| route.ends_at(word));
+            let last_hop = report.last_hop();
+            let named = self.arguments.iter().find(|word| last_hop.ends_at(word));
             report.destination = named.map(|word| (*word).to_owned());
         }
     }

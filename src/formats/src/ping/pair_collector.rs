@@ -33,7 +33,7 @@ pub(super) struct PingResultCollector {
     indices: HashMap<NodeName, NodeIndex>,
     addresses: AddressList,
     listed: HashSet<NodeName>,
-    measured: BTreeMap<NodePair, PathMeasurement>,
+    measurement: BTreeMap<NodePair, PathMeasurement>,
     /// A note about the first address that was assumed to be a lab's default address.
     assumption: Option<String>,
     pooled: Option<String>,
@@ -46,7 +46,7 @@ impl PingResultCollector {
             indices: HashMap::new(),
             listed: addresses.names().cloned().collect(),
             addresses,
-            measured: BTreeMap::new(),
+            measurement: BTreeMap::new(),
             assumption: None,
             pooled: None,
         }
@@ -68,8 +68,8 @@ impl PingResultCollector {
         to: Option<&NodeName>,
         target: &PingTarget,
     ) -> Result<(), Problem> {
-        let route = target.route.as_ref();
-        let route_ended = match route.and_then(|route| route.check_end(to).err()) {
+        let last_hop = target.last_hop.as_ref();
+        let route_ended = match last_hop.and_then(|route| route.check_end(to).err()) {
             Some(problem) if to.is_none() && !target.is_identified() => return Err(problem.into()),
             ended => ended,
         };
@@ -81,8 +81,8 @@ impl PingResultCollector {
         if path.0 == path.1 {
             return Ok(());
         }
-        let measured = self
-            .measured
+        let measurement = self
+            .measurement
             .entry(path)
             .or_insert_with(|| PathMeasurement {
                 file: file.to_owned(),
@@ -90,14 +90,14 @@ impl PingResultCollector {
                 ..PathMeasurement::default()
             });
         if route_ended.is_some() {
-            measured.route_ended = route_ended;
+            measurement.route_ended = route_ended;
             return Ok(());
         }
-        if let Some(route) = route {
+        if let Some(route) = last_hop {
             route.check(&name, &self.addresses)?;
         }
         if target.is_identified() && target.results.answered > 0 {
-            let first = measured.host.get_or_insert_with(|| target.host.clone());
+            let first = measurement.host.get_or_insert_with(|| target.host.clone());
             if to.is_some() && first.differs_from(&target.host) {
                 let from = from.clone();
                 return Err(PingProblem::PairTwice { from, to: name }.into());
@@ -113,9 +113,9 @@ impl PingResultCollector {
                 });
             }
         }
-        measured.results.merge(&target.results);
-        measured.has_mtr_average |= route.is_some();
-        measured.has_other_average |= route.is_none() && target.results.is_average();
+        measurement.results.merge(&target.results);
+        measurement.has_mtr_average |= last_hop.is_some();
+        measurement.has_other_average |= last_hop.is_none() && target.results.is_average();
         Ok(())
     }
 
@@ -136,9 +136,9 @@ impl PingResultCollector {
         }
         let text = text.clone();
         let may_be_cut = target
-            .route
+            .last_hop
             .as_ref()
-            .is_some_and(|route| route.may_be_cut && route.destination.is_none());
+            .is_some_and(|last_hop| last_hop.may_be_cut && last_hop.destination.is_none());
         Err(match *address {
             _ if may_be_cut => PingProblem::NameCut(text).into(),
             Some(_) if parse_address(&text).is_some() => PingProblem::Stranger(text).into(),
@@ -182,7 +182,11 @@ impl PingResultCollector {
         for remark in remarks.into_iter().flatten() {
             matrix.remark(remark);
         }
-        if self.measured.values().any(|path| path.results.may_vary()) {
+        if self
+            .measurement
+            .values()
+            .any(|path| path.results.may_vary())
+        {
             drop_jitter(&mut matrix);
         }
         Ok(matrix)
@@ -190,14 +194,18 @@ impl PingResultCollector {
 
     fn medians(&self) -> Result<HashMap<NodePair, Rtt>, ReadError> {
         let mut medians = HashMap::new();
-        for (path, measured) in &self.measured {
-            if let Some(median) = measured.results.median() {
+        for (path, measurement) in &self.measurement {
+            if let Some(median) = measurement.results.median() {
                 medians.insert(*path, median);
-            } else if measured.results.answered > 0 {
-                let host = measured.host.as_ref();
+            } else if measurement.results.answered > 0 {
+                let host = measurement.host.as_ref();
                 let text = host.map_or(self.names[path.1].as_str(), |host| &host.text);
                 let problem = PingProblem::NoReply(text.to_owned());
-                return Err(ReadError::at_line(&measured.file, measured.line, problem));
+                return Err(ReadError::at_line(
+                    &measurement.file,
+                    measurement.line,
+                    problem,
+                ));
             }
         }
         Ok(medians)
@@ -206,15 +214,21 @@ impl PingResultCollector {
     /// Returns comments that describe how the delays were computed.
     fn method(&self) -> Vec<String> {
         let averaged = self
-            .measured
+            .measurement
             .values()
-            .filter(|measured| measured.results.is_average());
+            .filter(|measurement| measurement.results.is_average());
         let mut comments =
             vec!["median round trips from ping, halved to get one-way delays".to_owned()];
-        if averaged.clone().any(|measured| measured.has_mtr_average) {
+        if averaged
+            .clone()
+            .any(|measurement| measurement.has_mtr_average)
+        {
             comments.push("mtr reports have no median, so their average is used".to_owned());
         }
-        if averaged.clone().any(|measured| measured.has_other_average) {
+        if averaged
+            .clone()
+            .any(|measurement| measurement.has_other_average)
+        {
             let quiet = "logs with only min/avg/max have no median, so their average is used";
             comments.push(quiet.to_owned());
         }
@@ -222,7 +236,10 @@ impl PingResultCollector {
     }
 
     fn comment(&self, path: NodePair) -> Option<String> {
-        let results = self.measured.get(&path).map(|measured| &measured.results);
+        let results = self
+            .measurement
+            .get(&path)
+            .map(|measurement| &measurement.results);
         let from = &self.names[path.0];
         let to = &self.names[path.1];
         match results {
@@ -244,28 +261,32 @@ impl PingResultCollector {
     /// Returns a note about the first path whose median is based on only some of the replies,
     /// because a log is truncated or a run has only a summary.
     fn partial_note(&self) -> Option<String> {
-        self.measured.iter().find_map(|((from, to), measured)| {
-            let shown = measured.results.partial()?;
+        self.measurement.iter().find_map(|((from, to), measurement)| {
+            let shown = measurement.results.partial()?;
             Some(format!(
                 "the logs show only {shown} of the {} replies from {} to {}; the median is based \
                  on those",
-                measured.results.answered, self.names[*to], self.names[*from]
+                measurement.results.answered, self.names[*to], self.names[*from]
             ))
         })
     }
 
     /// Returns the error for a pair whose probes all went unanswered, or `None` if it has no runs.
     fn unanswered(&mut self, (a, b): NodePair) -> Option<ReadError> {
-        let ((from, to), measured) = [(a, b), (b, a)]
+        let ((from, to), measurement) = [(a, b), (b, a)]
             .iter()
-            .find_map(|path| self.measured.remove_entry(path))?;
-        let problem = measured
+            .find_map(|path| self.measurement.remove_entry(path))?;
+        let problem = measurement
             .route_ended
             .unwrap_or_else(|| PingProblem::Unanswered {
                 from: self.names[from].clone(),
                 to: self.names[to].clone(),
-                sent: measured.results.sent,
+                sent: measurement.results.sent,
             });
-        Some(ReadError::at_line(&measured.file, measured.line, problem))
+        Some(ReadError::at_line(
+            &measurement.file,
+            measurement.line,
+            problem,
+        ))
     }
 }

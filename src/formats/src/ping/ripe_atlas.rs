@@ -160,19 +160,19 @@ impl<'a> PingResult<'a> {
         ];
         let to = text(entry, &["dst_addr", "addr"]);
         let name = text(entry, &["dst_name", "name"]).or(to);
-        let mut run = HostPingResult {
+        let mut result = HostPingResult {
             sent: entry["sent"].as_u64(),
             answered: entry["rcvd"].as_u64(),
             ..HostPingResult::default()
         };
-        let is_silent = run.answered == Some(0);
+        let is_silent = result.answered == Some(0);
         match entry["result"].as_array() {
             Some(replies) => {
                 for reply in replies.iter().filter(|reply| reply["dup"].is_null()) {
-                    run.probe(json_time(&reply["rtt"])?);
+                    result.probe(json_time(&reply["rtt"])?);
                 }
             }
-            None if !is_silent => run.average = json_time(&entry["avg"])?,
+            None if !is_silent => result.average = json_time(&entry["avg"])?,
             None => {}
         }
         Ok(Self {
@@ -181,7 +181,7 @@ impl<'a> PingResult<'a> {
             from: from.map(|text| text.and_then(parse_address)),
             target: PingTarget {
                 host: PingedHost::new(name.unwrap_or_default(), to.and_then(parse_address)),
-                results: run.into(),
+                results: result.into(),
                 ..PingTarget::default()
             },
             is_unresolved: !entry["dnserr"].is_null() || to.is_none() && is_silent,

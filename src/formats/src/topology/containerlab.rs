@@ -205,9 +205,9 @@ impl NetemSettings {
 }
 
 pub(super) fn parse(text: &str) -> Result<Topology, ErrorAtLine> {
-    let document: ContainerlabFile = yaml::parse(text.as_bytes()).map_err(|complaint| {
-        let problem = TopologyProblem::Form(complaint.words);
-        (line(complaint.spot), problem.into())
+    let document: ContainerlabFile = yaml::parse(text.as_bytes()).map_err(|error| {
+        let problem = TopologyProblem::Form(error.words);
+        (line(error.spot), problem.into())
     })?;
     let document = document.topology;
     let (node_table, hosts) = document.node_table()?;
@@ -278,8 +278,8 @@ fn is_impairment(name: &str) -> bool {
     name == "netem" || is_quantity(name)
 }
 
-fn line(spot: YamlLocation) -> u64 {
-    match spot {
+fn line(location: YamlLocation) -> u64 {
+    match location {
         YamlLocation::File => 0,
         YamlLocation::Line(line) | YamlLocation::At { line, .. } => line,
     }

@@ -206,7 +206,7 @@ impl Topology {
         let routes = self.routes();
         Ok(ImportedNetwork {
             matrix: self.paths(&routes)?.matrix,
-            quantities: NonDelayImpairments {
+            impairments: NonDelayImpairments {
                 jitter: routes.grid(self.hosts, |effects| non_zero(effects.jitter)),
                 is_jitter_deviation: self.jitter == JitterShape::Normal,
                 loss: routes.grid(self.hosts, |effects| non_zero(effects.loss)),
@@ -284,7 +284,7 @@ impl Topology {
     fn graph(&self, routes: &Routes) -> Option<LinkGraph> {
         Some(LinkGraph {
             is_jitter_normal: self.jitter == JitterShape::Normal,
-            unshared_remark: routes.sharing.note(&self.names),
+            unshared_remark: routes.link_loads.note(&self.names),
             ..LinkGraph::new(&self.names, &self.directed_links(), self.routing)?
         })
     }
@@ -292,7 +292,7 @@ impl Topology {
     /// Builds the paths from their routes. A path without a route has 100% loss.
     fn resolved(&self, routes: &Routes) -> Result<TopologyPaths, ErrorAtLine> {
         let mut matrix = self.matrix(routes)?;
-        if let Some(note) = routes.sharing.note(&self.names) {
+        if let Some(note) = routes.link_loads.note(&self.names) {
             matrix.remark(note);
         }
         Ok(TopologyPaths {

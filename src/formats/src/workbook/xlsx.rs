@@ -29,15 +29,15 @@ fn malformed(cause: impl std::fmt::Display) -> WorkbookProblem {
 pub(super) fn table(bytes: &[u8], choice: SheetChoice<'_>) -> Result<String, Problem> {
     let mut package = WorkbookPackage::open(bytes, MAX_UNPACKED)?;
     let sheet = choose(&mut package, choice)?;
-    let survey = package.survey(&sheet)?;
-    if let Some(cell) = survey.uncomputed {
+    let scan = package.survey(&sheet)?;
+    if let Some(cell) = scan.uncomputed {
         return Err(WorkbookProblem::Uncomputed(cell.to_string()).into());
     }
-    if survey.rows == 0 {
+    if scan.rows == 0 {
         return Err(WorkbookProblem::EmptySheet(excerpt(&sheet.name)).into());
     }
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(malformed)?;
-    let cells = SheetCells::read(&mut workbook, &sheet.name, &survey)?;
+    let cells = SheetCells::read(&mut workbook, &sheet.name, &scan)?;
     if cells.is_unsplit() {
         return Err(WorkbookProblem::Unsplit.into());
     }

@@ -34,15 +34,15 @@ const MAX_CLIENTS: u32 = 10_000;
 /// Builds the balancing scenario from a plan. Fails if it is invalid for any of the plan's
 /// topologies.
 pub(super) fn balancing(
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<(BalancingScenario, Option<MeasuredTimes>), PlanBuildError> {
-    let own: PlanSections = part.parse()?;
+    let own: PlanSections = input.parse()?;
     let document = &own.balancing.value;
     let measured = match &document.service.time.value {
-        ServiceTimeDocument::Measured(times) => Some(MeasuredTimes::read(times, part)?),
+        ServiceTimeDocument::Measured(times) => Some(MeasuredTimes::read(times, input)?),
         _ => None,
     };
-    let built = without_events(document, measured.as_ref(), part);
+    let built = without_events(document, measured.as_ref(), input);
     // Events are validated even if the other fields are invalid.
     let end = built.as_ref().map_or(MAX_DURATION, |built| built.duration);
     let mut instances = match &document.instances.value {
@@ -60,25 +60,25 @@ pub(super) fn balancing(
         .0
         .iter()
         .any(|entry| entry.rate.is_some());
-    let events = timeline(part, &own.timeline, end, |event, spot| {
+    let events = timeline(input, &own.timeline, end, |event, location| {
         if matches!(event, EventDocument::Join(_)) && !has_rate {
             let what = "`clients` entry with a rate, which joining clients copy";
-            return Err((spot, PlanErrorKind::NoneOf(what)).into());
+            return Err((location, PlanErrorKind::NoneOf(what)).into());
         }
-        change(event, spot, &mut instances, part)
+        change(event, location, &mut instances, input)
     });
     let (built, events) = both(built, events)?;
     if matches!(
         built.instances,
         InstancePlacement::KCenter { first: None, .. }
     ) {
-        part.draws(NodeDraw::Instances);
+        input.draws(NodeDraw::Instances);
     }
     for (_, event) in &events {
         if let TimelineEvent::Join(group) | TimelineEvent::Leave(group) = event
             && matches!(group.nodes, NodeSelection::Drawn(_))
         {
-            part.draws(NodeDraw::Clients);
+            input.draws(NodeDraw::Clients);
         }
     }
     Ok((BalancingScenario { events, ..built }, measured))
@@ -88,7 +88,7 @@ pub(super) fn balancing(
 fn without_events(
     document: &BalancingDocument,
     measured: Option<&MeasuredTimes>,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<BalancingScenario, PlanBuildError> {
     let ways = [
         ("ready", ConnectionMode::Ready),
@@ -99,11 +99,11 @@ fn without_events(
         failure_of(times(document)),
         failure_of(window(document)),
         failure_of(service(&document.service, measured)),
-        failure_of(instances(&document.instances, 1, part.topologies)),
+        failure_of(instances(&document.instances, 1, input.topologies)),
         failure_of(connections()),
     ]);
     let end = times(document).map_or(MAX_DURATION, |(duration, _)| duration);
-    let (clients, ()) = both(clients(&document.clients, end, part), independent)?;
+    let (clients, ()) = both(clients(&document.clients, end, input), independent)?;
     let (duration, warm_up) = times(document)?;
     let probe_every = document.probe_every.map(|text| text.0);
     let service = service(&document.service, measured)?;
@@ -111,7 +111,7 @@ fn without_events(
         duration,
         warm_up,
         service,
-        instances: instances(&document.instances, service.cores, part.topologies)?,
+        instances: instances(&document.instances, service.cores, input.topologies)?,
         clients,
         qos: Qos {
             within: document.qos.within.0,
@@ -176,7 +176,7 @@ fn service(
 fn clients(
     at: &Located<OneOrMany<ClientsDocument>>,
     duration: Span,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<Vec<ClientSettings>, PlanBuildError> {
     if at.value.0.is_empty() {
         return Err((at.spot, PlanErrorKind::NoneOf("entry in `clients`")).into());
@@ -185,15 +185,15 @@ fn clients(
         .value
         .0
         .iter()
-        .map(|document| entry(document, at.spot, duration, part));
+        .map(|document| entry(document, at.spot, duration, input));
     all(entries)
 }
 
 fn entry(
     document: &ClientsDocument,
-    spot: YamlLocation,
+    location: YamlLocation,
     duration: Span,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<ClientSettings, PlanBuildError> {
     let on = match &document.on {
         None => None,
@@ -204,7 +204,7 @@ fn entry(
             let names = at
                 .value
                 .iter()
-                .map(|name| node(&name.value, name.spot, part.topologies));
+                .map(|name| node(&name.value, name.spot, input.topologies));
             Some(names.collect::<Result<Vec<_>, _>>()?)
         }
     };
@@ -219,7 +219,7 @@ fn entry(
             })
         }
         (None, None, Some(file)) if !is_timed => {
-            let (name, trace) = trace(file, &[], part)?;
+            let (name, trace) = trace(file, &[], input)?;
             let clients = by_client(&trace);
             let number = u32::try_from(clients.len()).unwrap_or(u32::MAX);
             Ok(ClientSettings {
@@ -231,29 +231,29 @@ fn entry(
                 },
             })
         }
-        _ => Err((spot, PlanErrorKind::Clients).into()),
+        _ => Err((location, PlanErrorKind::Clients).into()),
     }
 }
 
 /// Groups the requests of a trace by client.
 fn by_client(trace: &RequestTrace) -> Vec<Vec<TracedRequest>> {
     let mut clients: Vec<Vec<TracedRequest>> = Vec::new();
-    for slot in trace.slots() {
-        let client = slot.client as usize;
+    for request in trace.slots() {
+        let client = request.client as usize;
         if client >= clients.len() {
             clients.resize(client + 1, Vec::new());
         }
         clients[client].push(TracedRequest {
-            at: slot.at,
-            work: slot.work,
+            at: request.at,
+            work: request.work,
         });
     }
     clients
 }
 
-fn each(clients: u32, spot: YamlLocation) -> Result<u32, LocatedPlanError> {
+fn each(clients: u32, location: YamlLocation) -> Result<u32, LocatedPlanError> {
     if clients > MAX_CLIENTS {
-        return Err(out_of_range(spot, "each", &clients, "from 0 to 10000"));
+        return Err(out_of_range(location, "each", &clients, "from 0 to 10000"));
     }
     Ok(clients)
 }
@@ -309,16 +309,16 @@ fn instances(
 /// Parses a node name and checks that every topology has it.
 fn node(
     name: &str,
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<NodeName, LocatedPlanError> {
     let parsed: NodeName = name
         .parse()
-        .map_err(|_| unknown(spot, "node", name, String::new()))?;
+        .map_err(|_| unknown(location, "node", name, String::new()))?;
     for topology in topologies {
         if find(&topology.matrix, &parsed).is_none() {
             let known = crate::shared_plan_fields::node_hint(topology, name);
-            return Err(unknown(spot, "node", name, known));
+            return Err(unknown(location, "node", name, known));
         }
     }
     Ok(parsed)
@@ -326,58 +326,66 @@ fn node(
 
 fn change(
     event: &EventDocument,
-    spot: YamlLocation,
+    location: YamlLocation,
     instances: &mut usize,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<TimelineEvent, PlanBuildError> {
-    let topologies = part.topologies;
+    let topologies = input.topologies;
     Ok(match event {
-        EventDocument::Join(document) => TimelineEvent::Join(crowd(document, spot, topologies)?),
-        EventDocument::Leave(document) => TimelineEvent::Leave(crowd(document, spot, topologies)?),
+        EventDocument::Join(document) => {
+            TimelineEvent::Join(crowd(document, location, topologies)?)
+        }
+        EventDocument::Leave(document) => {
+            TimelineEvent::Leave(crowd(document, location, topologies)?)
+        }
         EventDocument::Add(name) => {
             *instances += 1;
-            TimelineEvent::Add(node(name, spot, topologies)?)
+            TimelineEvent::Add(node(name, location, topologies)?)
         }
-        EventDocument::Remove(name) => TimelineEvent::Remove(instance(name, spot, *instances)?),
-        EventDocument::Fail(name) => TimelineEvent::Fail(instance(name, spot, *instances)?),
-        EventDocument::Cut(name) => TimelineEvent::Cut(node(name, spot, topologies)?),
-        EventDocument::Rejoin(name) => TimelineEvent::Rejoin(node(name, spot, topologies)?),
+        EventDocument::Remove(name) => TimelineEvent::Remove(instance(name, location, *instances)?),
+        EventDocument::Fail(name) => TimelineEvent::Fail(instance(name, location, *instances)?),
+        EventDocument::Cut(name) => TimelineEvent::Cut(node(name, location, topologies)?),
+        EventDocument::Rejoin(name) => TimelineEvent::Rejoin(node(name, location, topologies)?),
         EventDocument::Matrix(path) if is_impairment_file(path) => {
-            return Err((spot, PlanErrorKind::EventImpairments).into());
+            return Err((location, PlanErrorKind::EventImpairments).into());
         }
-        EventDocument::Matrix(path) => TimelineEvent::Matrix(event_matrix(part, path, spot)?),
+        EventDocument::Matrix(path) => TimelineEvent::Matrix(event_matrix(input, path, location)?),
         EventDocument::Link(rule) => TimelineEvent::Link(LinkChangeEvent::new(rule)),
     })
 }
 
 fn crowd(
     document: &ClientGroupDocument,
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<ClientGroup, LocatedPlanError> {
-    let each = each(document.each, spot)?;
+    let each = each(document.each, location)?;
     let nodes = match (document.nodes, document.on.as_slice()) {
         (Some(count), []) if count > 0 => NodeSelection::Drawn(count),
         (None, names @ [_, ..]) => {
-            let names = names.iter().map(|name| node(name, spot, topologies));
+            let names = names.iter().map(|name| node(name, location, topologies));
             NodeSelection::Named(names.collect::<Result<_, _>>()?)
         }
         _ => {
             let problem = PlanErrorKind::NoneOf("node; write `nodes: 15` or `on: [a, b]`");
-            return Err((spot, problem));
+            return Err((location, problem));
         }
     };
     Ok(ClientGroup { nodes, each })
 }
 
 /// Parses an instance name such as `i3` into a zero-based index.
-fn instance(name: &str, spot: YamlLocation, instances: usize) -> Result<usize, LocatedPlanError> {
+fn instance(
+    name: &str,
+    location: YamlLocation,
+    instances: usize,
+) -> Result<usize, LocatedPlanError> {
     let digits = name.strip_prefix('i').unwrap_or_default();
     match digits.parse::<usize>() {
         Ok(number) if (1..=instances).contains(&number) => Ok(number - 1),
         _ => {
             let known = format!("; the instances are i1 to i{instances}");
-            Err(unknown(spot, "instance", name, known))
+            Err(unknown(location, "instance", name, known))
         }
     }
 }

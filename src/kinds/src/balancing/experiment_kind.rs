@@ -62,8 +62,8 @@ impl ExperimentKind for BalancingKind {
         Some(PolicyDescriptor::program(NAME))
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        Ok(match balancing(part)? {
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        Ok(match balancing(input)? {
             (base, Some(times)) => Arc::new(MeasuredScenario { base, times }),
             (base, None) => Arc::new(base),
         })
@@ -141,9 +141,9 @@ impl Scenario for BalancingScenario {
         &self,
         trial: &Trial,
         _: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(simulate_program(self, trial, partner).map_err(TrialError::Program))
+        Some(simulate_program(self, trial, connection).map_err(TrialError::Program))
     }
 
     fn live(&self) -> Option<&dyn RealProcessScenario> {

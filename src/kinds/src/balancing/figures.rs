@@ -29,22 +29,22 @@ impl KindReportSections for BalancingReportParameters {
         super::metrics::validity(metric)
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        let first = given
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        let first = input
             .point
             .topologies
             .first()
             .map_or("", |topology| topology.name.as_str());
         let mut blocks = vec![
             Block::Heading("All topologies".to_owned()),
-            rolling(self, given),
-            latency(self, given),
+            rolling(self, input),
+            latency(self, input),
             Block::Heading(format!("One topology: {first}")),
-            clients(self, given),
-            rates(self, given),
-            processing(given),
+            clients(self, input),
+            rates(self, input),
+            processing(input),
         ];
-        blocks.extend(routing(given));
+        blocks.extend(routing(input));
         blocks
     }
 
@@ -80,10 +80,10 @@ fn windows(counts: &[PerSecondRow], length: usize, skipped: usize) -> Vec<f64> {
 
 /// Plots the rolling fraction of requests answered in time (QEdgeProxy paper, figures 6, 10 and
 /// 11).
-fn rolling(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
+fn rolling(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     let length = whole_seconds(facts.window).max(1);
     let skipped = whole_seconds(facts.warm_up);
-    let curves = StrategyCurves::read(given, |trial| windows(&trial.rows(), length, skipped));
+    let curves = StrategyCurves::read(input, |trial| windows(&trial.rows(), length, skipped));
     let strategies = curves.lines(&seconds(facts.duration), 1.0, |shares, second| {
         shares.get(second).copied().unwrap_or(f64::NAN)
     });
@@ -130,8 +130,8 @@ fn whole_seconds(span: Span) -> usize {
 
 const LATENCIES: u32 = 120;
 
-fn latency(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
-    let curves = StrategyCurves::read(given, TrialTables::rows::<LatencyCdfPoint>);
+fn latency(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
+    let curves = StrategyCurves::read(input, TrialTables::rows::<LatencyCdfPoint>);
     let within = facts.within.as_millis_f64();
     let mut low = within;
     let mut high = within;
@@ -173,9 +173,9 @@ fn share_within(curve: &[LatencyCdfPoint], ms: f64) -> f64 {
 }
 
 /// Plots each client's fraction of requests answered in time (QEdgeProxy paper, figure 5).
-fn clients(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
+fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     let spread = |(category, name): (usize, &str)| {
-        let values: Vec<f64> = given
+        let values: Vec<f64> = input
             .on_first(category)
             .flat_map(TrialTables::rows::<ClientRow>)
             .filter(|client| client.requests > 0)
@@ -190,7 +190,7 @@ fn clients(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
         }
     };
     let share = number(facts.at_least * 100.0, 0, false);
-    let mut subtitle = given.subtitle();
+    let mut subtitle = input.subtitle();
     subtitle.extend([
         "dot: one client in one repetition".to_owned(),
         "box: quartiles and median".to_owned(),
@@ -200,7 +200,7 @@ fn clients(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
         title: "Quality of service per client".to_owned(),
         subtitle,
         y: Axis::percent("requests answered in time, per client"),
-        boxes: given.strategies().map(spread).collect(),
+        boxes: input.strategies().map(spread).collect(),
         bounds: vec![qos_bound(facts)],
     };
     let caption =
@@ -210,15 +210,15 @@ fn clients(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
 
 /// Builds a bar chart of one value per instance of the first topology, by strategy.
 fn instance_bars(
-    given: &FigureInput,
+    input: &FigureInput,
     title: &str,
     what: &str,
     read: impl Fn(&InstanceRow) -> f64,
 ) -> BarChart {
     let mut groups: Vec<BarGroup> = Vec::new();
-    for (category, _) in given.strategies() {
+    for (category, _) in input.strategies() {
         // The instance rows of each trial, with its repetition.
-        let trials: Vec<(u32, Vec<InstanceRow>)> = given
+        let trials: Vec<(u32, Vec<InstanceRow>)> = input
             .on_first(category)
             .map(|trial| (trial.record.repetition, trial.rows()))
             .collect();
@@ -233,13 +233,13 @@ fn instance_bars(
             let values = trials.iter().filter_map(|(repetition, rows)| {
                 Some(((0, *repetition), read(rows.get(instance)?)))
             });
-            let cells = TrialValues::new(values);
+            let values = TrialValues::new(values);
             // With only two or three repetitions, the confidence interval would exceed the axis.
             let five =
-                FiveNumberSummary::from_samples(&cells.values()).filter(|_| cells.trials() > 1);
+                FiveNumberSummary::from_samples(&values.values()).filter(|_| values.trials() > 1);
             groups[instance].bars.push(Bar {
                 category,
-                value: cells.estimate().map(|estimate| estimate.mean),
+                value: values.estimate().map(|estimate| estimate.mean),
                 interval: five.map(|five| (five.low, five.high)),
                 dots: Vec::new(),
                 text: String::new(),
@@ -251,10 +251,10 @@ fn instance_bars(
         .flat_map(|group| &group.bars)
         .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
     let y = Axis::from_zero(what, reached, false);
-    let mut subtitle = given.subtitle();
+    let mut subtitle = input.subtitle();
     subtitle.push("bar: mean over the repetitions".to_owned());
     subtitle.push("line: minimum to maximum".to_owned());
-    let strategies = given.strategies();
+    let strategies = input.strategies();
     BarChart {
         title: title.to_owned(),
         subtitle,
@@ -267,10 +267,10 @@ fn instance_bars(
 }
 
 /// Plots the request rate per instance (QEdgeProxy paper, figure 7).
-fn rates(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
+fn rates(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     let seconds = (facts.duration.as_millis_f64() - facts.warm_up.as_millis_f64()) / 1_000.0;
     let title = "Request rate per instance";
-    let picture = instance_bars(given, title, "requests per second", |row| {
+    let picture = instance_bars(input, title, "requests per second", |row| {
         row.requests as f64 / seconds
     });
     let caption = "The request rate of each instance, averaged over the whole run, by strategy.";
@@ -278,10 +278,10 @@ fn rates(facts: &BalancingReportParameters, given: &FigureInput) -> Block {
 }
 
 /// Plots the 90th percentile of processing latency per instance (QEdgeProxy paper, figure 8).
-fn processing(given: &FigureInput) -> Block {
+fn processing(input: &FigureInput) -> Block {
     let title = "Processing latency per instance";
     let what = "90th percentile of processing latency (ms)";
-    let picture = instance_bars(given, title, what, |row| row.processing_p90_ms);
+    let picture = instance_bars(input, title, what, |row| row.processing_p90_ms);
     let caption = "The 90th percentile of the time that a request spends at an instance (queueing \
         and service, without the network), by strategy.";
     figure("instance-processing", caption.to_owned(), picture)
@@ -289,8 +289,8 @@ fn processing(given: &FigureInput) -> Block {
 
 /// Plots where two nodes send their requests, one node with a local instance and one without
 /// (QEdgeProxy paper, figure 9).
-fn routing(given: &FigureInput) -> Option<Block> {
-    let first = given
+fn routing(input: &FigureInput) -> Option<Block> {
+    let first = input
         .trials
         .iter()
         .find(|trial| trial.record.topology == 0)?;
@@ -302,12 +302,12 @@ fn routing(given: &FigureInput) -> Option<Block> {
     ]
     .into_iter()
     .flatten()
-    .map(|node| panel(given, node, &instances))
+    .map(|node| panel(input, node, &instances))
     .collect();
     if panels.is_empty() {
         return None;
     }
-    let mut subtitle = given.subtitle();
+    let mut subtitle = input.subtitle();
     subtitle.push("all requests from the node's clients".to_owned());
     let picture = StackedBarChart {
         title: "Where nodes send their requests".to_owned(),
@@ -332,8 +332,8 @@ fn first_sender<'a>(
         .find(|node| instances.iter().any(|row| row.node == *node) == has_instance)
 }
 
-fn panel(given: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPanel {
-    let names = given.matrix.names();
+fn panel(input: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPanel {
+    let names = input.matrix.names();
     let rtt_ms = |instance: &str| {
         let found = instances.iter().find(|row| row.instance == instance);
         match (
@@ -341,7 +341,7 @@ fn panel(given: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPan
             found.and_then(|row| node_index(names, &row.node)),
         ) {
             (Some(from), Some(to)) if from != to => {
-                given.matrix.round_trip(from, to).as_millis_f64()
+                input.matrix.round_trip(from, to).as_millis_f64()
             }
             _ => 0.0,
         }
@@ -358,11 +358,11 @@ fn panel(given: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPan
     };
     StackPanel {
         title,
-        bars: given
+        bars: input
             .strategies()
             .map(|(category, name)| {
                 let mut counts: BTreeMap<String, f64> = BTreeMap::new();
-                for route in given
+                for route in input
                     .on_first(category)
                     .flat_map(TrialTables::rows::<RouteRow>)
                 {
@@ -371,7 +371,7 @@ fn panel(given: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPan
                     }
                 }
                 let all: f64 = counts.values().sum();
-                let mut parts: Vec<StackSegment> = counts
+                let mut segments: Vec<StackSegment> = counts
                     .into_iter()
                     .map(|(name, count)| StackSegment {
                         share: count / all,
@@ -379,8 +379,8 @@ fn panel(given: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPan
                         name,
                     })
                     .collect();
-                parts.sort_by(|a, b| a.shade.total_cmp(&b.shade));
-                (name.to_owned(), parts)
+                segments.sort_by(|a, b| a.shade.total_cmp(&b.shade));
+                (name.to_owned(), segments)
             })
             .collect(),
     }

@@ -33,10 +33,10 @@ pub(super) struct MeasuredTimes {
 impl MeasuredTimes {
     pub(super) fn read(
         document: &MeasuredTimesDocument,
-        part: &ScenarioInput,
+        input: &ScenarioInput,
     ) -> Result<Self, PlanBuildError> {
         let file = document.file.value.display().to_string();
-        let times = parse(&file, &part.read(&document.file.value)?)
+        let times = parse(&file, &input.read(&document.file.value)?)
             .map_err(|message| (document.file.spot, PlanErrorKind::Form(message)))?;
         let mut measured = Self { file, times };
         if let Some(mean) = &document.mean {
@@ -176,9 +176,9 @@ impl Scenario for MeasuredScenario {
         &self,
         trial: &Trial,
         clock: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        self.base.simulate_program(trial, clock, partner)
+        self.base.simulate_program(trial, clock, connection)
     }
 
     fn live(&self) -> Option<&dyn RealProcessScenario> {

@@ -124,26 +124,27 @@ impl RequestStats {
     }
 
     /// Records a finished request, unless it was sent during the warm-up.
-    pub(super) fn end(&mut self, ended: &FinishedRequest) {
-        if ended.sent < self.warm_up {
+    pub(super) fn end(&mut self, finished: &FinishedRequest) {
+        if finished.sent < self.warm_up {
             return;
         }
-        let second = usize::try_from(ended.sent.as_nanos() / 1_000_000_000).unwrap_or(usize::MAX);
-        let good = ended.answered && ended.latency <= self.qos.within;
+        let second =
+            usize::try_from(finished.sent.as_nanos() / 1_000_000_000).unwrap_or(usize::MAX);
+        let good = finished.answered && finished.latency <= self.qos.within;
         if second < self.seconds {
-            let cell = &mut self.cells[ended.client * self.seconds + second];
+            let cell = &mut self.cells[finished.client * self.seconds + second];
             cell.0 += 1;
             cell.1 += u32::from(good);
         }
         self.requests += 1;
-        if ended.answered {
-            self.latencies.push(micros(ended.latency));
+        if finished.answered {
+            self.latencies.push(micros(finished.latency));
         } else {
             self.failures += 1;
         }
-        if let Some(instance) = ended.instance {
-            self.route(self.clients[ended.client], instance);
-            if let Some(processing) = ended.processing {
+        if let Some(instance) = finished.instance {
+            self.route(self.clients[finished.client], instance);
+            if let Some(processing) = finished.processing {
                 self.processing[instance].push(micros(processing));
             }
         }
@@ -387,9 +388,9 @@ mod tests {
             at_least: 0.9,
             window: Span::from_secs(2),
         };
-        let mut tally = RequestStats::new(qos, Span::from_secs(1), Span::from_secs(5));
-        let client = tally.client(0);
-        let instance = tally.instance(0);
+        let mut stats = RequestStats::new(qos, Span::from_secs(1), Span::from_secs(5));
+        let client = stats.client(0);
+        let instance = stats.instance(0);
         // One request is sent in each of the seconds 0 to 4. The first falls in the warm-up, the
         // one in second 2 is too slow, and the one in second 4 is lost.
         for (second, ms, answered) in [
@@ -402,7 +403,7 @@ mod tests {
             let sent = Moment::from_millis(second * 1_000);
             let processing = answered.then_some(Span::from_millis(5));
             let latency = Span::from_millis(ms);
-            tally.end(&FinishedRequest {
+            stats.end(&FinishedRequest {
                 client,
                 instance: Some(instance),
                 sent,
@@ -411,7 +412,7 @@ mod tests {
                 processing,
             });
         }
-        let outcome = tally.outcome(&["a".parse().expect("a name")]);
+        let outcome = stats.outcome(&["a".parse().expect("a name")]);
         for (name, value) in [
             ("clientsOk", 0.0),
             ("requestsOk", 0.5),

@@ -69,13 +69,13 @@ impl<'a> RequestGenerator<'a> {
     /// Creates the generator for client `number`, which joins at `from`.
     pub(super) fn new(
         plan: &'a BalancingScenario,
-        member: ClientId,
+        client: ClientId,
         trial: &Trial<'a>,
         number: usize,
         from: Moment,
     ) -> Self {
-        let source = &plan.clients[member.entry].source;
-        let mut sending = Self {
+        let source = &plan.clients[client.entry].source;
+        let mut generator = Self {
             plan,
             source,
             measured: MeasuredTimes::of(trial),
@@ -86,15 +86,15 @@ impl<'a> RequestGenerator<'a> {
         };
         match source {
             RequestSource::Drawn(profile) => {
-                let at = profile.first(from, &mut sending.arrivals);
-                sending.next = Some(NextRequest { at, work: None });
+                let at = profile.first(from, &mut generator.arrivals);
+                generator.next = Some(NextRequest { at, work: None });
             }
             RequestSource::Traced { clients, .. } => {
-                sending.traced = clients[member.number].iter();
-                sending.next = sending.traced_next();
+                generator.traced = clients[client.number].iter();
+                generator.next = generator.traced_next();
             }
         }
-        sending
+        generator
     }
 
     /// Returns the time of the next request, or `None` after the last one.

@@ -19,46 +19,46 @@ impl BalancingScenario {
             service,
             ..
         } = self;
-        let mut words = ScenarioDescription::default();
-        words.add("duration", self.duration);
+        let mut description = ScenarioDescription::default();
+        description.add("duration", self.duration);
         let clients: Vec<String> = clients.iter().map(ClientSettings::words).collect();
-        words.add("clients", clients.join("; "));
-        words.add("instances", self.instances.words());
-        words.add(SERVICE_TIME, time_in_words(service.time));
+        description.add("clients", clients.join("; "));
+        description.add("instances", self.instances.words());
+        description.add(SERVICE_TIME, time_in_words(service.time));
         let discipline = match service.discipline {
             QueueDiscipline::Fifo => "first come, first served",
             QueueDiscipline::Sharing => "processor sharing",
         };
         let cores = format!("{}, {discipline}", self.cores_in_words());
-        words.add("cores per instance", cores);
+        description.add("cores per instance", cores);
         let share = qos.at_least * 100.0;
         let kept = format!(
             "{share} % of each client's requests are answered within {}, in any window of {}",
             qos.within, qos.window
         );
-        words.add("quality of service", kept);
-        words.add("timeout", self.timeout);
-        words.add("round-trip time within a node", self.local_rtt);
-        words.add("round-trip probe interval", self.probe_every);
+        description.add("quality of service", kept);
+        description.add("timeout", self.timeout);
+        description.add("round-trip time within a node", self.local_rtt);
+        description.add("round-trip probe interval", self.probe_every);
         if self.connections == ConnectionMode::Opened {
             let opened = "opened when none is idle, which costs one round trip";
-            words.add("connections", opened);
+            description.add("connections", opened);
         }
         if self.warm_up > Span::ZERO {
-            words.add("warm-up (excluded from results)", self.warm_up);
+            description.add("warm-up (excluded from results)", self.warm_up);
         }
         for (at, change) in &self.events {
-            words.add(&format!("at {at}"), change.words());
+            description.add(&format!("at {at}"), change.words());
         }
-        words
+        description
     }
 
     /// Formats the cores per instance, as a range if they differ.
     fn cores_in_words(&self) -> String {
-        let InstancePlacement::On(placed) = &self.instances else {
+        let InstancePlacement::On(instances) = &self.instances else {
             return self.service.cores.to_string();
         };
-        let cores = placed.iter().map(|(_, cores)| *cores);
+        let cores = instances.iter().map(|(_, cores)| *cores);
         match (cores.clone().min(), cores.max()) {
             (Some(min), Some(max)) if min < max => format!("{min} to {max}"),
             (Some(cores), _) => cores.to_string(),

@@ -61,10 +61,10 @@ pub fn simulate(balancing: &BalancingScenario, policy: &Policy, trial: &Trial) -
 pub(super) fn simulate_program(
     balancing: &BalancingScenario,
     trial: &Trial,
-    partner: &mut dyn PolicyConnection,
+    connection: &mut dyn PolicyConnection,
 ) -> Result<SimulationResult, ReplyError> {
     let mut world = SimulationState::new(balancing, trial);
-    world.program = Some(ExternalBalancer::start(partner, balancing, trial)?);
+    world.program = Some(ExternalBalancer::start(connection, balancing, trial)?);
     let mut world = PreparedTrial::in_world(world).play();
     world
         .program
@@ -81,7 +81,7 @@ fn simulated(
     let events = world.queue.taken();
     let names = trial.topology.matrix.names();
     SimulationResult {
-        outcome: with_regret(world.tally.outcome(names), balancing, trial),
+        outcome: with_regret(world.stats.outcome(names), balancing, trial),
         events,
     }
 }
@@ -143,7 +143,7 @@ fn balancers(plan: &BalancingScenario, policy: &Policy, trial: &Trial) -> Vec<Bo
 /// The state of a simulated trial.
 ///
 /// Events refer to a request by its slot in `requests`. Several of them may try to end it, such as
-/// its timeout and its response, but only the first counts in `tally` and reaches the balancer. The
+/// its timeout and its response, but only the first counts in `stats` and reaches the balancer. The
 /// slot is reused only when no event or instance refers to it any more.
 struct SimulationState<'a> {
     plan: &'a BalancingScenario,
@@ -159,9 +159,9 @@ struct SimulationState<'a> {
     instances: Vec<SimulatedInstance>,
     clients: Vec<SimulatedClient<'a>>,
     requests: RequestSlab,
-    tally: RequestStats,
+    stats: RequestStats,
     /// Pools of idle connections; `None` if a connection is always available.
-    opened: Option<IdleConnections>,
+    idle_connections: Option<IdleConnections>,
 }
 
 impl<'a> SimulationState<'a> {
@@ -188,13 +188,14 @@ impl<'a> SimulationState<'a> {
             instances: Vec::new(),
             clients: Vec::new(),
             requests: RequestSlab::default(),
-            tally: RequestStats::new(plan.qos, plan.warm_up, plan.duration),
-            opened: (plan.connections == ConnectionMode::Opened).then(IdleConnections::default),
+            stats: RequestStats::new(plan.qos, plan.warm_up, plan.duration),
+            idle_connections: (plan.connections == ConnectionMode::Opened)
+                .then(IdleConnections::default),
         }
     }
 
-    fn step(&mut self, now: Moment, next: SimulationEvent) {
-        match next {
+    fn step(&mut self, now: Moment, event: SimulationEvent) {
+        match event {
             SimulationEvent::Send(client) => self.send(now, client as usize),
             SimulationEvent::Again(slot) => self.again(now, slot),
             SimulationEvent::Arrive(slot) => self.arrive(now, slot),
@@ -215,9 +216,9 @@ impl<'a> SimulationState<'a> {
         if client.left || now >= self.end {
             return;
         }
-        let work = client.sending.take();
+        let work = client.generator.take();
         let node = client.node;
-        if let Some(next) = client.sending.due() {
+        if let Some(next) = client.generator.due() {
             self.queue.at(next, SimulationEvent::Send(index(number)));
         }
         let request = PendingRequest {
@@ -236,15 +237,15 @@ impl<'a> SimulationState<'a> {
     }
 
     /// Dispatches a request to the instance that its balancer chose.
-    fn dispatch(&mut self, now: Moment, waiting: &PendingRequest, picked: Option<InstanceId>) {
+    fn dispatch(&mut self, now: Moment, pending: &PendingRequest, picked: Option<InstanceId>) {
         let PendingRequest {
             client, node, sent, ..
-        } = *waiting;
+        } = *pending;
         let Some(instance) = picked
             .map(|instance| instance.0 as usize)
             .filter(|instance| *instance < self.instances.len())
         else {
-            self.tally.end(&FinishedRequest {
+            self.stats.end(&FinishedRequest {
                 client,
                 instance: None,
                 sent,
@@ -254,14 +255,14 @@ impl<'a> SimulationState<'a> {
             });
             return;
         };
-        let request = Request::new(waiting.id, (client, node), instance, sent, waiting.work);
+        let request = Request::new(pending.id, (client, node), instance, sent, pending.work);
         let slot = self.requests.insert(request);
         // A refusal needs no connection.
         let connects = self.instances[instance].is_open()
             && self
-                .opened
+                .idle_connections
                 .as_mut()
-                .is_some_and(|opened| !opened.take(node, instance));
+                .is_some_and(|idle| !idle.take(node, instance));
         if connects {
             let (from, to) = self.endpoints(slot);
             let round_trip = Span::from(self.network.round_trip(from, to));
@@ -431,14 +432,14 @@ impl<'a> SimulationState<'a> {
             latency,
             outcome: ending,
         };
-        if let Some(opened) = self.opened.as_mut().filter(|_| answered) {
-            opened.release(node, request.instance());
+        if let Some(idle) = self.idle_connections.as_mut().filter(|_| answered) {
+            idle.release(node, request.instance());
         }
         match &mut self.program {
             Some(program) => program.complete(now, node, &completion),
             None => self.balancers[node].complete(now, &completion),
         }
-        self.tally.end(&FinishedRequest {
+        self.stats.end(&FinishedRequest {
             client: request.client(),
             instance: Some(request.instance()),
             sent: request.sent,

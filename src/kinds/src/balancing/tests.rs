@@ -72,10 +72,12 @@ const STEADY: &str = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2
 fn instance_map_is_sorted_by_name() {
     let unequal = STEADY.replace("[n1, n2]", "{n2: {cores: 4}, n1: {cores: 1}}");
     change(&mut plan(&unequal, ""), |balancing| {
-        let InstancePlacement::On(placed) = &balancing.instances else {
+        let InstancePlacement::On(instances) = &balancing.instances else {
             panic!("on nodes");
         };
-        let placed = placed.iter().map(|(node, cores)| (node.as_str(), *cores));
+        let placed = instances
+            .iter()
+            .map(|(node, cores)| (node.as_str(), *cores));
         assert_eq!(placed.collect::<Vec<_>>(), [("n1", 1), ("n2", 4)]);
     });
 }

@@ -35,16 +35,16 @@ pub const MOST_HOSTS: usize = MAX_HOSTS;
 
 /// Builds the service-chain scenario from a plan. Fails if it is invalid for any of the plan's
 /// topologies.
-pub(super) fn scenario(part: &ScenarioInput) -> Result<ChainsScenario, PlanBuildError> {
-    let own: PlanSections = part.parse()?;
-    let mut chains = without_events(&own.chains.value, part.topologies)?;
+pub(super) fn scenario(input: &ScenarioInput) -> Result<ChainsScenario, PlanBuildError> {
+    let own: PlanSections = input.parse()?;
+    let mut chains = without_events(&own.chains.value, input.topologies)?;
     let mut draws = 0;
-    let events = timeline(part, &own.timeline, chains.duration, |event, spot| {
+    let events = timeline(input, &own.timeline, chains.duration, |event, location| {
         Ok(match event {
             EventDocument::Link(rule) => ChainEvent::Link(LinkEvent::new(rule)),
             EventDocument::Fail(what) => {
                 draws += 1;
-                ChainEvent::Failure(Failure::new(what, spot, draws, &chains, part)?)
+                ChainEvent::Failure(Failure::new(what, location, draws, &chains, input)?)
             }
         })
     })?;
@@ -131,8 +131,8 @@ fn hosts(document: &ChainsDocument) -> Result<(usize, usize), PlanBuildError> {
     let (services, replicas) = both(services, replicas)?;
     if services * replicas > MAX_HOSTS {
         let wanted = "small enough that services × replicas is at most 1000000";
-        let spot = document.replicas.spot;
-        return Err(out_of_range(spot, "replicas", &replicas, wanted).into());
+        let location = document.replicas.spot;
+        return Err(out_of_range(location, "replicas", &replicas, wanted).into());
     }
     Ok((services, replicas))
 }

@@ -63,8 +63,8 @@ impl ExperimentKind for ChainsKind {
         Some(&FAILURE_METRICS)
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        Ok(Arc::new(scenario(part)?))
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        Ok(Arc::new(scenario(input)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
@@ -177,9 +177,9 @@ impl Scenario for ChainsScenario {
         &self,
         trial: &Trial,
         _: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(simulate::simulate_program(self, trial, partner).map_err(TrialError::Program))
+        Some(simulate::simulate_program(self, trial, connection).map_err(TrialError::Program))
     }
 }
 
@@ -188,8 +188,8 @@ impl KindReportSections for ChainsReportParameters {
         vec!["makespan", "unfinished", "schedulerLoad", "emissions"]
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        figures::figures(self, given)
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        figures::figures(self, input)
     }
 
     fn shared(&self) -> &'static str {

@@ -69,7 +69,7 @@ impl Failure {
     /// Builds the failure with the index `draw` in the timeline.
     pub(super) fn new(
         document: &FailureDocument,
-        spot: YamlLocation,
+        location: YamlLocation,
         draw: u64,
         plan: &ChainsScenario,
         input: &ScenarioInput,
@@ -79,7 +79,7 @@ impl Failure {
             FailureDocument::Hosts(count) => {
                 if !(1..=plan.services * plan.replicas).contains(count) {
                     return Err(out_of_range(
-                        spot,
+                        location,
                         "hosts",
                         count,
                         "from 1 to services × replicas",
@@ -96,7 +96,7 @@ impl Failure {
                     let mut names = topology.matrix.names().iter().take(plan.replicas);
                     if names.all(|other| other.as_str() != name) {
                         let known = format!(" with hosts in {}", topology.name);
-                        return Err(unknown(spot, "region", name, known));
+                        return Err(unknown(location, "region", name, known));
                     }
                 }
                 FailedPart::Region(name.clone())

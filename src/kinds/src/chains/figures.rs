@@ -7,9 +7,9 @@ use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, LineChart, LinePoint, ThresholdLine};
 
-pub(crate) fn figures(facts: &ChainsReportParameters, given: &FigureInput) -> Vec<Block> {
-    let strategies = given.lines(|strategy| {
-        let trial = given.on_first(strategy).next();
+pub(crate) fn figures(facts: &ChainsReportParameters, input: &FigureInput) -> Vec<Block> {
+    let strategies = input.lines(|strategy| {
+        let trial = input.on_first(strategy).next();
         let shares = trial.map_or_else(Vec::new, TrialTables::rows::<LatencyCdfPoint>);
         shares
             .iter()

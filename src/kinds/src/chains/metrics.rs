@@ -83,7 +83,7 @@ const SLICE: u64 = 10_000_000;
 /// time if it was measured.
 pub(super) fn outcome(
     plan: &ChainsScenario,
-    seen: &ChainStats,
+    stats: &ChainStats,
     served: &[u64],
     schedulers: usize,
     measured: Option<Span>,
@@ -96,12 +96,12 @@ pub(super) fn outcome(
         .since(Moment::START + grace)
         .as_nanos();
     let counted = plan.warm_up.as_nanos() / SLICE..end.max(plan.warm_up.as_nanos() + SLICE) / SLICE;
-    let sent: u64 = seen
+    let sent: u64 = stats
         .sent
         .range(counted.clone())
         .map(|(_, count)| count)
         .sum();
-    let mut times: Vec<f64> = seen
+    let mut times: Vec<f64> = stats
         .finished
         .iter()
         .filter(|(sent, _)| counted.contains(&(sent.as_nanos() / SLICE)))
@@ -109,14 +109,14 @@ pub(super) fn outcome(
         .collect();
     times.sort_by(f64::total_cmp);
     let unfinished = 1.0 - times.len() as f64 / sent as f64;
-    let lost = seen
+    let lost = stats
         .lost
         .iter()
         .filter(|sent| counted.contains(&(sent.as_nanos() / SLICE)));
     let lost = lost.count() as f64 / sent as f64;
     let is_steady = unfinished - lost <= MAX_UNFINISHED;
     let time = |value: f64| if is_steady { value } else { f64::NAN };
-    let load = seen.decided.as_secs_f64() / (plan.duration.as_secs_f64() * schedulers as f64);
+    let load = stats.decided.as_secs_f64() / (plan.duration.as_secs_f64() * schedulers as f64);
     let metrics = [
         (
             "makespan",
@@ -131,7 +131,7 @@ pub(super) fn outcome(
             "energy",
             plan.core_power * plan.work.as_secs_f64() * plan.services as f64,
         ),
-        ("emissions", seen.emission / seen.finished.len() as f64),
+        ("emissions", stats.emission / stats.finished.len() as f64),
         ("jain", jain(served)),
     ];
     let clocked = measured.map(|time| ("decision".to_owned(), time.as_millis_f64()));

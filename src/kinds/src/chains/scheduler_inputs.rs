@@ -35,7 +35,7 @@ pub(super) struct ReplicaCosts {
 impl ReplicaCosts {
     pub(super) fn new(plan: &ChainsScenario, delays: &[Vec<Span>]) -> Self {
         let greatest = plan.carbon.iter().copied().fold(1e-9, f64::max);
-        let mut map = Self {
+        let mut costs = Self {
             regions: (0..plan.replicas)
                 .map(|replica| replica % delays.len())
                 .collect(),
@@ -44,8 +44,8 @@ impl ReplicaCosts {
             actors: plan.actors as f64,
             seen: Vec::new(),
         };
-        map.learn(delays);
-        map
+        costs.learn(delays);
+        costs
     }
 
     /// Updates the latencies between regions.
@@ -185,15 +185,15 @@ impl ExpectedArrivals {
 
 /// Measures how long a sidecar takes to choose a replica on this machine.
 pub(super) fn choice_time(
-    map: &mut ReplicaCosts,
+    costs: &mut ReplicaCosts,
     chooser: &mut dyn Chooser,
     clock: TrialClock,
 ) -> Span {
-    let replicas = map.regions.len();
+    let replicas = costs.regions.len();
     let begun = clock().elapsed;
     for _ in 0..CHOICES {
         let loads = (0..7).cycle().take(replicas);
-        chooser.choose(map.see(0, loads, &[]), &mut |_| 0);
+        chooser.choose(costs.see(0, loads, &[]), &mut |_| 0);
     }
     let took = clock().elapsed.saturating_sub(begun);
     Span::from_nanos((took.as_nanos() / CHOICES).max(1))
@@ -202,7 +202,7 @@ pub(super) fn choice_time(
 /// Measures how long a central decision takes for one request when all replicas have capacity.
 pub(super) fn decision_time(
     plan: &ChainsScenario,
-    map: &ReplicaCosts,
+    costs: &ReplicaCosts,
     delays: &[Vec<Span>],
     solver: Solver,
     clock: TrialClock,
@@ -212,7 +212,7 @@ pub(super) fn decision_time(
         Solver::Labels => label_setting::solve,
         Solver::Milp => integer_program::solve,
     };
-    let replicas = map.regions.iter().map(|&region| Replica {
+    let replicas = costs.regions.iter().map(|&region| Replica {
         region,
         emission: emission(plan, region),
     });
@@ -253,12 +253,12 @@ mod tests {
 
     #[test]
     fn load_counts_only_overlapping_requests() {
-        let mut calendar = ExpectedArrivals {
+        let mut expected_arrivals = ExpectedArrivals {
             arrivals: vec![VecDeque::new()],
             work: Span::from_millis(50),
         };
         for arrival in [600, 100, 140] {
-            calendar.enter(0, Moment::START, Moment::from_millis(arrival));
+            expected_arrivals.enter(0, Moment::START, Moment::from_millis(arrival));
         }
         for (arrival, load) in [
             (0, 0),
@@ -269,10 +269,10 @@ mod tests {
             (551, 1),
             (650, 0),
         ] {
-            let found = calendar.load(0, Moment::from_millis(arrival));
+            let found = expected_arrivals.load(0, Moment::from_millis(arrival));
             assert_eq!(found, load, "{arrival} ms");
         }
-        calendar.enter(0, Moment::from_millis(190), Moment::from_millis(700));
-        assert_eq!(calendar.arrivals[0].len(), 2);
+        expected_arrivals.enter(0, Moment::from_millis(190), Moment::from_millis(700));
+        assert_eq!(expected_arrivals.arrivals[0].len(), 2);
     }
 }

@@ -67,7 +67,7 @@ enum HostSelector<'a> {
 struct ChainSimulation<'a> {
     plan: &'a ChainsScenario,
     place: Place,
-    decider: HostSelector<'a>,
+    selector: HostSelector<'a>,
     queue: EventQueue<SimulationEvent>,
     /// Index of the trial's topology in the plan.
     topology: usize,
@@ -75,21 +75,21 @@ struct ChainSimulation<'a> {
     streams: RandomStreams,
     /// True if links have changed since the schedulers last saw them.
     has_changed: bool,
-    map: ReplicaCosts,
+    replica_costs: ReplicaCosts,
     hosts: Vec<ReplicaHost>,
     parts: PartStates,
-    beliefs: LoadEstimates,
-    calendar: ExpectedArrivals,
+    load_estimates: LoadEstimates,
+    expected_arrivals: ExpectedArrivals,
     /// Transfer times between regions, as known to the schedulers.
     transfers: Vec<Vec<Span>>,
     scheduler: FifoServer,
     requests: Vec<ChainRequest>,
     /// The hosts that the central scheduler chose, indexed by request slot and hop.
     paths: Vec<u32>,
-    free: Vec<u32>,
+    free_slots: Vec<u32>,
     arrivals: ChaCha8Rng,
     rng: ChaCha8Rng,
-    seen: ChainStats,
+    stats: ChainStats,
 }
 
 /// Runs a trial of a policy.
@@ -102,19 +102,19 @@ pub(super) fn simulate(
     let parameters = &trial.strategy.parameters;
     let network = network(plan, trial);
     let delays = delays(&network);
-    let mut map = ReplicaCosts::new(plan, &delays);
+    let mut costs = ReplicaCosts::new(plan, &delays);
     let mut place = (policy.place)(parameters);
     let mut chooser = (policy.build)(parameters);
     let mut measured = None;
     let mut schedulers = 1;
     match &mut place {
         Place::Central(central) => {
-            measured = decision_time(plan, &map, &delays, central.solver, clock);
+            measured = decision_time(plan, &costs, &delays, central.solver, clock);
             central.takes = measured.unwrap_or(central.takes);
             schedulers = central.schedulers;
         }
         Place::Sidecars(sidecars) if sidecars.is_measured => {
-            sidecars.takes = choice_time(&mut map, &mut *chooser, clock);
+            sidecars.takes = choice_time(&mut costs, &mut *chooser, clock);
             // The client chooses the first host, and every sidecar except the last chooses the next
             // host.
             let all = sidecars.takes.as_nanos() * plan.services as u64;
@@ -122,8 +122,8 @@ pub(super) fn simulate(
         }
         Place::Sidecars(_) => {}
     }
-    let decider = HostSelector::Policy(chooser);
-    let mut world = ChainSimulation::new(plan, trial, network, place, decider);
+    let selector = HostSelector::Policy(chooser);
+    let mut world = ChainSimulation::new(plan, trial, network, place, selector);
     world.run();
     world.simulated(schedulers, measured)
 }
@@ -132,11 +132,11 @@ pub(super) fn simulate(
 pub(super) fn simulate_program(
     plan: &ChainsScenario,
     trial: &Trial,
-    partner: &mut dyn PolicyConnection,
+    connection: &mut dyn PolicyConnection,
 ) -> Result<SimulationResult, ReplyError> {
     let network = network(plan, trial);
     let program = Box::new(ExternalScheduler::start(
-        partner,
+        connection,
         plan,
         trial,
         &delays(&network),
@@ -146,7 +146,7 @@ pub(super) fn simulate_program(
         ChainSimulation::new(plan, trial, network, place, HostSelector::Program(program));
     world.run();
     let simulated = world.simulated(1, None);
-    match world.decider {
+    match world.selector {
         HostSelector::Program(program) => program.finish().map(|()| simulated),
         HostSelector::Policy(_) => Ok(simulated),
     }
@@ -158,7 +158,7 @@ impl<'a> ChainSimulation<'a> {
         trial: &Trial,
         network: SimulatedNetwork,
         place: Place,
-        decider: HostSelector<'a>,
+        selector: HostSelector<'a>,
     ) -> Self {
         let schedulers = match place {
             Place::Central(central) => central.schedulers,
@@ -170,9 +170,9 @@ impl<'a> ChainSimulation<'a> {
         Self {
             plan,
             place,
-            decider,
+            selector,
             queue: EventQueue::new(),
-            map: ReplicaCosts::new(plan, &delays),
+            replica_costs: ReplicaCosts::new(plan, &delays),
             transfers: transfers(plan, &delays),
             topology: trial.id.topology,
             network,
@@ -180,22 +180,22 @@ impl<'a> ChainSimulation<'a> {
             has_changed: false,
             hosts: hosts.collect(),
             parts: PartStates::new(plan, trial),
-            beliefs: LoadEstimates::new(plan),
-            calendar: ExpectedArrivals::new(plan),
+            load_estimates: LoadEstimates::new(plan),
+            expected_arrivals: ExpectedArrivals::new(plan),
             scheduler: FifoServer::new(schedulers),
             requests: Vec::new(),
             paths: Vec::new(),
-            free: Vec::new(),
+            free_slots: Vec::new(),
             arrivals: trial.streams.stream("client", 0),
             rng: trial.streams.stream("policy", 0),
-            seen: ChainStats::default(),
+            stats: ChainStats::default(),
         }
     }
 
     fn simulated(&self, schedulers: usize, measured: Option<Span>) -> SimulationResult {
         let served: Vec<u64> = self.hosts.iter().map(|host| host.served).collect();
         SimulationResult {
-            outcome: outcome(self.plan, &self.seen, &served, schedulers, measured),
+            outcome: outcome(self.plan, &self.stats, &served, schedulers, measured),
             events: self.queue.taken(),
         }
     }
@@ -217,16 +217,16 @@ impl<'a> ChainSimulation<'a> {
             self.queue.after(refresh, SimulationEvent::Refresh);
         }
         // Requests still in flight at the end count as unfinished.
-        while let Some((now, next)) = self.queue.next_until(Moment::START + self.plan.duration) {
-            self.step(now, next);
-            if matches!(&self.decider, HostSelector::Program(program) if program.has_failed()) {
+        while let Some((now, event)) = self.queue.next_until(Moment::START + self.plan.duration) {
+            self.step(now, event);
+            if matches!(&self.selector, HostSelector::Program(program) if program.has_failed()) {
                 return;
             }
         }
     }
 
-    fn step(&mut self, now: Moment, next: SimulationEvent) {
-        match next {
+    fn step(&mut self, now: Moment, simulation_event: SimulationEvent) {
+        match simulation_event {
             SimulationEvent::Send => {
                 let next = self.plan.load.next(now, &mut self.arrivals);
                 self.queue.at(next, SimulationEvent::Send);
@@ -266,7 +266,7 @@ impl<'a> ChainSimulation<'a> {
             SimulationEvent::Failure(event) => self.parts.apply(now, event as usize),
             SimulationEvent::Notice(event) => self.parts.notice(event as usize),
             SimulationEvent::Refresh => {
-                self.beliefs.refresh(&self.hosts);
+                self.load_estimates.refresh(&self.hosts);
                 self.learn_delays(now);
                 if let Place::Sidecars(Sidecars { refresh, .. }) = self.place {
                     self.queue.after(refresh, SimulationEvent::Refresh);
@@ -283,22 +283,22 @@ impl<'a> ChainSimulation<'a> {
             host: 0,
             from: 0,
         };
-        let slot = self.free.pop().unwrap_or_else(|| {
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.requests.push(request);
             self.paths
                 .resize(self.requests.len() * self.plan.services, 0);
             u32::try_from(self.requests.len() - 1).unwrap_or(u32::MAX)
         });
         self.requests[slot as usize] = request;
-        self.seen.sent(now);
-        if let HostSelector::Program(program) = &mut self.decider {
+        self.stats.sent(now);
+        if let HostSelector::Program(program) = &mut self.selector {
             program.begin(slot);
         }
-        match (self.place, &self.decider) {
+        match (self.place, &self.selector) {
             (Place::Central(_), _) if self.parts.was_down(self.hosts.len(), now) => self.lose(slot),
             (Place::Central(_), HostSelector::Program(_)) => self.wait_for_path(now, slot),
             (Place::Central(Central { takes, .. }), HostSelector::Policy(_)) => {
-                self.seen.decided = self.seen.decided + takes;
+                self.stats.decided = self.stats.decided + takes;
                 let done = self.scheduler.take(now, takes);
                 self.queue.at(done, SimulationEvent::Decided(slot));
             }
@@ -310,7 +310,7 @@ impl<'a> ChainSimulation<'a> {
     /// chooses by the load expected on arrival.
     fn decided(&mut self, now: Moment, slot: u32) {
         let (Place::Central(Central { through, .. }), HostSelector::Policy(chooser)) =
-            (self.place, &mut self.decider)
+            (self.place, &mut self.selector)
         else {
             return;
         };
@@ -326,7 +326,7 @@ impl<'a> ChainSimulation<'a> {
         for hop in 0..services {
             let first = hop * replicas;
             let arrivals: Vec<Moment> = self
-                .map
+                .replica_costs
                 .regions
                 .iter()
                 .map(|to| leaves + self.transfers[region][*to])
@@ -334,18 +334,19 @@ impl<'a> ChainSimulation<'a> {
             let loads = arrivals
                 .iter()
                 .enumerate()
-                .map(|(replica, at)| self.calendar.load(first + replica, *at));
-            let seen = self.map.see(region, loads, &[]);
+                .map(|(replica, at)| self.expected_arrivals.load(first + replica, *at));
+            let seen = self.replica_costs.see(region, loads, &[]);
             let replica = self.parts.choose(
                 &mut **chooser,
                 first,
                 seen,
                 &mut random_index(&mut self.rng),
             );
-            self.calendar.enter(first + replica, now, arrivals[replica]);
+            self.expected_arrivals
+                .enter(first + replica, now, arrivals[replica]);
             let host = u32::try_from(first + replica).unwrap_or(u32::MAX);
             self.paths[slot as usize * services + hop] = host;
-            region = self.map.regions[replica];
+            region = self.replica_costs.regions[replica];
             leaves = arrivals[replica] + self.plan.work;
         }
         self.begin_path(now + detour, slot);
@@ -368,14 +369,14 @@ impl<'a> ChainSimulation<'a> {
 
     /// Lets the policy choose a replica for `hop` from the true loads.
     fn choose(&mut self, region: usize, hop: usize) -> Option<usize> {
-        let HostSelector::Policy(chooser) = &mut self.decider else {
+        let HostSelector::Policy(chooser) = &mut self.selector else {
             return None;
         };
         let first = hop * self.plan.replicas;
         let replicas = self.plan.replicas;
         let hosts = &self.hosts[first..first + replicas];
         let loads = hosts.iter().map(|host| host.load);
-        let seen = self.map.see(region, loads, &[]);
+        let seen = self.replica_costs.see(region, loads, &[]);
         Some(self.parts.choose(
             &mut **chooser,
             first,
@@ -385,13 +386,13 @@ impl<'a> ChainSimulation<'a> {
     }
 
     /// Lets the policy choose a replica for `hop` from a sidecar's view of the loads.
-    fn choose_by_belief(&mut self, chooser: usize, region: usize, hop: usize) -> Option<usize> {
-        let HostSelector::Policy(policy) = &mut self.decider else {
+    fn choose_by_estimate(&mut self, chooser: usize, region: usize, hop: usize) -> Option<usize> {
+        let HostSelector::Policy(policy) = &mut self.selector else {
             return None;
         };
         let replicas = self.plan.replicas;
-        let (loads, own) = self.beliefs.loads(chooser, hop * replicas, replicas);
-        let seen = self.map.see(region, loads, own);
+        let (loads, own) = self.load_estimates.loads(chooser, hop * replicas, replicas);
+        let seen = self.replica_costs.see(region, loads, own);
         Some(self.parts.choose(
             &mut **policy,
             hop * replicas,
@@ -412,13 +413,13 @@ impl<'a> ChainSimulation<'a> {
             return self.lose_at_host(slot);
         }
         self.hosts[host as usize].load -= 1;
-        let region = self.map.regions[host as usize % self.plan.replicas];
-        self.seen.emission += emission(self.plan, region);
+        let region = self.replica_costs.regions[host as usize % self.plan.replicas];
+        self.stats.emission += emission(self.plan, region);
         self.requests[slot as usize].hop += 1;
         if hop as usize + 1 == self.plan.services {
-            self.seen.finished(sent, now);
-            self.free.push(slot);
-            if let HostSelector::Program(program) = &mut self.decider {
+            self.stats.finished(sent, now);
+            self.free_slots.push(slot);
+            if let HostSelector::Program(program) = &mut self.selector {
                 program.end(now, slot, now.since(sent));
             }
             return;
@@ -449,8 +450,8 @@ impl<'a> ChainSimulation<'a> {
     }
 
     fn lose(&mut self, slot: u32) {
-        self.seen.lost.push(self.requests[slot as usize].sent);
-        self.free.push(slot);
+        self.stats.lost.push(self.requests[slot as usize].sent);
+        self.free_slots.push(slot);
     }
 
     /// Forwards a request to the next host that a sidecar or the client chooses.
@@ -460,13 +461,13 @@ impl<'a> ChainSimulation<'a> {
         };
         let hop = self.requests[slot as usize].hop as usize;
         let is_informed = sidecars.refresh == Span::ZERO;
-        let chosen = match &self.decider {
+        let chosen = match &self.selector {
             HostSelector::Program(_) => self.ask_pick(now, slot, chooser, region),
             HostSelector::Policy(_) if is_informed => self
                 .choose(region, hop)
                 .map(|replica| (replica, Span::ZERO)),
             HostSelector::Policy(_) => self
-                .choose_by_belief(chooser, region, hop)
+                .choose_by_estimate(chooser, region, hop)
                 .map(|replica| (replica, Span::ZERO)),
         };
         // A missing choice means that the program failed, which ends the trial.
@@ -474,7 +475,7 @@ impl<'a> ChainSimulation<'a> {
             return;
         };
         if sidecars.counts_own && !is_informed {
-            self.beliefs.count(chooser, replica);
+            self.load_estimates.count(chooser, replica);
         }
         let host = hop * self.plan.replicas + replica;
         self.hosts[host].load += 1;

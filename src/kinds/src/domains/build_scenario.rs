@@ -26,13 +26,16 @@ pub const MAX_DOMAINS: usize = 200;
 pub const MOST_DOMAINS: usize = MAX_DOMAINS;
 
 /// Builds the scenario from a plan. Fails if any topology does not support it.
-pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuildError> {
-    let own: PlanSections = part.parse()?;
+pub(super) fn managing(input: &ScenarioInput) -> Result<DomainsScenario, PlanBuildError> {
+    let own: PlanSections = input.parse()?;
     let document = &own.domains.value;
-    let spot = document.application.spot;
-    let mut sizes = part.topologies.iter().map(|topology| topology.matrix.len());
+    let location = document.application.spot;
+    let mut sizes = input
+        .topologies
+        .iter()
+        .map(|topology| topology.matrix.len());
     if let Some(large) = sizes.find(|nodes| *nodes > MAX_DOMAINS) {
-        return Err(out_of_range(spot, "the number of domains", &large, "at most 200").into());
+        return Err(out_of_range(location, "the number of domains", &large, "at most 200").into());
     }
     let second = Span::from_secs(1);
     let short = (Span::from_millis(1), MAX_DURATION);
@@ -42,7 +45,7 @@ pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuil
         (second, MAX_DURATION),
         "from 1s to 1000000s",
     );
-    let application = application(&document.application, part);
+    let application = application(&document.application, input);
     let propose = &document.propose;
     let every = bounded(&propose.every, "every", short, "from 1ms to 1000000s");
     let timeout = bounded(&propose.timeout, "timeout", short, "from 1ms to 1000000s");
@@ -50,18 +53,18 @@ pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuil
         Some(at) => Err(out_of_range(at.spot, "seeds", &0, "at least 1")),
         None => Ok(()),
     };
-    let independent = check_all([failure_of(delays_only(part)), failure_of(seeds)]);
+    let independent = check_all([failure_of(delays_only(input)), failure_of(seeds)]);
     let ((application, duration), ((every, timeout), ())) = both(
         both(application, duration),
         both(both(every, timeout), independent),
     )?;
-    for topology in part.topologies {
+    for topology in input.topologies {
         if let Some(message) = too_far(topology, timeout) {
             return Err((propose.timeout.spot, PlanErrorKind::Form(message)).into());
         }
     }
-    let events = timeline(part, &own.timeline, duration, |event, spot| {
-        let who = |name: &str| who(name, spot, part.topologies);
+    let events = timeline(input, &own.timeline, duration, |event, location| {
+        let who = |name: &str| who(name, location, input.topologies);
         Ok(match event {
             EventDocument::Fail(name) => TimelineEvent::Fail(who(name)?),
             EventDocument::Restart(name) => TimelineEvent::Restart(who(name)?),
@@ -71,7 +74,7 @@ pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuil
         })
     })?;
     Ok(DomainsScenario {
-        limits: limits(document, &application, part)?,
+        limits: limits(document, &application, input)?,
         application,
         duration,
         every,
@@ -84,18 +87,18 @@ pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuil
 
 fn application(
     at: &Located<ApplicationDocument>,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<ApplicationSource, PlanBuildError> {
-    let spot = at.spot;
+    let location = at.spot;
     match &at.value {
         ApplicationDocument::File(path) => {
-            Ok(file(path, spot, part.topologies, &part.read(path)?)?)
+            Ok(file(path, location, input.topologies, &input.read(path)?)?)
         }
         ApplicationDocument::Generated(generated) if !(1..=100).contains(&generated.each) => {
-            Err(out_of_range(spot, "each", &generated.each, "from 1 to 100").into())
+            Err(out_of_range(location, "each", &generated.each, "from 1 to 100").into())
         }
         ApplicationDocument::Generated(generated) if generated.links > 100 => {
-            Err(out_of_range(spot, "links", &generated.links, "at most 100").into())
+            Err(out_of_range(location, "links", &generated.links, "at most 100").into())
         }
         ApplicationDocument::Generated(generated) => Ok(ApplicationSource::Generated(*generated)),
     }
@@ -105,11 +108,11 @@ fn application(
 fn limits(
     document: &DomainsDocument,
     application: &ApplicationSource,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<Vec<DomainLimits>, PlanBuildError> {
-    let spot = document.application.spot;
+    let location = document.application.spot;
     let mut all = Vec::new();
-    for (index, topology) in part.topologies.iter().enumerate() {
+    for (index, topology) in input.topologies.iter().enumerate() {
         let domains = match application {
             ApplicationSource::File { domains, .. } => domains[index].clone(),
             // The domains of generated services are the same in all repetitions.
@@ -120,21 +123,21 @@ fn limits(
         };
         let mut limits = match &document.application.value {
             ApplicationDocument::File(path) => {
-                DomainLimits::parse(&path.display().to_string(), &part.read(path)?, &domains)
-                    .map_err(|error| (spot, PlanErrorKind::PointFile(error.to_string())))?
+                DomainLimits::parse(&path.display().to_string(), &input.read(path)?, &domains)
+                    .map_err(|error| (location, PlanErrorKind::PointFile(error.to_string())))?
             }
             ApplicationDocument::Generated(_) => DomainLimits::default(),
         };
         limits
             .extend(&document.limits, &domains)
-            .map_err(|(spot, message)| (spot, PlanErrorKind::Form(message)))?;
+            .map_err(|(location, message)| (location, PlanErrorKind::Form(message)))?;
         if let Some(domain) = limits.breached(&domains.homes).first() {
             let name = &domains.names[*domain];
             let message = format!(
                 "the initial services of domain {name} are beyond its limits; change `limits` or the services"
             );
-            let spot = document.limits.last().map_or(spot, |entry| entry.spot);
-            return Err((spot, PlanErrorKind::Form(message)).into());
+            let location = document.limits.last().map_or(location, |entry| entry.spot);
+            return Err((location, PlanErrorKind::Form(message)).into());
         }
         all.push(limits);
     }
@@ -178,7 +181,7 @@ fn too_far(topology: &Topology, timeout: Span) -> Option<String> {
 /// Parses an application file, whose domains must be the nodes of each topology.
 fn file(
     path: &Path,
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
     bytes: &[u8],
 ) -> Result<ApplicationSource, LocatedPlanError> {
@@ -191,7 +194,8 @@ fn file(
             .map(ToString::to_string)
             .collect();
         let parsed = DomainModel::parse(&path.display().to_string(), bytes, &names);
-        domains.push(parsed.map_err(|error| (spot, PlanErrorKind::PointFile(error.to_string())))?);
+        domains
+            .push(parsed.map_err(|error| (location, PlanErrorKind::PointFile(error.to_string())))?);
     }
     let name = path.file_name().unwrap_or_default();
     Ok(ApplicationSource::File {
@@ -204,7 +208,7 @@ fn file(
 /// have.
 fn who(
     name: &str,
-    spot: YamlLocation,
+    location: YamlLocation,
     topologies: &[Topology],
 ) -> Result<ManagerSelector, LocatedPlanError> {
     if name == "leader" {
@@ -218,11 +222,11 @@ fn who(
             .all(|other| other.as_str() != name)
         {
             let known = format!(" in {}; name one of its nodes, or `leader`", topology.name);
-            return Err(unknown(spot, "node", name, known));
+            return Err(unknown(location, "node", name, known));
         }
     }
     match name.parse() {
         Ok(node) => Ok(ManagerSelector::Node(node)),
-        Err(_) => Err(unknown(spot, "node", name, String::new())),
+        Err(_) => Err(unknown(location, "node", name, String::new())),
     }
 }

@@ -42,8 +42,8 @@ impl ExperimentKind for DomainsKind {
         Some(&METRICS)
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        Ok(Arc::new(managing(part)?))
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        Ok(Arc::new(managing(input)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {

@@ -18,11 +18,11 @@ impl KindReportSections for DomainsReportParameters {
         vec!["cut", "migrations", "voteTime", "leaderless"]
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        let mut blocks = vec![cut_over_time(self, given)];
-        blocks.extend(order(given));
-        for (strategy, name) in given.strategies() {
-            if let Some(trial) = given.on_first(strategy).next() {
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        let mut blocks = vec![cut_over_time(self, input)];
+        blocks.extend(order(input));
+        for (strategy, name) in input.strategies() {
+            if let Some(trial) = input.on_first(strategy).next() {
                 let title = format!("{name}: one trial");
                 blocks.push(Block::Fold(title, vec![log(name, trial)]));
             }
@@ -50,13 +50,13 @@ impl KindReportSections for DomainsReportParameters {
     }
 }
 
-fn cut_over_time(facts: &DomainsReportParameters, given: &FigureInput) -> Block {
+fn cut_over_time(facts: &DomainsReportParameters, input: &FigureInput) -> Block {
     let end = facts.duration.as_secs_f64();
     let moments: Vec<f64> = (0..=POINTS)
         .map(|number| end * f64::from(number) / f64::from(POINTS))
         .collect();
     let curves =
-        StrategyCurves::read(given, TrialTables::rows::<CrossDomainAffinityRow>).of_one_size();
+        StrategyCurves::read(input, TrialTables::rows::<CrossDomainAffinityRow>).of_one_size();
     let strategies = curves.lines(&moments, f64::INFINITY, |steps, index| {
         steps
             .iter()
@@ -78,15 +78,15 @@ fn cut_over_time(facts: &DomainsReportParameters, given: &FigureInput) -> Block 
 
 /// Builds a table that shows, for each trial, the first decision on which lab and simulation
 /// differ. Requires results from both.
-fn order(given: &FigureInput) -> Option<Block> {
+fn order(input: &FigureInput) -> Option<Block> {
     let mut rows = Vec::new();
-    for (strategy, name) in given.strategies() {
-        for trial in given.trials_for(strategy) {
+    for (strategy, name) in input.strategies() {
+        for trial in input.trials_for(strategy) {
             let decisions: Vec<DecisionPairRow> = trial.rows();
             let Some(last) = decisions.last() else {
                 continue;
             };
-            let topology = given.point.topologies.get(trial.record.topology);
+            let topology = input.point.topologies.get(trial.record.topology);
             let mut texts = vec![
                 topology.map_or_else(String::new, |topology| topology.name.clone()),
                 name.to_owned(),

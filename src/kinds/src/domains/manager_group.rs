@@ -161,8 +161,8 @@ pub(super) fn play<G: ManagerGroup>(
     for (at, change) in &plan.events {
         group.advance(*at)?;
         match change {
-            TimelineEvent::Fail(who) => {
-                let node = resolve(matrix, who, group.leader());
+            TimelineEvent::Fail(selector) => {
+                let node = resolve(matrix, selector, group.leader());
                 if node.is_none_or(|node| failed.contains(&node)) {
                     group.reject_event(*at, "no matching manager was running")?;
                 }
@@ -171,8 +171,8 @@ pub(super) fn play<G: ManagerGroup>(
                     failed.push(node);
                 }
             }
-            TimelineEvent::Restart(who) => {
-                let node = resolve(matrix, who, failed.last().copied());
+            TimelineEvent::Restart(selector) => {
+                let node = resolve(matrix, selector, failed.last().copied());
                 if node.is_none_or(|node| !failed.contains(&node)) {
                     group.reject_event(*at, "no matching manager had failed")?;
                 }
@@ -181,8 +181,8 @@ pub(super) fn play<G: ManagerGroup>(
                     failed.retain(|other| *other != node);
                 }
             }
-            TimelineEvent::Cut(who) => {
-                let node = resolve(matrix, who, group.leader());
+            TimelineEvent::Cut(selector) => {
+                let node = resolve(matrix, selector, group.leader());
                 if node.is_none_or(|node| cut.contains(&node)) {
                     group.reject_event(*at, "no matching manager was connected")?;
                 }
@@ -191,8 +191,8 @@ pub(super) fn play<G: ManagerGroup>(
                     cut.push(node);
                 }
             }
-            TimelineEvent::Rejoin(who) => {
-                let node = resolve(matrix, who, cut.last().copied());
+            TimelineEvent::Rejoin(selector) => {
+                let node = resolve(matrix, selector, cut.last().copied());
                 if node.is_none_or(|node| !cut.contains(&node)) {
                     group.reject_event(*at, "no matching manager was cut off")?;
                 }
@@ -209,10 +209,10 @@ pub(super) fn play<G: ManagerGroup>(
 
 fn resolve(
     matrix: &DelayMatrix,
-    who: &ManagerSelector,
+    selector: &ManagerSelector,
     leader: Option<NodeIndex>,
 ) -> Option<NodeIndex> {
-    match who {
+    match selector {
         ManagerSelector::Leader => leader,
         ManagerSelector::Node(name) => matrix.names().iter().position(|other| other == name),
     }

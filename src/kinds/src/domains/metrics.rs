@@ -112,17 +112,17 @@ pub(super) fn outcome(
 ) -> TrialOutcome {
     let domains = domains(plan, trial);
     let (migrations, lost) = committed(log, alive, Moment::START + plan.duration);
-    let (cuts, homes) = cut_over_time(&domains, &migrations);
+    let (cuts, locations) = cut_over_time(&domains, &migrations);
     let votes = votes(log);
     let returns = registrations(log, alive);
     let rejected = log
         .iter()
         .filter(|entry| matches!(entry.what, LogEvent::Reported(ManagerEvent::Rejected(_))));
-    let times = votes.iter().map(|vote| vote.took.as_millis_f64());
-    let trips = votes.iter().map(|vote| round_trips(trial, vote));
+    let times = votes.iter().map(|proposal| proposal.took.as_millis_f64());
+    let trips = votes.iter().map(|proposal| round_trips(trial, proposal));
     let metrics = [
-        ("cut", domains.cut(&homes) as f64),
-        ("least", smallest(&domains, &homes)),
+        ("cut", domains.cut(&locations) as f64),
+        ("least", smallest(&domains, &locations)),
         ("migrations", migrations.len() as f64),
         ("lost", lost as f64),
         ("rejected", rejected.count() as f64),
@@ -160,7 +160,7 @@ pub(super) fn outcome(
     });
     let mut outcome = TrialOutcome::new(metrics, tables);
     omit_open_waits(&mut outcome, log, alive, Moment::START + plan.duration);
-    with_limits(outcome, &limits, &homes, breaches.sum())
+    with_limits(outcome, &limits, &locations, breaches.sum())
 }
 
 /// Removes the waits that the end of the trial cut short, as their event might still have come.
@@ -188,16 +188,16 @@ fn omit_open_waits(outcome: &mut TrialOutcome, log: &[LogEntry], alive: &[bool],
     }
 }
 
-/// Adds the metrics of a scenario with limits. `homes` is the final placement.
+/// Adds the metrics of a scenario with limits. `locations` is the final placement.
 fn with_limits(
     mut outcome: TrialOutcome,
     limits: &DomainLimits,
-    homes: &ServiceLocations,
+    locations: &ServiceLocations,
     breaches: usize,
 ) -> TrialOutcome {
     if !limits.is_empty() {
         let mut sizes: BTreeMap<usize, u32> = BTreeMap::new();
-        for home in &homes.real {
+        for home in &locations.real {
             *sizes.entry(*home).or_default() += 1;
         }
         let most = f64::from(sizes.into_values().max().unwrap_or(0));
@@ -222,17 +222,22 @@ pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> TrialOutcome {
             migrations.push((Moment::START, Migration { service, from, to }));
         }
     }
-    let (cuts, homes) = cut_over_time(&domains, &migrations);
+    let (cuts, locations) = cut_over_time(&domains, &migrations);
     let metrics = [
-        ("cut", domains.cut(&homes) as f64),
-        ("least", smallest(&domains, &homes)),
+        ("cut", domains.cut(&locations) as f64),
+        ("least", smallest(&domains, &locations)),
         ("migrations", migrations.len() as f64),
     ];
     // Keep only the initial and final values, because all services move at once.
     let ends = cuts.first().into_iter().chain(cuts.last()).copied();
     let outcome = TrialOutcome::new(metrics, vec![ResultTable::from_rows(ends)]);
     let limits = plan.limits(trial);
-    with_limits(outcome, &limits, &homes, limits.breached(&homes).len())
+    with_limits(
+        outcome,
+        &limits,
+        &locations,
+        limits.breached(&locations).len(),
+    )
 }
 
 fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
@@ -249,9 +254,9 @@ fn spread(values: impl ExactSizeIterator<Item = f64> + Clone) -> f64 {
 }
 
 /// Returns the number of services in the smallest domain.
-fn smallest(domains: &DomainModel, homes: &ServiceLocations) -> f64 {
+fn smallest(domains: &DomainModel, locations: &ServiceLocations) -> f64 {
     let mut sizes = vec![0u32; domains.names.len()];
-    for home in &homes.real {
+    for home in &locations.real {
         sizes[*home] += 1;
     }
     f64::from(sizes.into_iter().min().unwrap_or(0))
@@ -296,17 +301,17 @@ fn cut_over_time(
     domains: &DomainModel,
     migrations: &[(Moment, Migration)],
 ) -> (Vec<CrossDomainAffinityRow>, ServiceLocations) {
-    let mut homes = domains.homes.clone();
-    let cut = domains.cut(&homes);
+    let mut locations = domains.homes.clone();
+    let cut = domains.cut(&locations);
     let mut cuts = vec![CrossDomainAffinityRow { at_s: 0.0, cut }];
     for (at, migration) in migrations {
-        homes.apply(&domains.links, *migration);
+        locations.apply(&domains.links, *migration);
         cuts.push(CrossDomainAffinityRow {
             at_s: at.as_secs_f64(),
-            cut: domains.cut(&homes),
+            cut: domains.cut(&locations),
         });
     }
-    (cuts, homes)
+    (cuts, locations)
 }
 
 /// A proposal that was committed.
@@ -350,15 +355,15 @@ fn votes(log: &[LogEntry]) -> Vec<CommittedProposal> {
 
 /// Returns a vote's duration as a multiple of the round-trip time to the nearest majority of
 /// reachable managers.
-fn round_trips(trial: &Trial, vote: &CommittedProposal) -> f64 {
+fn round_trips(trial: &Trial, proposal: &CommittedProposal) -> f64 {
     let matrix = &trial.topology.matrix;
     let mut trips: Vec<Rtt> = (0..matrix.len())
-        .filter(|to| !vote.away.contains(to))
-        .map(|to| matrix.round_trip(vote.by, to))
+        .filter(|to| !proposal.away.contains(to))
+        .map(|to| matrix.round_trip(proposal.by, to))
         .collect();
     trips.sort_unstable();
     let majority = trips.get(matrix.len() / 2);
-    vote.took.as_millis_f64() / majority.map_or(f64::NAN, |trip| trip.as_millis_f64())
+    proposal.took.as_millis_f64() / majority.map_or(f64::NAN, |trip| trip.as_millis_f64())
 }
 
 /// Returns the longest gap between the loss of a leader and the next election, or `None` if the

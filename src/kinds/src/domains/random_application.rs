@@ -25,7 +25,7 @@ impl RandomApplication {
                 }
             }
         }
-        let homes = ServiceLocations::accurate(
+        let locations = ServiceLocations::accurate(
             &links,
             (0..count).map(|service| service / self.each).collect(),
         );
@@ -35,7 +35,7 @@ impl RandomApplication {
             services,
             fixed: vec![false; count],
             links,
-            homes,
+            homes: locations,
         }
     }
 }

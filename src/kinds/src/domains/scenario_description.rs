@@ -18,32 +18,36 @@ impl DomainsScenario {
                 generated.each, generated.links
             ),
         };
-        let mut words = ScenarioDescription::default();
-        words.add("duration", self.duration);
-        words.add("services", application);
-        words.add("proposal interval", self.every);
-        words.add("voting timeout", self.timeout);
-        words.add("disk write time", self.disk);
+        let mut description = ScenarioDescription::default();
+        description.add("duration", self.duration);
+        description.add("services", application);
+        description.add("proposal interval", self.every);
+        description.add("voting timeout", self.timeout);
+        description.add("disk write time", self.disk);
         if let Some(seeds) = self.seeds {
-            words.add("seed managers for discovery", seeds);
+            description.add("seed managers for discovery", seeds);
         }
         if let Some(limits) = self.limits.first() {
-            words.add("limits of the domains", limits);
+            description.add("limits of the domains", limits);
         }
         for (at, change) in &self.events {
-            words.add(&format!("at {at}"), change.words());
+            description.add(&format!("at {at}"), change.words());
         }
-        words
+        description
     }
 }
 
 impl TimelineEvent {
     pub(super) fn words(&self) -> String {
         match self {
-            Self::Fail(who) => format!("{} fails", who.words("the leader")),
-            Self::Restart(who) => format!("{} {RESTARTS}", who.words("the failed manager")),
-            Self::Cut(who) => format!("{} is cut off", who.words("the leader")),
-            Self::Rejoin(who) => format!("{} is back", who.words("the manager that was cut off")),
+            Self::Fail(selector) => format!("{} fails", selector.words("the leader")),
+            Self::Restart(selector) => {
+                format!("{} {RESTARTS}", selector.words("the failed manager"))
+            }
+            Self::Cut(selector) => format!("{} is cut off", selector.words("the leader")),
+            Self::Rejoin(selector) => {
+                format!("{} is back", selector.words("the manager that was cut off"))
+            }
             Self::Link(link) => link.words(),
         }
     }

@@ -34,10 +34,10 @@ enum SimulationEvent {
 struct SimulatedManager {
     manager: Option<DomainManager>,
     /// Incarnation counter. Events of earlier incarnations are ignored.
-    life: u32,
+    incarnation: u32,
     /// Time at which the manager's timer fires next. Previously scheduled timers with a later time
     /// are obsolete.
-    wake: Option<Moment>,
+    wake_at: Option<Moment>,
     disk: Vec<StateRecord>,
 }
 
@@ -60,8 +60,8 @@ pub(super) fn simulate(
             .iter()
             .map(|_| SimulatedManager {
                 manager: None,
-                life: 0,
-                wake: None,
+                incarnation: 0,
+                wake_at: None,
                 disk: Vec::new(),
             })
             .collect(),
@@ -122,7 +122,7 @@ impl SimulatedGroup<'_> {
                     }
                 }
                 ManagerOutput::Keep(number, record) => {
-                    let life = self.peers[node].life;
+                    let life = self.peers[node].incarnation;
                     self.queue.at(
                         now + self.plan.disk,
                         SimulationEvent::Kept(node, life, number, record),
@@ -141,24 +141,28 @@ impl SimulatedGroup<'_> {
         let Some(at) = peer.manager.as_ref().map(DomainManager::wake_at) else {
             return;
         };
-        if peer.wake.is_none_or(|planned| at < planned) {
-            peer.wake = Some(at);
-            self.queue.at(at, SimulationEvent::Wake(node, peer.life));
+        if peer.wake_at.is_none_or(|planned| at < planned) {
+            peer.wake_at = Some(at);
+            self.queue
+                .at(at, SimulationEvent::Wake(node, peer.incarnation));
         }
     }
 
-    fn step(&mut self, next: SimulationEvent) {
-        match next {
+    fn step(&mut self, event: SimulationEvent) {
+        match event {
             SimulationEvent::Wake(node, life)
-                if self.peers[node].life == life && self.peers[node].wake == Some(self.now) =>
+                if self.peers[node].incarnation == life
+                    && self.peers[node].wake_at == Some(self.now) =>
             {
-                self.peers[node].wake = None;
+                self.peers[node].wake_at = None;
                 self.take(node, ManagerInput::Time);
             }
             SimulationEvent::Packet(from, to, bytes) if self.network.connects(from, to) => {
                 self.take(to, ManagerInput::Packet(from, bytes));
             }
-            SimulationEvent::Kept(node, life, number, record) if self.peers[node].life == life => {
+            SimulationEvent::Kept(node, life, number, record)
+                if self.peers[node].incarnation == life =>
+            {
                 record.join(&mut self.peers[node].disk);
                 self.take(node, ManagerInput::Kept(number));
             }
@@ -175,9 +179,9 @@ impl TrialBackend for SimulatedGroup<'_> {
     }
 
     fn advance(&mut self, until: Moment) -> Result<(), StartError> {
-        while let Some((now, next)) = self.queue.next_until(until) {
+        while let Some((now, event)) = self.queue.next_until(until) {
             self.now = now;
-            self.step(next);
+            self.step(event);
         }
         self.now = until;
         Ok(())
@@ -216,13 +220,13 @@ impl ManagerGroup for SimulatedGroup<'_> {
         if peer.manager.is_none() {
             let rng = election_rng(seed(self.trial, node), node, peer.disk.len() as u64);
             let settings = ManagerSettings {
-                life: u64::from(peer.life) + 1,
+                life: u64::from(peer.incarnation) + 1,
                 ..self.settings[node].clone()
             };
             let mut manager = DomainManager::start(settings, &peer.disk, rng, self.now)?;
             manager.set_limits(self.plan.limits(self.trial));
             peer.manager = Some(manager);
-            peer.wake = None;
+            peer.wake_at = None;
             self.record(node, LogEvent::Started);
             self.schedule_wake(node);
         }
@@ -232,7 +236,7 @@ impl ManagerGroup for SimulatedGroup<'_> {
     fn kill(&mut self, node: NodeIndex) -> Result<(), StartError> {
         let peer = &mut self.peers[node];
         peer.manager = None;
-        peer.life += 1;
+        peer.incarnation += 1;
         self.record(node, LogEvent::Failed);
         Ok(())
     }

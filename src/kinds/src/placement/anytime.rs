@@ -31,12 +31,12 @@ impl CostSeries {
 }
 
 /// Plots cost over time, if trials recorded their progress and the best known cost is positive.
-pub(super) fn anytime(given: &FigureInput) -> Option<Block> {
-    let known = known(given);
-    let mut all: Vec<Vec<CostSeries>> = given
+pub(super) fn anytime(input: &FigureInput) -> Option<Block> {
+    let known = known(input);
+    let mut all: Vec<Vec<CostSeries>> = input
         .strategies()
         .map(|(strategy, _)| {
-            given
+            input
                 .trials_for(strategy)
                 .filter_map(|trial| entries(trial, &known))
                 .collect()
@@ -55,13 +55,13 @@ pub(super) fn anytime(given: &FigureInput) -> Option<Block> {
         return None;
     }
     let at = |index: usize| first * libm::pow(last / first, index as f64 / (TIMES - 1) as f64);
-    let mut drawn = given.lines(|strategy| {
+    let mut drawn = input.lines(|strategy| {
         let trials = &all[strategy];
         (0..TIMES).map(|index| point(trials, at(index))).collect()
     });
     drawn.retain(|line| !all[line.category].is_empty());
     let subtitle = vec![
-        format!("line: mean over {}", given.over),
+        format!("line: mean over {}", input.over),
         "band: minimum to maximum of the trials".to_owned(),
         "a line starts once every trial has a feasible placement".to_owned(),
     ];
@@ -80,9 +80,9 @@ pub(super) fn anytime(given: &FigureInput) -> Option<Block> {
 }
 
 /// Returns the best known cost of each problem.
-fn known(given: &FigureInput) -> BTreeMap<u64, f64> {
+fn known(input: &FigureInput) -> BTreeMap<u64, f64> {
     let mut known: BTreeMap<u64, f64> = BTreeMap::new();
-    for trial in given.trials {
+    for trial in input.trials {
         if let (Some(problem), Some(cost), Some(ratio)) = (
             trial.record.metric("problem"),
             trial.record.metric("cost"),
@@ -117,12 +117,12 @@ fn point(trials: &[CostSeries], ms: f64) -> LinePoint {
         .iter()
         .map(|trial| Some((trial.key, trial.at(ms)?)))
         .collect();
-    let cells = TrialValues::new(values.unwrap_or_default());
-    let Some(estimate) = cells.estimate() else {
+    let values = TrialValues::new(values.unwrap_or_default());
+    let Some(estimate) = values.estimate() else {
         return LinePoint::upright(ms, f64::NAN, (f64::NAN, f64::NAN));
     };
     // A confidence interval often reaches zero, and would then fill the logarithmic plot.
-    let (low, high) = extent(cells.values());
+    let (low, high) = extent(values.values());
     let band = (excess_percent(low), excess_percent(high));
     LinePoint::upright(ms, excess_percent(estimate.mean), band)
 }

@@ -22,7 +22,7 @@ const MAX_MESHED: usize = 2_000;
 /// Builds the placement scenario from a plan. Fails if any topology does not support it.
 pub(super) fn placing(
     document: &PlacementDocument,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<PlacementScenario, PlanBuildError> {
     let overload_price = document
         .overload_price
@@ -33,9 +33,9 @@ pub(super) fn placing(
         failure_of(time(document)),
         failure_of(weights(document)),
     ]);
-    let capacity = both(capacity(document, part), fields);
+    let capacity = both(capacity(document, input), fields);
     let (services, (overload_price, (capacity, ()))) = both(
-        services(document, part),
+        services(document, input),
         both(overload_price.transpose(), capacity),
     )?;
     Ok(PlacementScenario {
@@ -52,17 +52,17 @@ pub(super) fn placing(
 
 fn capacity(
     document: &PlacementDocument,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<Capacity, PlanBuildError> {
     Ok(match slack(&document.nodes)? {
         Some(slack) => Capacity::Slack(slack),
-        None => Capacity::Fixed(capacities(&document.nodes, part)?),
+        None => Capacity::Fixed(capacities(&document.nodes, input)?),
     })
 }
 
 fn services(
     document: &PlacementDocument,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<ServiceSource, PlanBuildError> {
     let Located { value, spot } = &document.services;
     match value {
@@ -70,19 +70,19 @@ fn services(
             let file = path.file_name().unwrap_or_default();
             Ok(ServiceSource::Graph {
                 file: file.to_string_lossy().into_owned(),
-                graph: ServiceGraph::parse(&path.display().to_string(), &part.read(path)?)?,
+                graph: ServiceGraph::parse(&path.display().to_string(), &input.read(path)?)?,
             })
         }
         ServicesDocument::Generated(generated) => {
             Ok(ServiceSource::Generated(drawn(generated, *spot)?))
         }
-        ServicesDocument::Alike(alike) => Ok(equal(alike, part.topologies.len(), *spot)?),
+        ServicesDocument::Alike(alike) => Ok(equal(alike, input.topologies.len(), *spot)?),
     }
 }
 
 fn drawn(
     document: &RandomServicesDocument,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<RandomGraphSettings, LocatedPlanError> {
     let services = document.services;
     let callers = document.callers.0.0;
@@ -94,14 +94,14 @@ fn drawn(
         Some(_) => (MAX_SERVICES, "from 1 to 100000"),
     };
     if !(1..=max).contains(&services) {
-        return Err(out_of_range(spot, "services", &services, wanted));
+        return Err(out_of_range(location, "services", &services, wanted));
     }
     if document.cpu == 0 {
-        return Err(out_of_range(spot, "cpu", &0, "at least 1"));
+        return Err(out_of_range(location, "cpu", &0, "at least 1"));
     }
     let application = document.application.unwrap_or(services);
     if application == 0 {
-        return Err(out_of_range(spot, "application", &0, "at least 1"));
+        return Err(out_of_range(location, "application", &0, "at least 1"));
     }
     Ok(RandomGraphSettings {
         services,
@@ -115,11 +115,11 @@ fn drawn(
 fn equal(
     document: &IdenticalServicesDocument,
     topologies: usize,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<ServiceSource, LocatedPlanError> {
     let Located {
         value,
-        spot: count_spot,
+        spot: count_location,
     } = &document.count;
     let counts = match value.as_slice() {
         [count] => vec![*count; topologies],
@@ -127,7 +127,7 @@ fn equal(
         other => {
             let found = format!("a list of {}", other.len());
             let wanted = "one number, or one for each topology";
-            return Err(out_of_range(*count_spot, "count", &found, wanted));
+            return Err(out_of_range(*count_location, "count", &found, wanted));
         }
     };
     let (max, wanted) = if document.kilobytes > 0 {
@@ -139,10 +139,10 @@ fn equal(
         (MAX_SERVICES, "from 1 to 100000")
     };
     if let Some(count) = counts.iter().find(|count| !(1..=max).contains(*count)) {
-        return Err(out_of_range(*count_spot, "count", count, wanted));
+        return Err(out_of_range(*count_location, "count", count, wanted));
     }
     if document.cpu == 0 {
-        return Err(out_of_range(spot, "cpu", &0, "at least 1"));
+        return Err(out_of_range(location, "cpu", &0, "at least 1"));
     }
     Ok(ServiceSource::Alike {
         counts,
@@ -184,11 +184,11 @@ fn time(document: &PlacementDocument) -> Result<Option<Span>, LocatedPlanError> 
     }
 }
 
-fn amount(value: f64, spot: YamlLocation, what: &'static str) -> Result<f64, LocatedPlanError> {
+fn amount(value: f64, location: YamlLocation, what: &'static str) -> Result<f64, LocatedPlanError> {
     if (0.0..=1e15).contains(&value) {
         Ok(value)
     } else {
-        Err(out_of_range(spot, what, &value, "from 0 to 1e15"))
+        Err(out_of_range(location, what, &value, "from 0 to 1e15"))
     }
 }
 

@@ -63,15 +63,15 @@ mod tests {
     use longhaul_policies::placement::Cost;
 
     fn recorded(all: &[(u64, f64, f64)]) -> Vec<String> {
-        let mut course = CostHistory::default();
+        let mut series = CostHistory::default();
         for (micros, cost, violation) in all {
             let rank = Rank {
                 violation: *violation,
                 cost: Cost::from_kb_ms(*cost),
             };
-            course.record(Span::from_micros(*micros), rank);
+            series.record(Span::from_micros(*micros), rank);
         }
-        let rows = course.table().rows;
+        let rows = series.table().rows;
         rows.iter().map(|row| row.join(" ")).collect()
     }
 

@@ -66,10 +66,10 @@ impl ExperimentKind for PlacementKind {
         Some(PolicyDescriptor::program(NAME))
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        let own: PlanSections = part.parse()?;
-        part.undisturbed()?;
-        Ok(Arc::new(placing(&own.placement.value, part)?))
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        let own: PlanSections = input.parse()?;
+        input.undisturbed()?;
+        Ok(Arc::new(placing(&own.placement.value, input)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
@@ -129,9 +129,9 @@ impl Scenario for PlacementScenario {
         &self,
         trial: &Trial,
         clock: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(self.solve_by_program(trial, clock, partner))
+        Some(self.solve_by_program(trial, clock, connection))
     }
 
     fn is_timed(&self, _: &Strategy) -> bool {
@@ -146,10 +146,10 @@ impl PlacementScenario {
         &self,
         trial: &Trial,
         clock: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Result<SimulationResult, TrialError> {
         let parameters = parameters(&trial.strategy.free);
-        let mut placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), false)?;
+        let mut placer = ProgramPlacer::start(connection, &parameters, program_seed(trial), false)?;
         let mut outcome = solve_with(self, trial, clock, &mut placer)?;
         // The clock counts only longhaul's own process.
         outcome
@@ -175,8 +175,8 @@ impl KindReportSections for PlacementReportParameters {
         }
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        figures::figures(self, given)
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        figures::figures(self, input)
     }
 
     fn validity(&self, metric: &str) -> MetricValidity {

@@ -13,26 +13,26 @@ use longhaul_report::plot::{Axis, BoxPlot, BoxSeries, LineChart, LinePoint};
 /// Maximum number of dots per box in a box plot. Larger samples are reduced to quantiles.
 const MAX_DOTS: usize = 200;
 
-pub(crate) fn figures(facts: &PlacementReportParameters, given: &FigureInput) -> Vec<Block> {
-    let topologies = &given.point.topologies;
+pub(crate) fn figures(facts: &PlacementReportParameters, input: &FigureInput) -> Vec<Block> {
+    let topologies = &input.point.topologies;
     if !facts.alike {
-        let mut blocks = vec![quality(given)];
-        blocks.extend(anytime(given));
+        let mut blocks = vec![quality(input)];
+        blocks.extend(anytime(input));
         blocks.extend(blocks_by_topology(
             facts,
-            given,
+            input,
             &["ratio", "missed", "time"],
         ));
-        blocks.push(spread(given, 0, "node-load", "Load", &CPU));
+        blocks.push(spread(input, 0, "node-load", "Load", &CPU));
         return blocks;
     }
     let mut blocks = Vec::new();
     if topologies.len() > 1 {
         blocks.push(Block::Heading("All topologies".to_owned()));
-        blocks.extend(blocks_by_topology(facts, given, &["time", "latency"]));
+        blocks.extend(blocks_by_topology(facts, input, &["time", "latency"]));
     }
     for (number, topology) in topologies.iter().enumerate() {
-        let pictures = group(facts, given, number);
+        let pictures = group(facts, input, number);
         let title = topology.name.clone();
         if number + 1 == topologies.len() {
             // Only the last, largest topology is shown expanded.
@@ -48,21 +48,21 @@ pub(crate) fn figures(facts: &PlacementReportParameters, given: &FigureInput) ->
 /// Returns a plot of each metric by topology, or nothing if there is only one topology.
 fn blocks_by_topology(
     facts: &PlacementReportParameters,
-    given: &FigureInput,
+    input: &FigureInput,
     metrics: &[&str],
 ) -> Vec<Block> {
     metrics
         .iter()
-        .filter(|_| given.point.topologies.len() > 1)
-        .map(|metric| by_topology(facts, given, metric))
+        .filter(|_| input.point.topologies.len() > 1)
+        .map(|metric| by_topology(facts, input, metric))
         .collect()
 }
 
 /// Plots placement quality against computing time, with one marker per strategy.
-fn quality(given: &FigureInput) -> Block {
-    let mut strategies = given.lines(|strategy| {
-        let time = given.cells(strategy, &TIME.name).estimate();
-        let ratios = given.cells(strategy, "ratio");
+fn quality(input: &FigureInput) -> Block {
+    let mut strategies = input.lines(|strategy| {
+        let time = input.cells(strategy, &TIME.name).estimate();
+        let ratios = input.cells(strategy, "ratio");
         time.zip(ratios.estimate())
             .map(|(time, ratio)| {
                 let (low, high) = ratios.interval().unwrap_or((ratio.mean, ratio.mean));
@@ -78,7 +78,7 @@ fn quality(given: &FigureInput) -> Block {
     let x = Axis::log("time to place all services (ms)", times);
     let y = ratio_axis("cost as a multiple of the best known", tops(&strategies));
     let subtitle = vec![
-        format!("marker: mean over {}", given.over),
+        format!("marker: mean over {}", input.over),
         "1 = lowest cost that any strategy found".to_owned(),
     ];
     let picture = LineChart {
@@ -112,7 +112,7 @@ fn ratio_axis(title: &str, reached: Vec<f64>) -> Axis {
 }
 
 /// Plots a metric over the topologies, in plan order.
-fn by_topology(facts: &PlacementReportParameters, given: &FigureInput, metric: &str) -> Block {
+fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &str) -> Block {
     let (what, limits) = match metric {
         "time" => ("time to place all services (ms)", (0.0, f64::INFINITY)),
         "latency" => (
@@ -125,9 +125,9 @@ fn by_topology(facts: &PlacementReportParameters, given: &FigureInput, metric: &
             (0.0, f64::INFINITY),
         ),
     };
-    let topologies = &given.point.topologies;
-    let strategies = given.lines(|strategy| {
-        let all = given.cells(strategy, metric);
+    let topologies = &input.point.topologies;
+    let strategies = input.lines(|strategy| {
+        let all = input.cells(strategy, metric);
         (0..topologies.len())
             .map(|topology| mean_point(topology as f64, &all.on(topology), limits))
             .collect()
@@ -163,15 +163,15 @@ fn by_topology(facts: &PlacementReportParameters, given: &FigureInput, metric: &
 
 /// Returns the plots for identical pods: pods per region, and the equivalents of figures 4 to 6 of
 /// the network-aware scheduler study.
-fn group(facts: &PlacementReportParameters, given: &FigureInput, topology: usize) -> Vec<Block> {
+fn group(facts: &PlacementReportParameters, input: &FigureInput, topology: usize) -> Vec<Block> {
     let pods = facts.services.get(topology).copied().unwrap_or(0);
     let cpu = figure_name(topology, "cpu-allocation");
     let memory = figure_name(topology, "memory-allocation");
     vec![
-        latencies(given, topology, &figure_name(topology, "pod-latency"), pods),
-        spread(given, topology, &cpu, "CPU allocation", &CPU),
-        spread(given, topology, &memory, "Memory allocation", &MEMORY),
-        regions(given, topology, &figure_name(topology, "pods-by-region")),
+        latencies(input, topology, &figure_name(topology, "pod-latency"), pods),
+        spread(input, topology, &cpu, "CPU allocation", &CPU),
+        spread(input, topology, &memory, "Memory allocation", &MEMORY),
+        regions(input, topology, &figure_name(topology, "pods-by-region")),
     ]
 }
 
@@ -180,11 +180,11 @@ fn figure_name(topology: usize, what: &str) -> String {
 }
 
 /// Plots the delays between all ordered pairs of pods, over all repetitions.
-fn latencies(given: &FigureInput, topology: usize, name: &str, pods: usize) -> Block {
-    let all: Vec<BoxSeries> = given
+fn latencies(input: &FigureInput, topology: usize, name: &str, pods: usize) -> Block {
+    let all: Vec<BoxSeries> = input
         .strategies()
         .map(|(category, name)| {
-            let mut pairs: Vec<(f64, f64)> = given
+            let mut pairs: Vec<(f64, f64)> = input
                 .on(topology, category)
                 .flat_map(TrialTables::rows::<PairLatencyRow>)
                 .map(|row| (row.latency_ms, row.pairs as f64))
@@ -201,7 +201,7 @@ fn latencies(given: &FigureInput, topology: usize, name: &str, pods: usize) -> B
             }
         })
         .collect();
-    let mut subtitle = given.subtitle_for(topology);
+    let mut subtitle = input.subtitle_for(topology);
     subtitle.push(format!("all ordered pairs of {pods} pods"));
     subtitle.push("box: quartiles and median; whiskers: full range".to_owned());
     let picture = BoxPlot {
@@ -209,7 +209,7 @@ fn latencies(given: &FigureInput, topology: usize, name: &str, pods: usize) -> B
         subtitle,
         y: Axis::from_zero(
             "one-way delay (ms)",
-            all.iter().flat_map(|spread| spread.values.iter().copied()),
+            all.iter().flat_map(|series| series.values.iter().copied()),
             false,
         ),
         boxes: all,
@@ -262,18 +262,18 @@ const MEMORY: ResourceFigureSpec = ResourceFigureSpec {
 
 /// Plots the utilization of each used node, over all repetitions.
 fn spread(
-    given: &FigureInput,
+    input: &FigureInput,
     topology: usize,
     file: &str,
     what: &str,
     resource: &ResourceFigureSpec,
 ) -> Block {
     let title = format!("{what} of the nodes in use");
-    let all: Vec<BoxSeries> = given
+    let all: Vec<BoxSeries> = input
         .strategies()
         .map(|(category, name)| {
-            let trials = given.on(topology, category).count();
-            let mut shares: Vec<f64> = given
+            let trials = input.on(topology, category).count();
+            let mut shares: Vec<f64> = input
                 .on(topology, category)
                 .flat_map(TrialTables::rows)
                 .map(|node| (resource.share)(&node))
@@ -289,7 +289,7 @@ fn spread(
             }
         })
         .collect();
-    let mut subtitle = given.subtitle_for(topology);
+    let mut subtitle = input.subtitle_for(topology);
     subtitle.push("dot: one node in one repetition; box: quartiles and median".to_owned());
     subtitle.push("below each box: number of nodes in use".to_owned());
     let picture = BoxPlot {
@@ -297,7 +297,7 @@ fn spread(
         subtitle,
         y: Axis::from_zero(
             resource.axis,
-            all.iter().flat_map(|spread| spread.values.iter().copied()),
+            all.iter().flat_map(|series| series.values.iter().copied()),
             true,
         ),
         boxes: all,

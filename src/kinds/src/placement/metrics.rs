@@ -75,7 +75,7 @@ const MEMORY: usize = 1;
 
 /// Computes the outcome of a placement.
 pub(super) fn outcome(
-    placing: &PlacementScenario,
+    scenario: &PlacementScenario,
     problem: &Problem,
     placed: &Placed,
     took: TrialClockReading,
@@ -100,7 +100,7 @@ pub(super) fn outcome(
         used.iter()
             .map(move |node| share(problem, loads, *node, resource))
     };
-    if placing.is_alike() {
+    if scenario.is_alike() {
         let pairs = pairs(problem, &used, &counts);
         let max = pairs.last().map(|row| row.latency_ms);
         let mean = |resource| shares(resource).sum::<f64>() / used.len() as f64;

@@ -16,11 +16,14 @@ use super::{
 };
 
 /// Builds the problem that `trial` solves.
-pub(super) fn problem(placing: &PlacementScenario, trial: &Trial) -> Result<Problem, ProblemError> {
+pub(super) fn problem(
+    scenario: &PlacementScenario,
+    trial: &Trial,
+) -> Result<Problem, ProblemError> {
     let matrix = &trial.topology.matrix;
-    let graph = graph(&placing.services, trial.id.topology, trial.streams);
+    let graph = graph(&scenario.services, trial.id.topology, trial.streams);
     let shared;
-    let capacities = match &placing.capacity {
+    let capacities = match &scenario.capacity {
         Capacity::Fixed(capacities) => capacities,
         Capacity::Slack(slack) => {
             shared = even(*slack, &graph.services, matrix.len());
@@ -32,7 +35,7 @@ pub(super) fn problem(placing: &PlacementScenario, trial: &Trial) -> Result<Prob
         .iter()
         .map(|name| capacities.host(name))
         .collect();
-    let initial = initial_placement(placing.start, &graph.services, &hosts, trial.streams);
+    let initial = initial_placement(scenario.start, &graph.services, &hosts, trial.streams);
     let services = graph
         .services
         .into_iter()
@@ -44,7 +47,7 @@ pub(super) fn problem(placing: &PlacementScenario, trial: &Trial) -> Result<Prob
             current,
             group: 0,
         });
-    let overload = match placing.overload_price {
+    let overload = match scenario.overload_price {
         Some(price) => Overload::Priced(Cost::from_kb_ms(price)),
         None => Overload::Forbidden,
     };
@@ -53,8 +56,8 @@ pub(super) fn problem(placing: &PlacementScenario, trial: &Trial) -> Result<Prob
         hosts,
         services: services.collect(),
         edges: graph.edges,
-        delays: delays(placing, matrix),
-        weights: placing.weights,
+        delays: delays(scenario, matrix),
+        weights: scenario.weights,
         objective: Objective {
             overload,
             ..Objective::default()
@@ -62,15 +65,15 @@ pub(super) fn problem(placing: &PlacementScenario, trial: &Trial) -> Result<Prob
     })
 }
 
-fn delays(placing: &PlacementScenario, matrix: &longhaul_matrix::DelayMatrix) -> Vec<Delay> {
+fn delays(scenario: &PlacementScenario, matrix: &longhaul_matrix::DelayMatrix) -> Vec<Delay> {
     let nodes = matrix.len();
     (0..nodes * nodes)
         .map(|index| {
             let from = index / nodes;
             let to = index % nodes;
             if from == to {
-                placing.same_node
-            } else if placing.round_trips {
+                scenario.same_node
+            } else if scenario.round_trips {
                 Delay::from_nanos(matrix.round_trip(from, to).as_nanos())
             } else {
                 matrix.delay(from, to)
@@ -140,7 +143,7 @@ fn node_share(
 }
 
 fn initial_placement(
-    start: InitialPlacement,
+    initial: InitialPlacement,
     services: &[GraphService],
     hosts: &[Host],
     streams: RandomStreams,
@@ -150,7 +153,7 @@ fn initial_placement(
     #[allow(clippy::cast_possible_truncation)] // below the number of nodes
     let mut drawn = |nodes: usize| below(&mut rng, nodes as u64) as usize;
     let all = 0..services.len();
-    match start {
+    match initial {
         InitialPlacement::Spread => all.map(|service| Some(service % nodes)).collect(),
         InitialPlacement::Random => all.map(|_| Some(drawn(nodes))).collect(),
         InitialPlacement::Fitting => fitting(services, hosts, &mut drawn),

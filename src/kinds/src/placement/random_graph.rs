@@ -85,16 +85,16 @@ mod tests {
 
     #[test]
     fn graphs_follow_parameters_and_seed() {
-        let generated = RandomGraphSettings {
+        let settings = RandomGraphSettings {
             services: 40,
             application: 40,
             callers: Some(3),
             kilobytes: 29,
             cpu: 400,
         };
-        let first = graph(generated, 1);
-        assert_eq!(first, graph(generated, 1));
-        assert_ne!(first, graph(generated, 2));
+        let first = graph(settings, 1);
+        assert_eq!(first, graph(settings, 1));
+        assert_ne!(first, graph(settings, 2));
         assert_eq!((first.services.len(), first.calls()), (40, 1 + 2 + 37 * 3));
         for edge in &first.edges {
             assert!(edge.from < edge.to && edge.request.max(edge.response) <= 29_000);
@@ -109,14 +109,14 @@ mod tests {
             callers: None,
             services: 7,
             application: 5,
-            ..generated
+            ..settings
         };
         assert_eq!(graph(dense, 1).calls(), 5 * 4 + 2);
         let application = 10;
         let apart = graph(
             RandomGraphSettings {
                 application,
-                ..generated
+                ..settings
             },
             1,
         );
@@ -129,7 +129,7 @@ mod tests {
         );
     }
 
-    fn graph(generated: RandomGraphSettings, seed: u64) -> ServiceGraph {
-        generated.graph(&mut RandomStreams::new(seed).stream("graph", 0))
+    fn graph(settings: RandomGraphSettings, seed: u64) -> ServiceGraph {
+        settings.graph(&mut RandomStreams::new(seed).stream("graph", 0))
     }
 }

@@ -12,10 +12,10 @@ use longhaul_report::statistics::TrialValues;
 const MAX_BARS: usize = 10;
 
 /// Plots the services per region, averaged over repetitions.
-pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block {
+pub(super) fn regions(input: &FigureInput, topology: usize, name: &str) -> Block {
     let mut names: Vec<String> = Vec::new();
-    for (strategy, _) in given.strategies() {
-        for row in given
+    for (strategy, _) in input.strategies() {
+        for row in input
             .on(topology, strategy)
             .flat_map(TrialTables::rows::<UsedRegionRow>)
         {
@@ -26,15 +26,15 @@ pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block
     }
     names.sort_by_key(|name| (name.len(), name.clone()));
     if names.len() > MAX_BARS {
-        return ranked(given, topology, name);
+        return ranked(input, topology, name);
     }
     let groups: Vec<BarGroup> = names
         .iter()
         .map(|region| BarGroup {
             name: region.clone(),
-            bars: given
+            bars: input
                 .strategies()
-                .map(|(strategy, _)| bar(given, topology, strategy, region))
+                .map(|(strategy, _)| bar(input, topology, strategy, region))
                 .collect(),
         })
         .collect();
@@ -42,14 +42,14 @@ pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block
         .iter()
         .flat_map(|group| &group.bars)
         .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
-    let mut subtitle = given.subtitle_for(topology);
+    let mut subtitle = input.subtitle_for(topology);
     subtitle.push("bar: mean of the repetitions; line: minimum to maximum".to_owned());
     let picture = BarChart {
         title: "Pods by region".to_owned(),
         subtitle,
         y: Axis::from_zero("pods", reached.collect::<Vec<_>>(), false),
         x: "region".to_owned(),
-        categories: given
+        categories: input
             .strategies()
             .map(|(_, name)| name.to_owned())
             .collect(),
@@ -60,8 +60,8 @@ pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block
     figure(name, caption.to_owned(), picture)
 }
 
-fn bar(given: &FigureInput, topology: usize, category: usize, region: &str) -> Bar {
-    let cells = TrialValues::new(given.on(topology, category).map(|trial| {
+fn bar(input: &FigureInput, topology: usize, category: usize, region: &str) -> Bar {
+    let values = TrialValues::new(input.on(topology, category).map(|trial| {
         let count = trial
             .rows::<UsedRegionRow>()
             .iter()
@@ -71,8 +71,8 @@ fn bar(given: &FigureInput, topology: usize, category: usize, region: &str) -> B
     }));
     Bar {
         category,
-        value: cells.estimate().map(|estimate| estimate.mean),
-        interval: (cells.trials() > 1).then(|| extent(cells.values())),
+        value: values.estimate().map(|estimate| estimate.mean),
+        interval: (values.trials() > 1).then(|| extent(values.values())),
         dots: Vec::new(),
         text: String::new(),
     }
@@ -80,18 +80,18 @@ fn bar(given: &FigureInput, topology: usize, category: usize, region: &str) -> B
 
 /// Plots pod counts from the fullest region to the emptiest. Regions are not named, since the
 /// fullest one differs between repetitions.
-fn ranked(given: &FigureInput, topology: usize, name: &str) -> Block {
-    let all: Vec<Vec<Vec<f64>>> = given
+fn ranked(input: &FigureInput, topology: usize, name: &str) -> Block {
+    let all: Vec<Vec<Vec<f64>>> = input
         .strategies()
         .map(|(strategy, _)| {
-            given
+            input
                 .on(topology, strategy)
                 .map(descending_counts)
                 .collect()
         })
         .collect();
     let regions = all.iter().flatten().map(Vec::len).max().unwrap_or(1);
-    let mut drawn = given.lines(|strategy| {
+    let mut drawn = input.lines(|strategy| {
         let trials = &all[strategy];
         (0..regions)
             .map(|rank| {
@@ -107,7 +107,7 @@ fn ranked(given: &FigureInput, topology: usize, name: &str) -> Block {
     let title = "regions, ranked by number of pods";
     let x = Axis::log(title, [1.0, regions as f64]);
     let y = Axis::from_zero("pods", tops(&drawn), false);
-    let mut subtitle = given.subtitle_for(topology);
+    let mut subtitle = input.subtitle_for(topology);
     subtitle.push("line: mean of the repetitions; band: minimum to maximum".to_owned());
     let picture = LineChart {
         signs: regions <= 2 * MAX_BARS,

@@ -3,8 +3,8 @@
 use super::{Capacity, InitialPlacement, PlacementScenario, ServiceSource};
 use longhaul_core::units::Delay;
 
-pub(super) fn words(placing: &PlacementScenario) -> Vec<(String, String)> {
-    let capacity = match &placing.capacity {
+pub(super) fn words(scenario: &PlacementScenario) -> Vec<(String, String)> {
+    let capacity = match &scenario.capacity {
         Capacity::Fixed(capacities) => capacities.in_words(),
         Capacity::Slack(slack) => {
             let capacity = format!(
@@ -13,13 +13,13 @@ pub(super) fn words(placing: &PlacementScenario) -> Vec<(String, String)> {
             vec![("capacity per node".to_owned(), capacity)]
         }
     };
-    let start = match placing.start {
+    let start = match scenario.start {
         InitialPlacement::Spread => "round-robin over all nodes",
         InitialPlacement::Random => "each on a random node",
         InitialPlacement::Fitting => "each on a random node with enough free capacity",
         InitialPlacement::Nowhere => "none: all services are new",
     };
-    let weights = placing.weights;
+    let weights = scenario.weights;
     let traffic = format!(
         "requests × {}, responses × {}",
         weights.request, weights.response
@@ -28,19 +28,19 @@ pub(super) fn words(placing: &PlacementScenario) -> Vec<(String, String)> {
         ("initial placement", start.to_owned()),
         ("traffic weights", traffic),
     ];
-    if placing.round_trips {
+    if scenario.round_trips {
         words.push((
             "delay used for each direction",
             "round-trip time".to_owned(),
         ));
     }
-    if placing.same_node > Delay::ZERO {
-        words.push(("delay within a node", placing.same_node.to_string()));
+    if scenario.same_node > Delay::ZERO {
+        words.push(("delay within a node", scenario.same_node.to_string()));
     }
-    if let Some(time) = placing.time {
+    if let Some(time) = scenario.time {
         words.push(("time limit per placement", time.to_string()));
     }
-    let overload = match placing.overload_price {
+    let overload = match scenario.overload_price {
         Some(price) => format!("{price} KB·ms per core or GiB over capacity"),
         None => "forbidden".to_owned(),
     };
@@ -48,7 +48,7 @@ pub(super) fn words(placing: &PlacementScenario) -> Vec<(String, String)> {
     let words = words
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value));
-    let services = ("services".to_owned(), services(&placing.services));
+    let services = ("services".to_owned(), services(&scenario.services));
     std::iter::once(services)
         .chain(capacity)
         .chain(words)
@@ -61,15 +61,15 @@ fn services(services: &ServiceSource) -> String {
             let count = graph.services.len();
             format!("{file}: {count} services, {} calls", graph.calls())
         }
-        ServiceSource::Generated(generated) => {
-            let callers = match generated.callers {
+        ServiceSource::Generated(settings) => {
+            let callers = match settings.callers {
                 Some(count) => count.to_string(),
                 None => "all others".to_owned(),
             };
-            let apart = if generated.application < generated.services {
+            let apart = if settings.application < settings.services {
                 format!(
                     " within its application of {} services",
-                    generated.application
+                    settings.application
                 )
             } else {
                 String::new()
@@ -77,7 +77,7 @@ fn services(services: &ServiceSource) -> String {
             format!(
                 "{} random services, each called by {callers}{apart}, with up to {} KB per call \
                  direction and up to {} millicores per service",
-                generated.services, generated.kilobytes, generated.cpu
+                settings.services, settings.kilobytes, settings.cpu
             )
         }
         ServiceSource::Alike {

@@ -13,7 +13,7 @@ use super::problem::problem;
 
 /// Runs a trial with its strategy's `policy`. Building the problem and evaluating are not timed.
 pub fn solve(
-    placing: &PlacementScenario,
+    scenario: &PlacementScenario,
     policy: &Policy,
     trial: &Trial,
     clock: TrialClock,
@@ -22,31 +22,31 @@ pub fn solve(
         parameters: trial.strategy.parameters.clone(),
         stream: trial.streams.stream("policy", 0),
     };
-    solve_with(placing, trial, clock, &mut *build(policy, setting))
+    solve_with(scenario, trial, clock, &mut *build(policy, setting))
 }
 
 /// Runs a placement trial with the given placement algorithm.
 pub(super) fn solve_with(
-    placing: &PlacementScenario,
+    scenario: &PlacementScenario,
     trial: &Trial,
     clock: TrialClock,
     placer: &mut dyn Placer,
 ) -> Result<TrialOutcome, ProblemError> {
-    let problem = problem(placing, trial)?;
+    let problem = problem(scenario, trial)?;
     let begun = clock();
     let elapsed = || clock().elapsed.saturating_sub(begun.elapsed);
-    let time_up = || placing.time.is_some_and(|time| elapsed() >= time);
-    let course = Mutex::new(CostHistory::default());
+    let time_up = || scenario.time.is_some_and(|time| elapsed() >= time);
+    let series = Mutex::new(CostHistory::default());
     let on_progress = |rank: Rank| {
         let now = elapsed();
-        if let Ok(mut course) = course.lock() {
-            course.record(now, rank);
+        if let Ok(mut series) = series.lock() {
+            series.record(now, rank);
         }
     };
     // Progress contains times, which would make runs without a time limit irreproducible. With an
     // overload price, the traffic part of a cost is unknown.
     let tracks_progress =
-        placing.time.is_some() && placing.overload_price.is_none() && !placing.is_alike();
+        scenario.time.is_some() && scenario.overload_price.is_none() && !scenario.is_alike();
     let found = if tracks_progress {
         placer.place_telling(&problem, &time_up, &on_progress)
     } else {
@@ -57,12 +57,12 @@ pub(super) fn solve_with(
         elapsed: ended.elapsed.saturating_sub(begun.elapsed),
         processor: ended.processor.saturating_sub(begun.processor),
     };
-    let mut outcome = metrics::outcome(placing, &problem, &found, took);
+    let mut outcome = metrics::outcome(scenario, &problem, &found, took);
     if tracks_progress {
-        let mut course = course.into_inner().unwrap_or_default();
+        let mut series = series.into_inner().unwrap_or_default();
         let rank = Evaluator::new(&problem, found.placement).rank();
-        course.record(took.elapsed, rank);
-        outcome.tables.push(course.table());
+        series.record(took.elapsed, rank);
+        outcome.tables.push(series.table());
     }
     Ok(outcome)
 }

@@ -31,8 +31,8 @@ impl ActiveFaults {
     fn on(&self, node: NodeIndex) -> impl Iterator<Item = &FaultEffect> {
         let holds = self.faults.values();
         holds
-            .filter(move |hold| hold.victims.contains(&node))
-            .map(|hold| &hold.effect)
+            .filter(move |fault| fault.victims.contains(&node))
+            .map(|fault| &fault.effect)
     }
 
     /// Returns the most severe state that anything asks for.
@@ -50,12 +50,12 @@ impl ActiveFaults {
 
     pub(super) fn cut_paths(&self) -> BTreeSet<(NodeIndex, NodeIndex)> {
         let mut paths = BTreeSet::new();
-        for hold in self.faults.values() {
-            let FaultEffect::Partition { is_one_way, .. } = hold.effect else {
+        for fault in self.faults.values() {
+            let FaultEffect::Partition { is_one_way, .. } = fault.effect else {
                 continue;
             };
-            for &from in &hold.victims {
-                for &to in &hold.others {
+            for &from in &fault.victims {
+                for &to in &fault.others {
                     paths.insert((from, to));
                     paths.extend((!is_one_way).then_some((to, from)));
                 }

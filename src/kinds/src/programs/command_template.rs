@@ -53,8 +53,8 @@ pub(super) enum SyntaxError {
 pub(super) fn split(line: &str) -> Result<Vec<ArgumentTemplate>, SyntaxError> {
     let mut words = Vec::new();
     let mut reader = CommandLineParser::new(line);
-    while let Some(word) = reader.next_word()? {
-        words.push(word);
+    while let Some(argument) = reader.next_word()? {
+        words.push(argument);
     }
     Ok(words)
 }
@@ -62,11 +62,11 @@ pub(super) fn split(line: &str) -> Result<Vec<ArgumentTemplate>, SyntaxError> {
 /// Parses text as a single argument.
 pub(super) fn whole(text: &str) -> Result<ArgumentTemplate, SyntaxError> {
     let mut reader = CommandLineParser::new(text);
-    let mut word = ArgumentTemplate::default();
+    let mut argument = ArgumentTemplate::default();
     while let Some(c) = reader.chars.next() {
-        reader.add(&mut word, c)?;
+        reader.add(&mut argument, c)?;
     }
-    Ok(word)
+    Ok(argument)
 }
 
 impl ArgumentTemplate {
@@ -143,44 +143,44 @@ impl<'a> CommandLineParser<'a> {
         while self.chars.next_if(|c| c.is_whitespace()).is_some() {}
         let mut word = None;
         while let Some(c) = self.chars.next_if(|c| !c.is_whitespace()) {
-            let word = word.get_or_insert_with(ArgumentTemplate::default);
+            let argument = word.get_or_insert_with(ArgumentTemplate::default);
             match c {
-                '\'' | '"' => self.quoted(word, c)?,
-                '\\' => word.push(self.chars.next().ok_or(SyntaxError::TrailingBackslash)?),
-                _ => self.add(word, c)?,
+                '\'' | '"' => self.quoted(argument, c)?,
+                '\\' => argument.push(self.chars.next().ok_or(SyntaxError::TrailingBackslash)?),
+                _ => self.add(argument, c)?,
             }
         }
         Ok(word)
     }
 
     /// Reads up to the closing quotation mark.
-    fn quoted(&mut self, word: &mut ArgumentTemplate, mark: char) -> Result<(), SyntaxError> {
+    fn quoted(&mut self, argument: &mut ArgumentTemplate, mark: char) -> Result<(), SyntaxError> {
         // `""` is an argument, too.
-        word.0.push(TemplateSegment::Text(String::new()));
+        argument.0.push(TemplateSegment::Text(String::new()));
         while let Some(c) = self.chars.next() {
             match c {
                 _ if c == mark => return Ok(()),
                 '\\' if mark == '"' => {
                     if let Some(escaped) = self.chars.next_if(|next| "\"\\$`".contains(*next)) {
-                        word.push(escaped);
+                        argument.push(escaped);
                     } else {
-                        word.push('\\');
+                        argument.push('\\');
                     }
                 }
-                _ => self.add(word, c)?,
+                _ => self.add(argument, c)?,
             }
         }
         Err(SyntaxError::UnclosedQuote(mark))
     }
 
     /// Appends a character, or parses the placeholder that it opens.
-    fn add(&mut self, word: &mut ArgumentTemplate, c: char) -> Result<(), SyntaxError> {
+    fn add(&mut self, argument: &mut ArgumentTemplate, c: char) -> Result<(), SyntaxError> {
         if c != '{' {
-            word.push(c);
+            argument.push(c);
             return Ok(());
         }
         if self.chars.next_if_eq(&'{').is_some() {
-            word.push('{');
+            argument.push('{');
             return Ok(());
         }
         let mut ahead = self.chars.clone();
@@ -191,15 +191,15 @@ impl<'a> CommandLineParser<'a> {
         let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic());
         if is_name && ahead.next_if_eq(&'}').is_some() {
             self.chars = ahead;
-            word.0.push(TemplateSegment::Name(name));
+            argument.0.push(TemplateSegment::Name(name));
             return Ok(());
         }
         if name == "each" && matches!(ahead.peek(), Some(':' | ' ')) {
             self.chars = ahead;
-            word.0.push(self.each()?);
+            argument.0.push(self.each()?);
             return Ok(());
         }
-        word.push('{');
+        argument.push('{');
         Ok(())
     }
 
@@ -258,7 +258,10 @@ mod tests {
             each: &nodes,
             programs: &programs,
         };
-        Ok(split(line)?.iter().map(|word| word.fill(&scope)).collect())
+        Ok(split(line)?
+            .iter()
+            .map(|argument| argument.fill(&scope))
+            .collect())
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl PlanEvent for TimelineEvent {
 /// An action on a program.
 #[derive(Debug, Clone)]
 pub(super) struct ProgramEvent {
-    pub(super) verb: ActionKind,
+    pub(super) kind: ActionKind,
     /// Index of the program in the plan's `start` section.
     pub(super) program: usize,
     /// The nodes to act on; `None` for all nodes that the program runs on.
@@ -59,7 +59,7 @@ impl ProgramEvent {
     /// Returns the fault that undoes this action at its end. It has no victims if the action names
     /// no nodes.
     fn as_fault(&self) -> Option<Fault> {
-        let effect = match self.verb {
+        let effect = match self.kind {
             ActionKind::Kill => FaultEffect::Kill(self.program),
             ActionKind::Stop => FaultEffect::Pause(self.program),
             ActionKind::Continue | ActionKind::Start => return None,
@@ -151,12 +151,12 @@ impl ProgramEvent {
     /// Returns the nodes that the action applies to.
     pub(super) fn nodes(
         &self,
-        services: &[LongRunningProgram],
+        programs: &[LongRunningProgram],
         names: &[NodeName],
     ) -> Vec<NodeIndex> {
         match &self.on {
             Some(on) => nodes(Some(on), names),
-            None => services[self.program].command.nodes(names),
+            None => programs[self.program].command.nodes(names),
         }
     }
 }
@@ -164,37 +164,37 @@ impl ProgramEvent {
 /// Finds the first event that is invalid for its program's state, and returns its time and an error
 /// message.
 pub(super) fn impossible(
-    services: &[LongRunningProgram],
+    programs: &[LongRunningProgram],
     events: &[(Moment, TimelineEvent)],
     names: &[NodeName],
 ) -> Option<(Moment, String)> {
     let mut states: BTreeMap<(usize, NodeIndex), ExpectedProgramState> = BTreeMap::new();
     for (at, change) in events {
         if let TimelineEvent::Begin(_, fault) = change
-            && let Some(message) = without_program(services, fault)
+            && let Some(message) = without_program(programs, fault)
         {
             return Some((*at, message));
         }
         let TimelineEvent::Do(action) = change else {
             continue;
         };
-        let service = &services[action.program];
+        let service = &programs[action.program];
         let own = service.command.nodes(names);
-        let (before, after) = action.verb.states();
-        for node in action.nodes(services, names) {
-            let verb = action.verb;
+        let (before, after) = action.kind.states();
+        for node in action.nodes(programs, names) {
+            let kind = action.kind;
             let name = &service.name;
             let node_name = &names[node];
             if !own.contains(&node) {
                 let message = format!(
-                    "cannot {verb} {name} on {node_name}: the `start` section does not run it there"
+                    "cannot {kind} {name} on {node_name}: the `start` section does not run it there"
                 );
                 return Some((*at, message));
             }
             let state = states.entry((action.program, node)).or_default();
             if !before.contains(state) {
                 let is = state.words();
-                let message = format!("cannot {verb} {name} on {node_name}: it {is} at that time");
+                let message = format!("cannot {kind} {name} on {node_name}: it {is} at that time");
                 return Some((*at, message));
             }
             *state = after;
@@ -212,12 +212,12 @@ pub(super) fn fault_kinds(events: &[(Moment, TimelineEvent)]) -> impl Iterator<I
 }
 
 /// Returns an error message if a victim has no program that the fault could act on.
-fn without_program(services: &[LongRunningProgram], fault: &Fault) -> Option<String> {
+fn without_program(programs: &[LongRunningProgram], fault: &Fault) -> Option<String> {
     let (verb, affected) = match fault.effect {
         FaultEffect::Partition { .. } => return None,
-        FaultEffect::Kill(program) => (Some(ActionKind::Kill), &services[program..=program]),
-        FaultEffect::Pause(program) => (Some(ActionKind::Stop), &services[program..=program]),
-        FaultEffect::PowerLoss | FaultEffect::Skew(_) => (None, services),
+        FaultEffect::Kill(program) => (Some(ActionKind::Kill), &programs[program..=program]),
+        FaultEffect::Pause(program) => (Some(ActionKind::Stop), &programs[program..=program]),
+        FaultEffect::PowerLoss | FaultEffect::Skew(_) => (None, programs),
     };
     fault.victims.iter().find_map(|victim| {
         let FaultTarget::Node(node) = victim else {
@@ -242,15 +242,15 @@ fn without_program(services: &[LongRunningProgram], fault: &Fault) -> Option<Str
 
 impl TimelineEvent {
     pub(super) fn words(&self, plan: &ProgramsScenario) -> String {
-        let services = &plan.start;
+        let programs = &plan.start;
         match self {
-            Self::Begin(_, fault) => fault.words(services, &plan.roles),
-            Self::End(_, fault) => format!("end of {}", fault.words(services, &plan.roles)),
+            Self::Begin(_, fault) => fault.words(programs, &plan.roles),
+            Self::End(_, fault) => format!("end of {}", fault.words(programs, &plan.roles)),
             Self::Run(command, text) => format!("{text}{}", on(command.on.as_deref())),
             Self::Link(link) => link.words(),
             Self::Do(action) => {
-                let name = &services[action.program].name;
-                format!("{} {name}{}", action.verb, on(action.on.as_deref()))
+                let name = &programs[action.program].name;
+                format!("{} {name}{}", action.kind, on(action.on.as_deref()))
             }
         }
     }

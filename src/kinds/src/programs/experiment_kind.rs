@@ -66,8 +66,8 @@ impl ExperimentKind for ProgramsKind {
         true
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        Ok(Arc::new(programs(part)?))
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        Ok(Arc::new(programs(input)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
@@ -88,7 +88,7 @@ impl Scenario for ProgramsScenario {
         let events = self.events.iter();
         let headlines = self.metrics.iter().take(MAX_HEADLINES);
         let drawn = self
-            .measures
+            .definitions
             .iter()
             .filter(|measure| measure.is_drawn())
             .map(|measure| (measure.name.clone(), measure.axis.clone()));
@@ -143,8 +143,8 @@ impl KindReportSections for ProgramsReportParameters {
         self.headlines.iter().map(String::as_str).collect()
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        figures::figures(self, given)
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        figures::figures(self, input)
     }
 
     fn shared(&self) -> &'static str {

@@ -141,7 +141,7 @@ impl Fault {
     /// Returns the fault as the event of a timeline entry.
     pub(super) fn to_event(
         &self,
-        services: &[LongRunningProgram],
+        programs: &[LongRunningProgram],
         roles: &[NodeRoleQuery],
     ) -> Value {
         let on = names(&self.victims, roles);
@@ -155,15 +155,15 @@ impl Fault {
                 }
                 event
             }
-            FaultEffect::Kill(program) => json!({"kill": services[*program].name, "on": on}),
-            FaultEffect::Pause(program) => json!({"stop": services[*program].name, "on": on}),
+            FaultEffect::Kill(program) => json!({"kill": programs[*program].name, "on": on}),
+            FaultEffect::Pause(program) => json!({"stop": programs[*program].name, "on": on}),
             FaultEffect::PowerLoss => json!({ "powerLoss": on }),
             FaultEffect::Skew(skew) => json!({"skew": skew.to_string(), "on": on}),
         }
     }
 
     /// Describes the fault in a phrase such as `kill etcd on a, b`.
-    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
+    pub(super) fn words(&self, programs: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
         let on = match names(&self.victims, roles).as_slice() {
             [] => "all its nodes".to_owned(),
             names => names.join(", "),
@@ -180,8 +180,8 @@ impl Fault {
                     format!("partition between {on} and {others}")
                 }
             }
-            FaultEffect::Kill(program) => format!("kill {} on {on}", services[*program].name),
-            FaultEffect::Pause(program) => format!("stop {} on {on}", services[*program].name),
+            FaultEffect::Kill(program) => format!("kill {} on {on}", programs[*program].name),
+            FaultEffect::Pause(program) => format!("stop {} on {on}", programs[*program].name),
             FaultEffect::PowerLoss => format!("power loss on {on}"),
             FaultEffect::Skew(skew) => format!("clock skew of {skew} on {on}"),
         }

@@ -45,13 +45,13 @@ fn programs(plan: &Plan) -> &ProgramsScenario {
 /// Returns the faults of each trial.
 fn draws(plan: &Plan) -> Vec<Vec<ScheduledFault>> {
     let programs = programs(plan);
-    let layout = FaultCandidates {
-        services: &programs.start,
+    let candidates = FaultCandidates {
+        programs: &programs.start,
         nodes: plan.points[0].topologies[0].matrix.names(),
     };
     let limits = programs.faults.as_ref().unwrap();
     plan.trials()
-        .map(|trial| limits.draw(layout, &mut trial.streams.stream("faults", 0)))
+        .map(|trial| limits.draw(candidates, &mut trial.streams.stream("faults", 0)))
         .collect()
 }
 
@@ -194,16 +194,16 @@ fn overlapping_faults_hold_until_the_last_one_ends() {
         partition.clone(),
         partition,
     ];
-    let mut holds = ActiveFaults::default();
+    let mut active_faults = ActiveFaults::default();
     for (number, effect) in effects.into_iter().enumerate() {
-        let hold = ActiveFault {
+        let fault = ActiveFault {
             effect,
             victims: vec![1],
             others: vec![2],
         };
-        holds.faults.insert(number, hold);
+        active_faults.faults.insert(number, fault);
     }
-    assert_eq!(holds.state((0, 2)), ExpectedProgramState::Running);
+    assert_eq!(active_faults.state((0, 2)), ExpectedProgramState::Running);
     for (ended, states, paths) in [
         (
             3,
@@ -226,9 +226,12 @@ fn overlapping_faults_hold_until_the_last_one_ends() {
             0,
         ),
     ] {
-        holds.faults.remove(&ended);
-        assert_eq!([holds.state((0, 1)), holds.state((1, 1))], states);
-        assert_eq!(holds.cut_paths().len(), paths);
+        active_faults.faults.remove(&ended);
+        assert_eq!(
+            [active_faults.state((0, 1)), active_faults.state((1, 1))],
+            states
+        );
+        assert_eq!(active_faults.cut_paths().len(), paths);
     }
 }
 

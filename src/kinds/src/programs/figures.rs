@@ -24,27 +24,27 @@ pub(super) struct ProgramsReportParameters {
     pub(super) drawn: Vec<(String, String)>,
 }
 
-pub(super) fn figures(facts: &ProgramsReportParameters, given: &FigureInput) -> Vec<Block> {
+pub(super) fn figures(facts: &ProgramsReportParameters, input: &FigureInput) -> Vec<Block> {
     let mut blocks: Vec<Block> = facts
         .drawn
         .iter()
-        .flat_map(|(metric, axis)| over_time(facts, given, metric, axis))
+        .flat_map(|(metric, axis)| over_time(facts, input, metric, axis))
         .collect();
-    blocks.extend(ends(given));
+    blocks.extend(ends(input));
     blocks
 }
 
 /// Plots a metric for each second of the load, along with its sample count, which reveals outages.
 fn over_time(
     facts: &ProgramsReportParameters,
-    given: &FigureInput,
+    input: &FigureInput,
     metric: &str,
     axis: &str,
 ) -> Vec<Block> {
     let end = facts.duration.as_secs_f64();
     let seconds = facts.duration.as_nanos().div_ceil(1_000_000_000);
     let moments: Vec<f64> = (0..seconds).map(|second| second as f64 + 0.5).collect();
-    let curves = StrategyCurves::read(given, |trial| {
+    let curves = StrategyCurves::read(input, |trial| {
         let rows = trial
             .rows::<CourseRow>()
             .into_iter()
@@ -93,10 +93,10 @@ fn over_time(
 }
 
 /// Builds a table of the programs that exited unexpectedly.
-fn ends(given: &FigureInput) -> Option<Block> {
+fn ends(input: &FigureInput) -> Option<Block> {
     let mut rows = Vec::new();
-    for (strategy, name) in given.strategies() {
-        for trial in given.trials_for(strategy) {
+    for (strategy, name) in input.strategies() {
+        for trial in input.trials_for(strategy) {
             for end in trial.rows::<UnexpectedExitRow>() {
                 let cells = [
                     name.to_owned(),

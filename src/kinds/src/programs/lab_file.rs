@@ -111,7 +111,7 @@ impl LabPrograms {
         for service in start {
             commands.push(&mut service.command);
             if let Some(ReadyCondition::Run(command)) =
-                service.ready.as_mut().map(|ready| &mut ready.test)
+                service.readiness.as_mut().map(|ready| &mut ready.condition)
             {
                 commands.push(command);
             }

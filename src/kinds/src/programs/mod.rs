@@ -56,8 +56,8 @@ pub struct ProgramsScenario {
     /// Commands that judge a trial after its loads have ended.
     checks: Vec<NodeCommand>,
     /// The built-in checks of the clients' history.
-    properties: Vec<ConsistencyCheck>,
-    measures: Vec<MetricDefinition>,
+    consistency_checks: Vec<ConsistencyCheck>,
+    definitions: Vec<MetricDefinition>,
     /// All metrics that are computed from the programs' output and result files.
     metrics: Vec<MetricSpec>,
     /// Files next to the plan that programs need although no command names them.
@@ -78,14 +78,14 @@ struct Workload {
 struct LongRunningProgram {
     name: String,
     command: NodeCommand,
-    ready: Option<ReadinessCheck>,
+    readiness: Option<ReadinessCheck>,
 }
 
 impl LongRunningProgram {
     /// Returns `true` if the program must not end by itself with this exit code. One without a
     /// readiness check that exits with 0 is a job, and not a server.
     fn is_crash(&self, code: i32) -> bool {
-        !self.command.may_fail && (code != 0 || self.ready.is_some())
+        !self.command.may_fail && (code != 0 || self.readiness.is_some())
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) enum CommandLine {
 /// A program's readiness check and its timeout.
 #[derive(Debug, Clone)]
 pub(super) struct ReadinessCheck {
-    pub(super) test: ReadyCondition,
+    pub(super) condition: ReadyCondition,
     pub(super) within: Span,
 }
 
@@ -92,7 +92,9 @@ impl NodeCommand {
     /// Returns the program and its arguments with placeholders expanded.
     pub(super) fn fill(&self, scope: &PlaceholderScope) -> Vec<String> {
         match &self.line {
-            CommandLine::Words(words) => words.iter().map(|word| word.fill(scope)).collect(),
+            CommandLine::Words(words) => {
+                words.iter().map(|argument| argument.fill(scope)).collect()
+            }
             CommandLine::Shell(text) => ["sh", "-c", text].map(str::to_owned).to_vec(),
         }
     }

@@ -45,7 +45,7 @@ pub(super) struct ScheduledFault {
 /// The programs and nodes of a trial.
 #[derive(Clone, Copy)]
 pub(super) struct FaultCandidates<'a> {
-    pub(super) services: &'a [LongRunningProgram],
+    pub(super) programs: &'a [LongRunningProgram],
     pub(super) nodes: &'a [NodeName],
 }
 
@@ -53,7 +53,7 @@ impl FaultCandidates<'_> {
     /// Returns `true` if the target runs one of `programs`, or may do so.
     fn runs(&self, target: &FaultTarget, programs: &[usize]) -> bool {
         programs.iter().any(
-            |program| match (target, &self.services[*program].command.on) {
+            |program| match (target, &self.programs[*program].command.on) {
                 (FaultTarget::Node(name), Some(on)) => on.contains(name),
                 _ => true,
             },
@@ -111,14 +111,18 @@ fn some<T: Clone>(rng: &mut ChaCha8Rng, items: &[T], max: usize) -> Vec<T> {
 
 impl FaultLimits {
     /// Returns the possible victims of a kind of fault.
-    pub(super) fn candidates(&self, kind: FaultKind, layout: FaultCandidates) -> Vec<FaultTarget> {
+    pub(super) fn candidates(
+        &self,
+        kind: FaultKind,
+        candidates: FaultCandidates,
+    ) -> Vec<FaultTarget> {
         let mut targets = match &self.on {
             Some(on) => on.clone(),
-            None if self.programs.is_empty() => layout.all(),
-            None => layout.running(&self.programs),
+            None if self.programs.is_empty() => candidates.all(),
+            None => candidates.running(&self.programs),
         };
         if kind != FaultKind::Partition {
-            targets.retain(|target| layout.runs(target, &self.programs));
+            targets.retain(|target| candidates.runs(target, &self.programs));
         }
         targets
     }
@@ -126,18 +130,18 @@ impl FaultLimits {
     /// Returns faults in the order of their beginnings.
     pub(super) fn draw(
         &self,
-        layout: FaultCandidates,
+        candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Vec<ScheduledFault> {
         match self.mix {
-            Some(mix) => mix.draw(self, layout, rng),
-            None => self.draw_independent(layout, rng),
+            Some(mix) => mix.draw(self, candidates, rng),
+            None => self.draw_independent(candidates, rng),
         }
     }
 
     fn draw_independent(
         &self,
-        layout: FaultCandidates,
+        candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Vec<ScheduledFault> {
         let [start, end] = [self.window.start(), self.window.end()].map(|time| millis(*time));
@@ -163,20 +167,24 @@ impl FaultLimits {
             faults.push(ScheduledFault {
                 at: span(uniform(rng, first, first + room - length)),
                 lasts: span(length),
-                fault: self.fault(layout, rng),
+                fault: self.fault(candidates, rng),
             });
         }
-        faults.sort_by_key(|drawn| drawn.at);
+        faults.sort_by_key(|scheduled| scheduled.at);
         faults
     }
 
-    fn fault(&self, layout: FaultCandidates, rng: &mut ChaCha8Rng) -> Fault {
+    fn fault(&self, fault_candidates: FaultCandidates, rng: &mut ChaCha8Rng) -> Fault {
         let kind = self.kinds[below(rng, self.kinds.len())];
-        let mut candidates = self.candidates(kind, layout);
+        let mut candidates = self.candidates(kind, fault_candidates);
         let effect = match kind {
-            FaultKind::Partition => return self.partition(&candidates, layout, rng),
-            FaultKind::Kill => FaultEffect::Kill(self.program(&mut candidates, layout, rng)),
-            FaultKind::Pause => FaultEffect::Pause(self.program(&mut candidates, layout, rng)),
+            FaultKind::Partition => return self.partition(&candidates, fault_candidates, rng),
+            FaultKind::Kill => {
+                FaultEffect::Kill(self.program(&mut candidates, fault_candidates, rng))
+            }
+            FaultKind::Pause => {
+                FaultEffect::Pause(self.program(&mut candidates, fault_candidates, rng))
+            }
             FaultKind::PowerLoss => FaultEffect::PowerLoss,
             FaultKind::Skew => {
                 let [low, high] = [MIN_SKEW.min(self.max_skew), self.max_skew].map(millis);
@@ -194,13 +202,17 @@ impl FaultLimits {
     fn program(
         &self,
         candidates: &mut Vec<FaultTarget>,
-        layout: FaultCandidates,
+        fault_candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> usize {
         let mut programs = self.programs.clone();
-        programs.retain(|program| candidates.iter().any(|node| layout.runs(node, &[*program])));
+        programs.retain(|program| {
+            candidates
+                .iter()
+                .any(|node| fault_candidates.runs(node, &[*program]))
+        });
         let program = programs[below(rng, programs.len())];
-        candidates.retain(|node| layout.runs(node, &[program]));
+        candidates.retain(|node| fault_candidates.runs(node, &[program]));
         program
     }
 
@@ -209,13 +221,13 @@ impl FaultLimits {
     fn partition(
         &self,
         candidates: &[FaultTarget],
-        layout: FaultCandidates,
+        fault_candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Fault {
-        let programs: Vec<usize> = (0..layout.services.len()).collect();
-        let mut others = layout.running(&programs);
+        let programs: Vec<usize> = (0..fault_candidates.programs.len()).collect();
+        let mut others = fault_candidates.running(&programs);
         if others.len() < 2 {
-            others = layout.all();
+            others = fault_candidates.all();
         }
         let max = self.max_victims.min(candidates.len()).min(others.len() / 2);
         let mut victims = some(rng, candidates, max.max(1));
@@ -237,7 +249,7 @@ impl FaultLimits {
     }
 
     /// Describes the limits in a phrase.
-    pub(super) fn words(&self, services: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
+    pub(super) fn words(&self, servers: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.noun()).collect();
         let mut parts = vec![
             format!("{} to {}", self.count.start(), self.count.end()),
@@ -245,8 +257,8 @@ impl FaultLimits {
             format!("lasting {} to {}", self.lengths.start(), self.lengths.end()),
             format!("between {} and {}", self.window.start(), self.window.end()),
         ];
-        if self.programs.len() < services.len() {
-            let programs = self.programs.iter().map(|index| &*services[*index].name);
+        if self.programs.len() < servers.len() {
+            let programs = self.programs.iter().map(|index| &*servers[*index].name);
             parts.push(format!("in {}", programs.collect::<Vec<_>>().join(", ")));
         }
         let on = self.on.iter();

@@ -54,7 +54,7 @@ impl ProgramsScenario {
         for service in &self.start {
             all.push(&service.command);
             if let Some(ReadyCondition::Run(command)) =
-                service.ready.as_ref().map(|ready| &ready.test)
+                service.readiness.as_ref().map(|ready| &ready.condition)
             {
                 all.push(command);
             }

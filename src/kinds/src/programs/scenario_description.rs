@@ -8,37 +8,40 @@ use longhaul_experiment::kind_traits::ScenarioDescription;
 
 impl ProgramsScenario {
     pub(super) fn in_words(&self) -> ScenarioDescription {
-        let mut words = ScenarioDescription::default();
-        words.add("duration", self.duration);
+        let mut description = ScenarioDescription::default();
+        description.add("duration", self.duration);
         if self.warm_up > Span::ZERO {
-            words.add("warm-up", self.warm_up);
+            description.add("warm-up", self.warm_up);
         }
         for preparation in &self.prepare {
             let when = match preparation.after {
                 None => "before all programs".to_owned(),
                 Some(service) => format!("once {} is ready", self.start[service].name),
             };
-            words.add(&when, preparation.command.in_words());
+            description.add(&when, preparation.command.in_words());
         }
         for service in &self.start {
-            words.add(&service.name, service.command.in_words());
-            let ready = service.ready.as_ref().map(|ready| match &ready.test {
-                ReadyCondition::Run(command) => {
-                    format!("when this succeeds: {}", command.in_words())
-                }
-                ReadyCondition::Port(port) => format!("when port {port} accepts connections"),
-                ReadyCondition::Log(log) => format!("when its output matches {log}"),
-            });
+            description.add(&service.name, service.command.in_words());
+            let ready = service
+                .readiness
+                .as_ref()
+                .map(|ready| match &ready.condition {
+                    ReadyCondition::Run(command) => {
+                        format!("when this succeeds: {}", command.in_words())
+                    }
+                    ReadyCondition::Port(port) => format!("when port {port} accepts connections"),
+                    ReadyCondition::Log(log) => format!("when its output matches {log}"),
+                });
             if let Some(ready) = ready {
-                words.add(&format!("{} is ready", service.name), ready);
+                description.add(&format!("{} is ready", service.name), ready);
             }
         }
         for load in &self.load {
-            words.add("load", load.in_words());
+            description.add("load", load.in_words());
         }
         if let Some(workload) = &self.workload {
-            words.add("adapter", workload.adapter.in_words());
-            words.add(
+            description.add("adapter", workload.adapter.in_words());
+            description.add(
                 "workload",
                 format!(
                     "{}; servers{}",
@@ -48,21 +51,21 @@ impl ProgramsScenario {
             );
         }
         for (at, change) in &self.events {
-            words.add(&format!("at {at}"), change.words(self));
+            description.add(&format!("at {at}"), change.words(self));
         }
         if let Some(faults) = &self.faults {
-            words.add("faults per trial", faults.words(&self.start, &self.roles));
+            description.add("faults per trial", faults.words(&self.start, &self.roles));
         }
         for role in &self.roles {
-            words.add(&format!("role {}", role.name), role.command.in_words());
+            description.add(&format!("role {}", role.name), role.command.in_words());
         }
         for check in &self.checks {
-            words.add("check", check.in_words());
+            description.add("check", check.in_words());
         }
-        for property in &self.properties {
-            words.add("check", property);
+        for property in &self.consistency_checks {
+            description.add("check", property);
         }
-        words
+        description
     }
 }
 

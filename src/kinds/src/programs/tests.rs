@@ -46,8 +46,8 @@ fn plan() -> Plan {
     plan_with(PLAN, &[])
 }
 
-fn plan_with(plan: &str, settings: &[PlanOverride]) -> Plan {
-    Plan::load_with(Path::new("plan.yaml"), settings, |path| {
+fn plan_with(plan: &str, overrides: &[PlanOverride]) -> Plan {
+    Plan::load_with(Path::new("plan.yaml"), overrides, |path| {
         let text = if path.ends_with("net.csv") {
             ",a,b,c\na,0,1,2\nb,1,0,3\nc,2,3,0\n"
         } else {
@@ -81,11 +81,11 @@ fn metrics_have_unit_and_preferred_direction() {
 #[test]
 fn overrides_keep_parameters_verbatim() {
     let text = PLAN.replace("election: 1000", "election: 007");
-    let settings = [
+    let overrides = [
         PlanOverride::new("repetitions", 3),
         PlanOverride::new("seed", 5),
     ];
-    let plan = plan_with(&text, &settings);
+    let plan = plan_with(&text, &overrides);
     assert_eq!((plan.repetitions, plan.seed), (3, 5));
     let election = ("election".to_owned(), "007".to_owned());
     assert_eq!(plan.points[0].strategies[0].free, [election]);

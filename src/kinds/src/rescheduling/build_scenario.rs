@@ -30,8 +30,8 @@ use longhaul_experiment::plan::{
 };
 
 /// Builds the scenario from a plan. Fails if any topology does not support it.
-pub(super) fn rescheduling(part: &ScenarioInput) -> Result<ReschedulingScenario, PlanBuildError> {
-    let own: PlanSections = part.parse()?;
+pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario, PlanBuildError> {
+    let own: PlanSections = input.parse()?;
     let document = &own.rescheduling.value;
     let independent = check_all([
         failure_of(times(&document.duration, document.warm_up.as_ref())),
@@ -40,30 +40,32 @@ pub(super) fn rescheduling(part: &ScenarioInput) -> Result<ReschedulingScenario,
         failure_of(cores(document.service.cores.as_ref())),
         failure_of(watch(&document.trigger, document.traffic.as_ref())),
     ]);
-    let ((), (application, text)) = both(independent, application(&document.application, part))?;
-    let mut built = without_events(document, application, part)?;
+    let ((), (application, text)) = both(independent, application(&document.application, input))?;
+    let mut built = without_events(document, application, input)?;
     built.text = text;
-    built.changes = timeline(part, &own.timeline, built.duration, |event, spot| {
+    built.changes = timeline(input, &own.timeline, built.duration, |event, location| {
         Ok(match event {
-            EventDocument::Matrix(path) => TimelineEvent::Delays(event_matrix(part, path, spot)?),
+            EventDocument::Matrix(path) => {
+                TimelineEvent::Delays(event_matrix(input, path, location)?)
+            }
             EventDocument::Link(rule) => TimelineEvent::Link(LinkChangeEvent::new(rule)),
             EventDocument::FailMove(name) => {
-                TimelineEvent::FailMove(service(name, spot, &built.application)?)
+                TimelineEvent::FailMove(service(name, location, &built.application)?)
             }
         })
     })?;
-    built.layout = ServiceLayout::read(document, &built.application, part)?;
+    built.layout = ServiceLayout::read(document, &built.application, input)?;
     Ok(built)
 }
 
 /// Parses the application definition and returns it with its source text.
 fn application(
     Located { value, spot }: &Located<ApplicationDocument>,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<(ServiceGraph, String), PlanBuildError> {
     let (application, text) = match value {
         ApplicationDocument::File(path) => {
-            let bytes = part.read(path)?;
+            let bytes = input.read(path)?;
             let application = ServiceGraph::parse(&path.display().to_string(), &bytes)?;
             (application, String::from_utf8_lossy(&bytes).into_owned())
         }
@@ -121,7 +123,7 @@ pub(super) fn start(given: Option<&Located<String>>) -> Result<InitialPlacement,
 fn without_events(
     document: &ReschedulingDocument,
     application: ServiceGraph,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<ReschedulingScenario, PlanBuildError> {
     let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
     let pinned = document
@@ -129,9 +131,9 @@ fn without_events(
         .0
         .iter()
         .map(|(at, _)| service(&at.value, at.spot, &application));
-    let load = load(&document.load, duration, &application, part);
+    let load = load(&document.load, duration, &application, input);
     let (capacities, (pinned, load)) =
-        both(capacities(&document.nodes, part), both(all(pinned), load))?;
+        both(capacities(&document.nodes, input), both(all(pinned), load))?;
     let file = match &document.application.value {
         ApplicationDocument::File(path) => path.file_name().unwrap_or_default(),
         ApplicationDocument::Inline(_) => OsStr::new("defined in the plan"),
@@ -143,7 +145,7 @@ fn without_events(
         file: file.to_string_lossy().into_owned(),
         capacities,
         pinned,
-        start: start(document.start.as_ref())?,
+        initial: start(document.start.as_ref())?,
         load,
         time: service_time(&document.service.time)?,
         cores: cores(document.service.cores.as_ref())?,
@@ -154,7 +156,7 @@ fn without_events(
         start_time: document
             .start_time
             .map_or(Span::from_secs(2), |text| text.0),
-        watch: watch(&document.trigger, document.traffic.as_ref())?,
+        trigger: watch(&document.trigger, document.traffic.as_ref())?,
         application,
         text: String::new(),
         changes: Vec::new(),
@@ -165,7 +167,7 @@ pub(super) fn load(
     at: &Located<LoadDocument>,
     duration: Span,
     graph: &ServiceGraph,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<Load, PlanBuildError> {
     let document = &at.value;
     let even = 1.0 / graph.requests.len() as f64;
@@ -175,7 +177,7 @@ pub(super) fn load(
             let kind = document.arrivals.as_ref();
             RequestSource::Drawn(profile(rate.0, kind, &document.stages, duration)?)
         }
-        (None, Some(file)) if !is_timed => traced(file, document.mix.as_ref(), graph, part)?,
+        (None, Some(file)) if !is_timed => traced(file, document.mix.as_ref(), graph, input)?,
         _ => return Err((at.spot, PlanErrorKind::Load).into()),
     };
     Ok(Load {
@@ -191,14 +193,14 @@ fn traced(
     file: &Located<PathBuf>,
     mix: Option<&Located<OrderedMap<f64>>>,
     graph: &ServiceGraph,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<RequestSource, PlanBuildError> {
     let kinds: Vec<Arc<str>> = graph
         .requests
         .iter()
         .map(|kind| kind.name.as_str().into())
         .collect();
-    let (name, trace) = trace(file, &kinds, part)?;
+    let (name, trace) = trace(file, &kinds, input)?;
     let to = "balancing experiments; in rescheduling, `service: {time: …}` sets the processing time of all services";
     if trace.slots().iter().any(|slot| slot.work.is_some()) {
         let field = "a processing time in a trace";

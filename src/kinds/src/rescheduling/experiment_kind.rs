@@ -64,11 +64,11 @@ impl ExperimentKind for ReschedulingKind {
         Some(PolicyDescriptor::program(NAME))
     }
 
-    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        if cluster::has_manifests(part) {
-            return Ok(Arc::new(cluster::ClusterScenario::read(part)?));
+    fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        if cluster::has_manifests(input) {
+            return Ok(Arc::new(cluster::ClusterScenario::read(input)?));
         }
-        Ok(Arc::new(rescheduling(part)?))
+        Ok(Arc::new(rescheduling(input)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
@@ -82,17 +82,17 @@ impl Scenario for ReschedulingScenario {
     }
 
     fn words(&self) -> Vec<(String, String)> {
-        let mut words = self.in_words();
-        self.layout.describe(&self.application, &mut words);
-        words.0
+        let mut description = self.in_words();
+        self.layout.describe(&self.application, &mut description);
+        description.0
     }
 
     fn facts(&self) -> ReportParameters {
         let facts = ReschedulingReportParameters {
             duration: self.duration,
             warm_up: self.warm_up,
-            target: self.watch.rule.target,
-            window: self.watch.window,
+            target: self.trigger.rule.target,
+            window: self.trigger.window,
             requests: self
                 .application
                 .requests
@@ -120,9 +120,9 @@ impl Scenario for ReschedulingScenario {
         &self,
         trial: &Trial,
         clock: TrialClock,
-        partner: &mut dyn PolicyConnection,
+        connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        let decider = PlacementDecider::program(partner, trial).map_err(TrialError::Program);
+        let decider = PlacementDecider::program(connection, trial).map_err(TrialError::Program);
         Some(decider.and_then(|decider| simulate::simulate(self, decider, trial, clock)))
     }
 

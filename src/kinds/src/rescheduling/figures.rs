@@ -28,14 +28,14 @@ impl KindReportSections for ReschedulingReportParameters {
         validity(metric, !self.changes.is_empty())
     }
 
-    fn figures(&self, given: &FigureInput) -> Vec<Block> {
-        let mut blocks = vec![over_time(self, given), kinds(self, given)];
-        blocks.extend(service_times(given));
-        for (strategy, name) in given.strategies() {
-            if let Some(trial) = given.on_first(strategy).next() {
+    fn figures(&self, input: &FigureInput) -> Vec<Block> {
+        let mut blocks = vec![over_time(self, input), kinds(self, input)];
+        blocks.extend(service_times(input));
+        for (strategy, name) in input.strategies() {
+            if let Some(trial) = input.on_first(strategy).next() {
                 let title = format!("{name}: one trial");
                 let inner = vec![
-                    single(self, (name, changes(self, given)), trial),
+                    single(self, (name, changes(self, input)), trial),
                     events(name, trial),
                 ];
                 blocks.push(Block::Fold(title, inner));
@@ -98,13 +98,13 @@ fn rolling(
 }
 
 /// Returns the time and label of each change of the network.
-fn changes(facts: &ReschedulingReportParameters, given: &FigureInput) -> Vec<(f64, String)> {
+fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f64, String)> {
     facts
         .changes
         .iter()
         .map(|at| {
             let name = format!("at {at}");
-            let entry = given.point.setting.iter().find(|(what, _)| *what == name);
+            let entry = input.point.setting.iter().find(|(what, _)| *what == name);
             let label =
                 entry.map_or_else(|| "delays change".to_owned(), |(_, label)| label.clone());
             (at.as_secs_f64(), label)
@@ -112,15 +112,15 @@ fn changes(facts: &ReschedulingReportParameters, given: &FigureInput) -> Vec<(f6
         .collect()
 }
 
-fn over_time(facts: &ReschedulingReportParameters, given: &FigureInput) -> Block {
-    let curves = StrategyCurves::read(given, |trial| rolling(facts, trial, None));
+fn over_time(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
+    let curves = StrategyCurves::read(input, |trial| rolling(facts, trial, None));
     let strategies = curves.lines(&seconds(facts.duration), f64::INFINITY, |means, second| {
         means[second]
     });
     let mut subtitle = vec![format!("rolling window of {}", facts.window)];
     subtitle.extend(curves.subtitle());
     let title = "Mean response time during the run";
-    let picture = picture(facts, title, subtitle, strategies, changes(facts, given));
+    let picture = picture(facts, title, subtitle, strategies, changes(facts, input));
     let caption = format!(
         "The mean response time over a rolling window of {}, by strategy.",
         facts.window
@@ -151,22 +151,22 @@ fn picture(
 }
 
 /// Returns the bar for a strategy's mean response time of one request kind.
-fn kind_bar(given: &FigureInput, strategy: usize, kind: &str) -> Bar {
-    let cells = given.trials_for(strategy).filter_map(|trial| {
+fn kind_bar(input: &FigureInput, strategy: usize, kind: &str) -> Bar {
+    let cells = input.trials_for(strategy).filter_map(|trial| {
         let rows = trial.rows::<RequestKindRow>();
         let row = rows.iter().find(|row| row.request == kind)?;
         Some((trial.record.place(), row.mean_ms))
     });
-    let cells = given.with_method(
+    let values = input.with_method(
         TrialValues::new(cells),
         strategy,
         &format!("meanTime of {kind}"),
     );
-    let estimate = cells.estimate();
+    let estimate = values.estimate();
     Bar {
         category: strategy,
         value: estimate.map(|estimate| estimate.mean),
-        interval: cells.interval().map(|(low, high)| (low.max(0.0), high)),
+        interval: values.interval().map(|(low, high)| (low.max(0.0), high)),
         dots: Vec::new(),
         text: estimate.map_or_else(String::new, |estimate| format!("{:.0}", estimate.mean)),
     }
@@ -174,9 +174,9 @@ fn kind_bar(given: &FigureInput, strategy: usize, kind: &str) -> Bar {
 
 /// Plots the distribution of the services' execution times (TraDE paper, figure 11d). Only
 /// simulations record it.
-fn service_times(given: &FigureInput) -> Option<Block> {
-    let lines = given.lines(|strategy| {
-        let rows = given
+fn service_times(input: &FigureInput) -> Option<Block> {
+    let lines = input.lines(|strategy| {
+        let rows = input
             .on_first(strategy)
             .next()
             .map(TrialTables::rows::<ServiceTimeRow>);
@@ -199,15 +199,15 @@ fn service_times(given: &FigureInput) -> Option<Block> {
 }
 
 /// Plots the mean response time of each request kind.
-fn kinds(facts: &ReschedulingReportParameters, given: &FigureInput) -> Block {
+fn kinds(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
     let groups: Vec<BarGroup> = facts
         .requests
         .iter()
         .map(|kind| BarGroup {
             name: kind.clone(),
-            bars: given
+            bars: input
                 .strategies()
-                .map(|(strategy, _)| kind_bar(given, strategy, kind))
+                .map(|(strategy, _)| kind_bar(input, strategy, kind))
                 .collect(),
         })
         .collect();
@@ -215,11 +215,11 @@ fn kinds(facts: &ReschedulingReportParameters, given: &FigureInput) -> Block {
         .iter()
         .flat_map(|group| &group.bars)
         .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
-    let strategies = given.strategies();
+    let strategies = input.strategies();
     let picture = BarChart {
         title: "Response time by request type".to_owned(),
         subtitle: vec![
-            format!("bar: mean over {}", given.over),
+            format!("bar: mean over {}", input.over),
             "line: 95 % interval".to_owned(),
         ],
         y: Axis::from_zero("mean response time (ms)", ends, false),

@@ -12,26 +12,26 @@ use longhaul_experiment::kind_traits::Trial;
 
 /// Builds the problem of placing all replicas. Those that the plan gives an initial node are
 /// already on it.
-fn problem(site: &ServicesAndNodes) -> Result<Problem, ProblemError> {
-    let services = site
+fn problem(services_and_nodes: &ServicesAndNodes) -> Result<Problem, ProblemError> {
+    let services = services_and_nodes
         .replicas
         .iter()
-        .map(|replica| site.service(replica, replica.start));
+        .map(|replica| services_and_nodes.service(replica, replica.start));
     Problem::new(Draft {
         services: services.collect(),
-        ..empty(site)
+        ..empty(services_and_nodes)
     })
 }
 
 /// Returns the initial node of each replica.
 pub(super) fn begin(plan: &ReschedulingScenario, trial: &Trial) -> Result<Placement, ProblemError> {
-    let site = ServicesAndNodes::new(plan, trial);
-    if plan.start == InitialPlacement::Kubernetes {
-        return Ok(start(&problem(&site)?));
+    let services_and_nodes = ServicesAndNodes::new(plan, trial);
+    if plan.initial == InitialPlacement::Kubernetes {
+        return Ok(start(&problem(&services_and_nodes)?));
     }
-    let all: Vec<NodeIndex> = (0..site.nodes.len()).collect();
+    let all: Vec<NodeIndex> = (0..services_and_nodes.nodes.len()).collect();
     let mut random = trial.streams.stream("start", 0);
-    let nodes = site.replicas.iter().map(
+    let nodes = services_and_nodes.replicas.iter().map(
         |Replica {
              service,
              number,
@@ -40,7 +40,7 @@ pub(super) fn begin(plan: &ReschedulingScenario, trial: &Trial) -> Result<Placem
          }| {
             let choices = allowed.as_ref().unwrap_or(&all);
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
-            let choice = match plan.start {
+            let choice = match plan.initial {
                 InitialPlacement::Random => {
                     (longhaul_sim::unit_interval(&mut random) * choices.len() as f64) as usize
                 }
@@ -57,11 +57,11 @@ pub(super) fn overload_caveat(
     plan: &ReschedulingScenario,
     trial: &Trial,
 ) -> Result<Option<String>, ProblemError> {
-    let site = ServicesAndNodes::new(plan, trial);
-    let mut nodes: Vec<&str> = overloads(&problem(&site)?, &begin(plan, trial)?)
+    let services_and_nodes = ServicesAndNodes::new(plan, trial);
+    let mut nodes: Vec<&str> = overloads(&problem(&services_and_nodes)?, &begin(plan, trial)?)
         .into_iter()
         .filter_map(|shortage| match shortage {
-            Shortage::Node(node, ..) => Some(site.nodes[node].as_str()),
+            Shortage::Node(node, ..) => Some(services_and_nodes.nodes[node].as_str()),
             _ => None,
         })
         .collect();

@@ -77,7 +77,7 @@ pub(crate) struct FinishedRequest {
 /// The client requests recorded during a trial.
 #[derive(Debug, Default)]
 pub(super) struct RequestStats {
-    ended: Vec<FinishedRequest>,
+    finished: Vec<FinishedRequest>,
 }
 
 /// Request counts and the sum of their response times, in milliseconds.
@@ -89,9 +89,9 @@ struct RequestTotals {
 }
 
 impl RequestTotals {
-    fn add(&mut self, ended: &FinishedRequest) {
+    fn add(&mut self, finished: &FinishedRequest) {
         self.requests += 1;
-        if let Some(took) = ended.took {
+        if let Some(took) = finished.took {
             self.good += 1;
             self.ms += took.as_millis_f64();
         }
@@ -184,8 +184,8 @@ impl TableRow for HistoryRow {
 }
 
 impl RequestStats {
-    pub(super) fn end(&mut self, ended: FinishedRequest) {
-        self.ended.push(ended);
+    pub(super) fn end(&mut self, finished: FinishedRequest) {
+        self.finished.push(finished);
     }
 
     /// Computes the trial's outcome; `nodes` are the node names.
@@ -196,8 +196,9 @@ impl RequestStats {
         happened: &[HistoryEntry],
     ) -> TrialOutcome {
         let begin = Moment::START + plan.warm_up;
-        self.ended.retain(|ended| ended.sent >= begin);
-        self.ended.sort_by_key(|ended| (ended.sent, ended.kind));
+        self.finished.retain(|finished| finished.sent >= begin);
+        self.finished
+            .sort_by_key(|finished| (finished.sent, finished.kind));
         let (sum, times) = self.summed(None);
         let seconds = self.seconds(plan);
         let (on_target, recovery) = target_metrics(plan, &seconds);
@@ -228,7 +229,7 @@ impl RequestStats {
         let decision = decision(happened).map(|ms| ("decision".to_owned(), ms));
         outcome.clocked.extend(decision);
         let end = Moment::START + plan.duration;
-        if recovery.is_infinite() && plan.path_changes().any(|at| at + plan.watch.window > end) {
+        if recovery.is_infinite() && plan.path_changes().any(|at| at + plan.trigger.window > end) {
             outcome.metrics.remove(RECOVERY);
             outcome.caveats.push(format!(
                 "`{RECOVERY}` is unknown, as the trial ended too soon after an event; lengthen `duration`"
@@ -244,10 +245,10 @@ impl RequestStats {
             usize::try_from(plan.duration.as_nanos().div_ceil(SECOND)).unwrap_or(usize::MAX);
         let mut seconds =
             vec![vec![RequestTotals::default(); plan.application.requests.len()]; count];
-        for ended in &self.ended {
-            let second = usize::try_from(ended.sent.as_nanos() / SECOND).unwrap_or(usize::MAX);
+        for finished in &self.finished {
+            let second = usize::try_from(finished.sent.as_nanos() / SECOND).unwrap_or(usize::MAX);
             if let Some(kinds) = seconds.get_mut(second) {
-                kinds[ended.kind].add(ended);
+                kinds[finished.kind].add(finished);
             }
         }
         seconds
@@ -258,10 +259,10 @@ impl RequestStats {
     fn summed(&self, kind: Option<usize>) -> (RequestTotals, Vec<f64>) {
         let mut sum = RequestTotals::default();
         let mut times = Vec::new();
-        for ended in &self.ended {
-            if kind.is_none_or(|kind| ended.kind == kind) {
-                sum.add(ended);
-                times.extend(ended.took.map(Span::as_millis_f64));
+        for finished in &self.finished {
+            if kind.is_none_or(|kind| finished.kind == kind) {
+                sum.add(finished);
+                times.extend(finished.took.map(Span::as_millis_f64));
             }
         }
         times.sort_by(f64::total_cmp);
@@ -313,7 +314,7 @@ fn names(plan: &ReschedulingScenario) -> impl Iterator<Item = (usize, &str)> {
 /// Recovery lasts from a network change to the last window that missed the target. It is infinite
 /// if the target was not met again before the next change or the end.
 fn target_metrics(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> (f64, f64) {
-    let length = usize::try_from(plan.watch.window.as_nanos() / SECOND)
+    let length = usize::try_from(plan.trigger.window.as_nanos() / SECOND)
         .unwrap_or(1)
         .max(1);
     let warm_up = usize::try_from(plan.warm_up.as_nanos().div_ceil(SECOND)).unwrap_or(0);
@@ -324,7 +325,7 @@ fn target_metrics(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -
                 .flatten()
                 .fold((0, 0.0), |(good, ms), sum| (good + sum.good, ms + sum.ms));
             // A window without a good response also misses the target.
-            good == 0 || ms / f64::from(good) > plan.watch.rule.target.as_millis_f64()
+            good == 0 || ms / f64::from(good) > plan.trigger.rule.target.as_millis_f64()
         })
         .collect();
     let looked = seconds.len().saturating_sub(warm_up);
@@ -408,11 +409,11 @@ impl HistoryEntry {
             why,
             ..HistoryRow::default()
         };
-        if let Some(moved) = moved {
-            let service = &plan.application.services[moved.service];
+        if let Some(migrations) = moved {
+            let service = &plan.application.services[migrations.service];
             row.service.clone_from(&service.name);
-            row.from = nodes[moved.from].to_string();
-            row.to = nodes[moved.to].to_string();
+            row.from = nodes[migrations.from].to_string();
+            row.to = nodes[migrations.to].to_string();
         }
         row
     }

@@ -47,7 +47,7 @@ pub struct ReschedulingScenario {
     pub capacities: NodeCapacities,
     /// Services that do not move.
     pub pinned: Vec<ServiceIndex>,
-    pub start: InitialPlacement,
+    pub initial: InitialPlacement,
     pub load: Load,
     /// Processing time of a request at a service, excluding the calls that the service makes.
     pub time: ServiceTime,
@@ -59,7 +59,7 @@ pub struct ReschedulingScenario {
     /// really need.
     pub start_time: Span,
     /// The conditions that trigger a new placement.
-    pub watch: TriggerSettings,
+    pub trigger: TriggerSettings,
     pub changes: Vec<(Moment, TimelineEvent)>,
     pub(crate) layout: ServiceLayout,
 }

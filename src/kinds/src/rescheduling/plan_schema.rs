@@ -65,15 +65,15 @@ pub(super) enum OneOrMoreNames {
 }
 
 impl OneOrMoreNames {
-    pub(super) fn names(&self, spot: YamlLocation) -> impl Iterator<Item = Located<String>> {
+    pub(super) fn names(&self, location: YamlLocation) -> impl Iterator<Item = Located<String>> {
         let names = match self {
             Self::One(name) => std::slice::from_ref(name),
             Self::Many(names) => names,
         };
-        names
-            .iter()
-            .cloned()
-            .map(move |value| Located { value, spot })
+        names.iter().cloned().map(move |value| Located {
+            value,
+            spot: location,
+        })
     }
 }
 

@@ -54,9 +54,9 @@ impl<'a> RequestGenerator<'a> {
                 Some((at, None))
             }
             (GeneratorState::Traced(next), RequestSource::Traced { trace, .. }) => {
-                let slot = trace.slots().get(*next)?;
+                let request = trace.slots().get(*next)?;
                 *next += 1;
-                Some((slot.at, slot.request.map(|kind| kind as usize)))
+                Some((request.at, request.request.map(|kind| kind as usize)))
             }
             _ => None,
         }

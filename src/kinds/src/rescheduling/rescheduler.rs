@@ -36,7 +36,7 @@ type TrafficCounterSelector = fn(&ServiceTraffic) -> u64;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct LoadCounters {
     pub seen: Seen,
-    pub flows: ServiceTrafficMap,
+    pub traffic: ServiceTrafficMap,
 }
 
 /// The services and nodes, which are constant during a trial.
@@ -145,18 +145,18 @@ pub(super) struct PlacementDecision {
 
 #[derive(Debug)]
 pub(super) struct Rescheduler {
-    watch: TriggerSettings,
+    trigger_settings: TriggerSettings,
     trigger: Trigger,
     /// Counter snapshots within the sliding window, oldest first.
-    counted: VecDeque<LoadCounters>,
+    counters: VecDeque<LoadCounters>,
 }
 
 impl Rescheduler {
-    pub(super) fn new(watch: TriggerSettings) -> Self {
+    pub(super) fn new(trigger_settings: TriggerSettings) -> Self {
         Self {
-            watch,
-            trigger: Trigger::new(watch.rule),
-            counted: VecDeque::from([LoadCounters::default()]),
+            trigger_settings,
+            trigger: Trigger::new(trigger_settings.rule),
+            counters: VecDeque::from([LoadCounters::default()]),
         }
     }
 
@@ -165,18 +165,18 @@ impl Rescheduler {
     pub(super) fn observe(
         &mut self,
         now: Moment,
-        counted: LoadCounters,
+        counters: LoadCounters,
         is_moving: bool,
     ) -> Option<Reason> {
         let intervals = self
-            .watch
+            .trigger_settings
             .window
             .as_nanos()
-            .div_ceil(self.watch.every.as_nanos().max(1));
-        while self.counted.len() as u64 > intervals {
-            self.counted.pop_front();
+            .div_ceil(self.trigger_settings.every.as_nanos().max(1));
+        while self.counters.len() as u64 > intervals {
+            self.counters.pop_front();
         }
-        self.counted.push_back(counted);
+        self.counters.push_back(counters);
         if is_moving {
             None
         } else {
@@ -187,13 +187,13 @@ impl Rescheduler {
     /// Returns the request statistics over the sliding window.
     fn seen(&self) -> Seen {
         let first = self
-            .counted
+            .counters
             .front()
-            .map_or(Seen::default(), |counted| counted.seen);
+            .map_or(Seen::default(), |counters| counters.seen);
         let last = self
-            .counted
+            .counters
             .back()
-            .map_or(Seen::default(), |counted| counted.seen);
+            .map_or(Seen::default(), |counters| counters.seen);
         Seen {
             good: last.good.saturating_sub(first.good),
             failed: last.failed.saturating_sub(first.failed),
@@ -207,21 +207,21 @@ impl Rescheduler {
         let mean = seen.time.as_millis_f64() / seen.good as f64;
         let why = ReschedulingTrigger {
             mean_ms: (seen.good > 0).then(|| mean.into()),
-            target_ms: self.watch.rule.target.into(),
+            target_ms: self.trigger_settings.rule.target.into(),
             failed: match reason {
                 Reason::Slow(_) => None,
                 Reason::Failing(share) => Some(share),
             },
         };
         // Like bytes, calls are averaged per interval.
-        let intervals = (self.counted.len() as u64).saturating_sub(1).max(1);
-        let first = self.counted.front();
-        let last = self.counted.back();
+        let intervals = (self.counters.len() as u64).saturating_sub(1).max(1);
+        let first = self.counters.front();
+        let last = self.counters.back();
         let calls = last
             .into_iter()
-            .flat_map(|last| &last.flows)
+            .flat_map(|last| &last.traffic)
             .map(|(pair, flow)| {
-                let before = first.and_then(|first| first.flows.get(pair));
+                let before = first.and_then(|first| first.traffic.get(pair));
                 let calls = flow.calls - before.map_or(0, |flow| flow.calls);
                 (*pair, (calls + intervals / 2) / intervals)
             });
@@ -237,22 +237,22 @@ impl Rescheduler {
         // Count each call as one kilobyte in each direction.
         let each_call: TrafficCounterSelector = |flow| flow.calls * KILOBYTE;
         let (received, sent): (TrafficCounterSelector, TrafficCounterSelector) =
-            match self.watch.traffic {
+            match self.trigger_settings.traffic {
                 TrafficUnit::Bytes => (|flow| flow.request, |flow| flow.response),
                 TrafficUnit::Calls => (each_call, each_call),
             };
         let mut counters = Vec::new();
         for pair in self
-            .counted
+            .counters
             .back()
             .iter()
-            .flat_map(|last| last.flows.keys())
+            .flat_map(|last| last.traffic.keys())
         {
-            let samples = |part: TrafficCounterSelector| {
-                self.counted
+            let samples = |selector: TrafficCounterSelector| {
+                self.counters
                     .iter()
-                    .map(|counted| counted.flows.get(pair))
-                    .map(|flow| flow.map_or(0, part))
+                    .map(|counters| counters.traffic.get(pair))
+                    .map(|flow| flow.map_or(0, selector))
                     .collect()
             };
             counters.push(Counters {
@@ -271,19 +271,19 @@ impl Rescheduler {
     /// `delays`.
     pub(super) fn decide(
         &self,
-        site: &ServicesAndNodes,
+        services_and_nodes: &ServicesAndNodes,
         running: &Placement,
         delays: Vec<Delay>,
         placer: &mut dyn Placer,
     ) -> Result<PlacementDecision, ProblemError> {
-        let problem = problem(site, running, &self.traffic(), delays)?;
+        let problem = problem(services_and_nodes, running, &self.traffic(), delays)?;
         let rescheduling_decision::ReschedulingDecision {
             placement: found,
             before,
             after,
         } = rescheduling_decision::decide(&problem, placer, NO_DEADLINE);
         let mut moves = Vec::new();
-        if self.watch.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
+        if self.trigger_settings.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
             for (service, from) in running.iter() {
                 let to = found.node(service);
                 if from != to {
@@ -301,29 +301,32 @@ impl Rescheduler {
 
 /// Builds the placement problem of the running services.
 fn problem(
-    site: &ServicesAndNodes,
+    services_and_nodes: &ServicesAndNodes,
     running: &Placement,
     traffic: &StressGraph,
     delays: Vec<Delay>,
 ) -> Result<Problem, ProblemError> {
-    let replicas = site.replicas.iter().zip(running.nodes());
+    let replicas = services_and_nodes.replicas.iter().zip(running.nodes());
     Problem::new(Draft {
         services: replicas
-            .map(|(replica, node)| site.service(replica, Some(*node)))
+            .map(|(replica, node)| services_and_nodes.service(replica, Some(*node)))
             .collect(),
-        edges: site.split_edges(traffic.edges()),
+        edges: services_and_nodes.split_edges(traffic.edges()),
         delays,
-        ..empty(site)
+        ..empty(services_and_nodes)
     })
 }
 
 /// Returns an incomplete placement problem that has the nodes but no services yet.
-pub(super) fn empty(site: &ServicesAndNodes) -> Draft {
-    let hosts = site.nodes.iter().map(|name| site.capacities.host(name));
+pub(super) fn empty(services_and_nodes: &ServicesAndNodes) -> Draft {
+    let hosts = services_and_nodes
+        .nodes
+        .iter()
+        .map(|name| services_and_nodes.capacities.host(name));
     Draft {
         resources: resources(),
         hosts: hosts.collect(),
-        delays: vec![Delay::ZERO; site.nodes.len() * site.nodes.len()],
+        delays: vec![Delay::ZERO; services_and_nodes.nodes.len() * services_and_nodes.nodes.len()],
         ..Draft::default()
     }
 }
@@ -365,7 +368,7 @@ mod tests {
                 failed: 0,
                 time: Span::from_millis(mean_ms * requests),
             },
-            flows: ServiceTrafficMap::from([((0, 1), flow)]),
+            traffic: ServiceTrafficMap::from([((0, 1), flow)]),
         }
     }
 
@@ -398,7 +401,7 @@ mod tests {
             250_000,
             "bytes of a look, over two of them"
         );
-        rescheduler.watch.traffic = TrafficUnit::Calls;
+        rescheduler.trigger_settings.traffic = TrafficUnit::Calls;
         assert_eq!(rescheduler.traffic().edges()[0].request, 50_000, "50 calls");
         assert_eq!(
             rescheduler.observe(at(20), counted(300, 400), false),
@@ -428,7 +431,7 @@ mod tests {
             let mut rescheduler = Rescheduler::new(watch(least_gain));
             let now = Moment::from_millis(5_000);
             rescheduler.observe(now, counted(100, 500), false).unwrap();
-            let site = ServicesAndNodes {
+            let services_and_nodes = ServicesAndNodes {
                 services: &services,
                 pinned,
                 nodes: &nodes,
@@ -436,7 +439,8 @@ mod tests {
                 replicas: crate::rescheduling::ServiceLayout::default().replicas(2, &nodes),
             };
             let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
-            let found = rescheduler.decide(&site, &running, delays, &mut *placer(policy));
+            let found =
+                rescheduler.decide(&services_and_nodes, &running, delays, &mut *placer(policy));
             found.unwrap()
         };
         let found = decide(&[0], 0.1, "search");

@@ -8,23 +8,23 @@ use longhaul_experiment::kind_traits::ScenarioDescription;
 impl ReschedulingScenario {
     pub(super) fn in_words(&self) -> ScenarioDescription {
         let graph = &self.application;
-        let mut words = ScenarioDescription::default();
-        words.add("duration", self.duration);
+        let mut description = ScenarioDescription::default();
+        description.add("duration", self.duration);
         let services = graph.services.len();
-        words.add("application", format!("{}: {services} services", self.file));
-        words.add("requests", self.requests_in_words());
-        words.add("processing time per service", time_in_words(self.time));
-        words.add("cores per service", self.cores);
-        words.add("client timeout", self.timeout);
+        description.add("application", format!("{}: {services} services", self.file));
+        description.add("requests", self.requests_in_words());
+        description.add("processing time per service", time_in_words(self.time));
+        description.add("cores per service", self.cores);
+        description.add("client timeout", self.timeout);
         for (subject, capacity) in self.capacities.in_words() {
-            words.add(&subject, capacity);
+            description.add(&subject, capacity);
         }
-        let start = match self.start {
+        let initial = match self.initial {
             InitialPlacement::Kubernetes => "as the Kubernetes scheduler would choose",
             InitialPlacement::Spread => "round-robin over all nodes",
             InitialPlacement::Random => "each on a random node",
         };
-        words.add("initial placement", start);
+        description.add("initial placement", initial);
         let pinned: Vec<&str> = self
             .pinned
             .iter()
@@ -34,21 +34,21 @@ impl ReschedulingScenario {
             [] => "none".to_owned(),
             names => names.join(", "),
         };
-        words.add("pinned services", pinned);
-        words.add("rescheduling trigger", self.trigger_in_words());
-        let traffic = match self.watch.traffic {
+        description.add("pinned services", pinned);
+        description.add("rescheduling trigger", self.trigger_in_words());
+        let traffic = match self.trigger.traffic {
             TrafficUnit::Calls => "calls",
             TrafficUnit::Bytes => "bytes",
         };
-        words.add("traffic measured in", traffic);
-        words.add("start-up time of an instance", self.start_time);
-        words.add("round-trip time within a node", self.local_rtt);
-        if self.watch.rule.least_gain > 0.0 {
-            let percent = format!("{} %", self.watch.rule.least_gain * 100.0);
-            words.add("minimum cost reduction", percent);
+        description.add("traffic measured in", traffic);
+        description.add("start-up time of an instance", self.start_time);
+        description.add("round-trip time within a node", self.local_rtt);
+        if self.trigger.rule.least_gain > 0.0 {
+            let percent = format!("{} %", self.trigger.rule.least_gain * 100.0);
+            description.add("minimum cost reduction", percent);
         }
         if self.warm_up > Span::ZERO {
-            words.add("warm-up (excluded from results)", self.warm_up);
+            description.add("warm-up (excluded from results)", self.warm_up);
         }
         for (at, change) in &self.changes {
             let change = match change {
@@ -59,17 +59,17 @@ impl ReschedulingScenario {
                     format!("the next new instance of {name} fails")
                 }
             };
-            words.add(&format!("at {at}"), change);
+            description.add(&format!("at {at}"), change);
         }
-        words
+        description
     }
 
     pub(super) fn trigger_in_words(&self) -> String {
-        let rule = &self.watch.rule;
+        let rule = &self.trigger.rule;
         format!(
             "fires if the mean response time of the last {} is above {}, or if more than {} % of \
              requests fail (at most once every {})",
-            self.watch.window,
+            self.trigger.window,
             rule.target,
             rule.errors * 100.0,
             rule.cool_down

@@ -49,25 +49,25 @@ pub(super) struct Replica {
 
 pub(super) fn service(
     name: &str,
-    spot: YamlLocation,
+    location: YamlLocation,
     graph: &ServiceGraph,
 ) -> Result<usize, LocatedPlanError> {
     graph
         .services
         .iter()
         .position(|service| service.name == name)
-        .ok_or_else(|| unknown(spot, "service", name, String::new()))
+        .ok_or_else(|| unknown(location, "service", name, String::new()))
 }
 
 pub(super) fn node(
     name: &Located<String>,
-    part: &ScenarioInput,
+    input: &ScenarioInput,
 ) -> Result<NodeName, LocatedPlanError> {
     let parsed = name
         .value
         .parse()
         .map_err(|_| unknown(name.spot, "node", &name.value, String::new()))?;
-    known(&parsed, name.spot, part.topologies)?;
+    known(&parsed, name.spot, input.topologies)?;
     Ok(parsed)
 }
 
@@ -78,7 +78,7 @@ fn position(nodes: &[NodeName], name: &NodeName) -> Option<NodeIndex> {
 impl ServiceSettings {
     fn read(
         document: &ServiceSettingsDocument,
-        part: &ScenarioInput,
+        input: &ScenarioInput,
     ) -> Result<Self, LocatedPlanError> {
         let replicas = match &document.replicas {
             None => 1,
@@ -104,7 +104,7 @@ impl ServiceSettings {
             nodes: document
                 .nodes
                 .iter()
-                .map(|name| node(name, part))
+                .map(|name| node(name, input))
                 .collect::<Result<_, _>>()?,
         };
         for name in document
@@ -112,7 +112,7 @@ impl ServiceSettings {
             .iter()
             .flat_map(|start| start.value.names(start.spot))
         {
-            settings.add_start(&name, part)?;
+            settings.add_start(&name, input)?;
         }
         Ok(settings)
     }
@@ -120,9 +120,9 @@ impl ServiceSettings {
     fn add_start(
         &mut self,
         name: &Located<String>,
-        part: &ScenarioInput,
+        input: &ScenarioInput,
     ) -> Result<(), LocatedPlanError> {
-        let start = node(name, part)?;
+        let start = node(name, input)?;
         let message = if self.start.len() > self.extra_replicas {
             "`start` lists more nodes than this service has replicas"
         } else if !self.nodes.is_empty() && !self.nodes.contains(&start) {
@@ -157,21 +157,21 @@ impl ServiceLayout {
     pub(super) fn read(
         document: &ReschedulingDocument,
         graph: &ServiceGraph,
-        part: &ScenarioInput,
+        input: &ScenarioInput,
     ) -> Result<Self, LocatedPlanError> {
         let mut layout = Self {
             services: BTreeMap::new(),
             clients: document
                 .clients
                 .as_ref()
-                .map(|name| node(name, part))
+                .map(|name| node(name, input))
                 .transpose()?,
         };
         for (name, settings) in &document.services.0 {
             let index = service(&name.value, name.spot, graph)?;
             layout
                 .services
-                .insert(index, ServiceSettings::read(settings, part)?);
+                .insert(index, ServiceSettings::read(settings, input)?);
         }
         for (name, start) in &document.pinned.0 {
             if let Some(start) = start {
@@ -180,7 +180,7 @@ impl ServiceLayout {
                     .services
                     .entry(index)
                     .or_default()
-                    .add_start(start, part)?;
+                    .add_start(start, input)?;
             }
         }
         Ok(layout)
@@ -233,9 +233,9 @@ impl ServiceLayout {
         named.unwrap_or_else(|| start.node(entry))
     }
 
-    pub(super) fn describe(&self, graph: &ServiceGraph, words: &mut ScenarioDescription) {
+    pub(super) fn describe(&self, graph: &ServiceGraph, description: &mut ScenarioDescription) {
         if let Some(node) = &self.clients {
-            words.add("clients run on", node);
+            description.add("clients run on", node);
         }
         for (service, settings) in &self.services {
             let mut parts = Vec::new();
@@ -257,7 +257,7 @@ impl ServiceLayout {
                     parts.push(format!("{what} {}", names.join(", ")));
                 }
             }
-            words.add(
+            description.add(
                 &format!("service {}", graph.services[*service].name),
                 parts.join("; "),
             );

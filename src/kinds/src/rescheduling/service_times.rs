@@ -89,11 +89,11 @@ mod tests {
 
     #[test]
     fn percentiles_are_within_one_percent() {
-        let mut spans = ServiceTimeHistogram::default();
+        let mut service_times = ServiceTimeHistogram::default();
         for ms in 1..=100 {
-            spans.add(Span::from_millis(ms));
+            service_times.add(Span::from_millis(ms));
         }
-        let metrics: BTreeMap<String, f64> = spans.metrics().into_iter().collect();
+        let metrics: BTreeMap<String, f64> = service_times.metrics().into_iter().collect();
         for (name, expected) in [
             ("serviceTime", 50.5),
             ("serviceP50", 50.0),

@@ -107,12 +107,12 @@ pub(super) fn simulate(
     let history = TrialDriver::new(plan, decider, trial, placement, clock).play(&mut world)?;
     // Drain the requests in flight, so that slow ones are counted correctly.
     while world.advance(Moment::from_nanos(u64::MAX))?.is_some() {}
-    let spans = world.spans.metrics();
+    let spans = world.service_times.metrics();
     let mut outcome = world
-        .tally
+        .stats
         .outcome(plan, trial.topology.matrix.names(), &history);
     outcome.metrics.extend(spans);
-    outcome.tables.push(world.spans.table());
+    outcome.tables.push(world.service_times.table());
     outcome.caveats.extend(overload_caveat(plan, trial)?);
     outcome.caveats.extend(world.loss.caveat());
     Ok(SimulationResult {
@@ -125,7 +125,8 @@ pub(super) fn simulate(
 ///
 /// Every call ends with exactly one `Answered` event, even after a timeout, and only after all its
 /// children. Its parent's and its request's slots therefore stay valid for as long as it needs
-/// them. `servers` only grows, and a withdrawn instance becomes idle when its last call has ended.
+/// them. `instances` only grows, and a withdrawn instance becomes idle when its last call has
+/// ended.
 struct SimulatedApplication<'a> {
     plan: &'a ReschedulingScenario,
     /// Number of calls per service, for round-robin over its replicas.
@@ -140,19 +141,19 @@ struct SimulatedApplication<'a> {
     network: SimulatedNetwork,
     rates: PathRates,
     loss: LossyPaths,
-    servers: Vec<SimulatedInstance>,
+    instances: Vec<SimulatedInstance>,
     /// The node that the clients run on, for each request kind.
     clients: Vec<NodeIndex>,
     requests: Slab<ClientRequest>,
     calls: Slab<InFlightCall>,
-    sends: RequestGenerator<'a>,
-    works: ChaCha8Rng,
+    request_generator: RequestGenerator<'a>,
+    service_time_rng: ChaCha8Rng,
     /// The running totals that the rescheduler observes.
-    counted: LoadCounters,
+    counters: LoadCounters,
     /// Services whose next new instance is made to fail.
     to_fail: BTreeSet<usize>,
-    tally: RequestStats,
-    spans: ServiceTimeHistogram,
+    stats: RequestStats,
+    service_times: ServiceTimeHistogram,
 }
 
 impl<'a> SimulatedApplication<'a> {
@@ -177,16 +178,16 @@ impl<'a> SimulatedApplication<'a> {
             network,
             rates,
             loss,
-            servers: Vec::new(),
+            instances: Vec::new(),
             clients: clients.collect(),
             requests: Slab::default(),
             calls: Slab::default(),
-            sends: RequestGenerator::new(plan, trial.streams),
-            works: trial.streams.stream("work", 0),
-            counted: LoadCounters::default(),
+            request_generator: RequestGenerator::new(plan, trial.streams),
+            service_time_rng: trial.streams.stream("work", 0),
+            counters: LoadCounters::default(),
             to_fail: BTreeSet::new(),
-            tally: RequestStats::default(),
-            spans: ServiceTimeHistogram::default(),
+            stats: RequestStats::default(),
+            service_times: ServiceTimeHistogram::default(),
         };
         for (replica, node) in layout
             .replicas(services, nodes)
@@ -194,7 +195,7 @@ impl<'a> SimulatedApplication<'a> {
             .zip(placement.nodes())
         {
             let instance = world.instance(replica.service, *node);
-            world.servers[instance].is_open = true;
+            world.instances[instance].is_open = true;
         }
         world.schedule_send();
         world
@@ -209,14 +210,14 @@ impl<'a> SimulatedApplication<'a> {
         Delay::from_nanos(twice / 2)
     }
 
-    fn step(&mut self, now: Moment, next: SimulationEvent) -> Option<InstanceEvent> {
-        match next {
+    fn step(&mut self, now: Moment, event: SimulationEvent) -> Option<InstanceEvent> {
+        match event {
             SimulationEvent::Send(kind) => self.send(now, kind),
             SimulationEvent::Arrive(call) => {
                 self.calls.all[call].arrived = now;
                 let arrived = self.calls.all[call];
                 let work = self.requests.all[arrived.request].works[arrived.index];
-                let done = self.servers[arrived.instance].cores.take(now, work);
+                let done = self.instances[arrived.instance].cores.take(now, work);
                 self.queue.at(done, SimulationEvent::Worked(call));
             }
             SimulationEvent::Again(call, direction, losses) => {
@@ -238,7 +239,7 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     fn schedule_send(&mut self) {
-        if let Some((at, kind)) = self.sends.next() {
+        if let Some((at, kind)) = self.request_generator.next() {
             self.queue.at(at, SimulationEvent::Send(kind));
         }
     }
@@ -248,7 +249,11 @@ impl<'a> SimulatedApplication<'a> {
         let works = self.plan.application.requests[kind]
             .calls
             .iter()
-            .map(|call| self.plan.service_time(call.to).draw(&mut self.works))
+            .map(|call| {
+                self.plan
+                    .service_time(call.to)
+                    .draw(&mut self.service_time_rng)
+            })
             .collect();
         let sent = now;
         let request = self.requests.add(ClientRequest { kind, sent, works });
@@ -269,13 +274,15 @@ impl<'a> SimulatedApplication<'a> {
         let service = self.plan.application.requests[kind].calls[index].to;
         let turn = self.turns[service] % self.plan.layout.replica_count(service);
         self.turns[service] += 1;
-        let open = (0..self.servers.len())
+        let open = (0..self.instances.len())
             .rev()
-            .filter(|index| self.servers[*index].service == service && self.servers[*index].is_open)
+            .filter(|index| {
+                self.instances[*index].service == service && self.instances[*index].is_open
+            })
             .nth(turn);
         // A migration closes an instance only after another is open.
         let instance = open.unwrap_or(service);
-        self.servers[instance].in_flight += 1;
+        self.instances[instance].in_flight += 1;
         let call = self.calls.add(InFlightCall {
             request,
             index,
@@ -293,7 +300,7 @@ impl<'a> SimulatedApplication<'a> {
     /// got through by the client's timeout fails, and its parent call continues.
     fn transmit(&mut self, now: Moment, number: usize, direction: PacketDirection, losses: u32) {
         let call = self.calls.all[number];
-        let node = self.servers[call.instance].node;
+        let node = self.instances[call.instance].node;
         let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
         let sizes = &kind.calls[call.index];
         let (from, to, bytes, next) = match direction {
@@ -332,12 +339,12 @@ impl<'a> SimulatedApplication<'a> {
     /// Issues a call's next group of child calls, or sends its response if none are left.
     fn proceed(&mut self, now: Moment, number: usize) {
         let call = self.calls.all[number];
-        let node = self.servers[call.instance].node;
+        let node = self.instances[call.instance].node;
         let kind = self.requests.all[call.request].kind;
         let calls = &self.plan.application.requests[kind].calls;
         let Some(step) = calls[call.index].steps.get(call.step) else {
             if self.requests.all[call.request].sent >= Moment::START + self.plan.warm_up {
-                self.spans.add(now.since(call.arrived));
+                self.service_times.add(now.since(call.arrived));
             }
             self.transmit(now, number, PacketDirection::Response, 0);
             return;
@@ -363,17 +370,17 @@ impl<'a> SimulatedApplication<'a> {
             }
             None => self.end(now, call.request),
         }
-        let server = &mut self.servers[call.instance];
+        let server = &mut self.instances[call.instance];
         server.in_flight -= 1;
         (!server.is_open && server.in_flight == 0).then_some(InstanceEvent::Idle(call.instance))
     }
 
     /// Counts the bytes of a call as the proxies do.
     fn count(&mut self, call: &InFlightCall, parent: usize) {
-        let from = self.servers[self.calls.all[parent].instance].service;
+        let from = self.instances[self.calls.all[parent].instance].service;
         let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
         let sent = &kind.calls[call.index];
-        let flow = self.counted.flows.entry((from, sent.to)).or_default();
+        let flow = self.counters.traffic.entry((from, sent.to)).or_default();
         flow.calls += 1;
         flow.request += u64::from(sent.request_bytes);
         flow.response += u64::from(sent.response_bytes);
@@ -383,14 +390,14 @@ impl<'a> SimulatedApplication<'a> {
         let ClientRequest { kind, sent, .. } = self.requests.all[request];
         self.requests.free.push(request);
         let took = now.since(sent);
-        let seen = &mut self.counted.seen;
+        let seen = &mut self.counters.seen;
         if took <= self.plan.timeout {
             seen.good += 1;
             seen.time = seen.time + took;
         } else {
             seen.failed += 1;
         }
-        self.tally.end(FinishedRequest {
+        self.stats.end(FinishedRequest {
             kind,
             sent,
             took: (took <= self.plan.timeout).then_some(took),
@@ -402,9 +409,9 @@ impl RunningApplication for SimulatedApplication<'_> {
     type Error = TrialError;
 
     fn advance(&mut self, until: Moment) -> Result<Option<(Moment, InstanceEvent)>, TrialError> {
-        while let Some((now, next)) = self.queue.next_until(until) {
+        while let Some((now, simulation_event)) = self.queue.next_until(until) {
             self.now = now;
-            if let Some(event) = self.step(now, next) {
+            if let Some(event) = self.step(now, simulation_event) {
                 return Ok(Some((now, event)));
             }
         }
@@ -413,14 +420,14 @@ impl RunningApplication for SimulatedApplication<'_> {
     }
 
     fn instance(&mut self, service: usize, node: NodeIndex) -> ServiceInstanceId {
-        self.servers.push(SimulatedInstance {
+        self.instances.push(SimulatedInstance {
             service,
             node,
             cores: FifoServer::new(self.plan.service_cores(service)),
             is_open: false,
             in_flight: 0,
         });
-        self.servers.len() - 1
+        self.instances.len() - 1
     }
 
     fn execute(&mut self, command: InstanceCommand) -> Result<(), TrialError> {
@@ -428,19 +435,19 @@ impl RunningApplication for SimulatedApplication<'_> {
         match command {
             InstanceCommand::Start(instance) => {
                 let at = now + self.plan.start_time;
-                if self.to_fail.remove(&self.servers[instance].service) {
+                if self.to_fail.remove(&self.instances[instance].service) {
                     self.queue.at(at, SimulationEvent::Failed(instance));
                 } else {
                     self.queue.at(at, SimulationEvent::Ready(instance));
                 }
             }
             InstanceCommand::Announce(instance) => {
-                self.servers[instance].is_open = true;
+                self.instances[instance].is_open = true;
                 self.queue.at(now, SimulationEvent::Known(instance));
             }
             InstanceCommand::Withdraw(instance) => {
-                self.servers[instance].is_open = false;
-                if self.servers[instance].in_flight == 0 {
+                self.instances[instance].is_open = false;
+                if self.instances[instance].in_flight == 0 {
                     self.queue.at(now, SimulationEvent::Idle(instance));
                 }
             }
@@ -468,7 +475,7 @@ impl RunningApplication for SimulatedApplication<'_> {
     }
 
     fn counted(&mut self) -> Result<LoadCounters, TrialError> {
-        Ok(self.counted.clone())
+        Ok(self.counters.clone())
     }
 
     /// Measures the delays between nodes. Built-in policies get half of each round-trip time, as

@@ -100,11 +100,11 @@ impl<'a> PlacementDecider<'a> {
     /// running services, its placements must not exceed node capacities by more than the current
     /// placement does.
     pub(super) fn program(
-        partner: &'a mut dyn PolicyConnection,
+        connection: &'a mut dyn PolicyConnection,
         trial: &Trial,
     ) -> Result<Self, ReplyError> {
         let parameters = parameters(&trial.strategy.free);
-        let placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), true)?;
+        let placer = ProgramPlacer::start(connection, &parameters, program_seed(trial), true)?;
         Ok(Self::Program(Box::new(placer)))
     }
 }
@@ -115,17 +115,17 @@ impl<'a> PlacementDecider<'a> {
 /// migration is done, so a failed move leaves both as they were.
 pub(super) struct TrialDriver<'a, 'p> {
     plan: &'a ReschedulingScenario,
-    site: ServicesAndNodes<'a>,
+    services_and_nodes: ServicesAndNodes<'a>,
     rescheduler: Rescheduler,
     decider: PlacementDecider<'p>,
     /// Moves that an external program has decided on, with the time at which they start.
-    decided: Option<(Moment, Vec<ServiceMove>)>,
+    scheduled_moves: Option<(Moment, Vec<ServiceMove>)>,
     clock: TrialClock<'a>,
     placement: Placement,
     /// The ID of the current instance of each replica.
     instances: Vec<ServiceInstanceId>,
     /// The unfinished moves, each with the ID of its new instance.
-    in_flight: Vec<(ServiceMove, ServiceInstanceId, Migration)>,
+    migrations: Vec<(ServiceMove, ServiceInstanceId, Migration)>,
     history: Vec<HistoryEntry>,
 }
 
@@ -141,14 +141,14 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
     ) -> Self {
         Self {
             plan,
-            site: ServicesAndNodes::new(plan, trial),
-            rescheduler: Rescheduler::new(plan.watch),
+            services_and_nodes: ServicesAndNodes::new(plan, trial),
+            rescheduler: Rescheduler::new(plan.trigger),
             decider,
-            decided: None,
+            scheduled_moves: None,
             clock,
             instances: (0..placement.len()).collect(),
             placement,
-            in_flight: Vec::new(),
+            migrations: Vec::new(),
             history: Vec::new(),
         }
     }
@@ -160,9 +160,9 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
     ) -> Result<Vec<HistoryEntry>, R::Error> {
         let end = Moment::START + self.plan.duration;
         let mut changes = self.plan.changes.iter().peekable();
-        let mut next_check = Moment::START + self.plan.watch.every;
+        let mut next_check = Moment::START + self.plan.trigger.every;
         loop {
-            let moves = self.decided.as_ref().map_or(end, |(at, _)| *at);
+            let moves = self.scheduled_moves.as_ref().map_or(end, |(at, _)| *at);
             let next = changes
                 .peek()
                 .map_or(end, |(at, _)| *at)
@@ -176,7 +176,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
             if next >= end {
                 return Ok(self.history);
             }
-            if let Some((_, moves)) = self.decided.take_if(|(at, _)| *at <= next) {
+            if let Some((_, moves)) = self.scheduled_moves.take_if(|(at, _)| *at <= next) {
                 self.begin_moves(moves, running)?;
             }
             match changes.next_if(|(at, _)| *at <= next) {
@@ -199,7 +199,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
             }
             if next_check <= next {
                 self.check_trigger(next_check, running)?;
-                next_check += self.plan.watch.every;
+                next_check += self.plan.trigger.every;
             }
         }
     }
@@ -211,17 +211,17 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         running: &mut R,
     ) -> Result<(), R::Error> {
         if let InstanceEvent::Failed(instance, why) = event
-            && self.in_flight.iter().all(|(_, new, _)| new != instance)
+            && self.migrations.iter().all(|(_, new, _)| new != instance)
         {
             running.lose(why)?;
         }
-        for (planned, new, migration) in &mut self.in_flight {
+        for (planned, new, migration) in &mut self.migrations {
             for command in migration.handle(event) {
                 running.execute(command)?;
             }
             // The history names services, not replicas.
             let of_service = ServiceMove {
-                service: self.site.replicas[planned.service].service,
+                service: self.services_and_nodes.replicas[planned.service].service,
                 ..*planned
             };
             let what = match migration.progress() {
@@ -235,7 +235,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
             };
             self.history.push(HistoryEntry { at, what });
         }
-        self.in_flight
+        self.migrations
             .retain(|(.., migration)| !migration.is_over());
         Ok(())
     }
@@ -245,9 +245,9 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         now: Moment,
         running: &mut R,
     ) -> Result<(), R::Error> {
-        let is_moving = !self.in_flight.is_empty() || self.decided.is_some();
-        let counted = running.counted()?;
-        let Some(reason) = self.rescheduler.observe(now, counted, is_moving) else {
+        let is_moving = !self.migrations.is_empty() || self.scheduled_moves.is_some();
+        let counters = running.counted()?;
+        let Some(reason) = self.rescheduler.observe(now, counters, is_moving) else {
             return Ok(());
         };
         let delays = running.measure()?;
@@ -255,14 +255,14 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         let placer: &mut dyn Placer = match &mut self.decider {
             PlacementDecider::Policy(placer) => &mut **placer,
             PlacementDecider::Program(placer) => {
-                placer.situation = self.rescheduler.situation(now, reason);
-                placer.situation.calls = self.site.split_calls(&placer.situation.calls);
+                placer.context = self.rescheduler.situation(now, reason);
+                placer.context.calls = self.services_and_nodes.split_calls(&placer.context.calls);
                 &mut **placer
             }
         };
-        let found = self
-            .rescheduler
-            .decide(&self.site, &self.placement, delays, placer)?;
+        let found =
+            self.rescheduler
+                .decide(&self.services_and_nodes, &self.placement, delays, placer)?;
         let effective = match &mut self.decider {
             PlacementDecider::Policy(_) => Span::ZERO,
             PlacementDecider::Program(placer) => placer.check()?,
@@ -273,7 +273,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         self.history.push(HistoryEntry { at: now, what });
         // In real time, the decision time has already elapsed.
         if effective > Span::ZERO && running.is_virtual() {
-            self.decided = Some((now + effective, found.moves));
+            self.scheduled_moves = Some((now + effective, found.moves));
             return Ok(());
         }
         self.begin_moves(found.moves, running)
@@ -285,9 +285,12 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         running: &mut R,
     ) -> Result<(), R::Error> {
         for planned in moves {
-            let new = running.instance(self.site.replicas[planned.service].service, planned.to);
+            let new = running.instance(
+                self.services_and_nodes.replicas[planned.service].service,
+                planned.to,
+            );
             let (migration, first) = Migration::begin(self.instances[planned.service], new);
-            self.in_flight.push((planned, new, migration));
+            self.migrations.push((planned, new, migration));
             running.execute(first)?;
         }
         Ok(())

@@ -236,7 +236,7 @@ fn recovery_time_has_no_mean_if_target_is_never_reached() {
         [None, Some(4_000.0)],
     ];
     let results = RunResults {
-        conditions: RunMetadata::default(),
+        metadata: RunMetadata::default(),
         description: &description,
         records: (0..6)
             .map(|index| TrialRecord {

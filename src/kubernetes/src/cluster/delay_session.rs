@@ -29,7 +29,7 @@ pub(super) struct DelaySession {
     /// The address of the pod; `None` for the node itself.
     pod: Option<IpAddr>,
     claim: hold_request::DelayHolder,
-    held: Option<AppliedDelays>,
+    applied: Option<AppliedDelays>,
 }
 
 impl Drop for DelaySession {
@@ -58,7 +58,7 @@ impl DelaySession {
             name: name.to_owned(),
             pod,
             claim,
-            held: None,
+            applied: None,
         }
     }
 
@@ -75,16 +75,16 @@ impl DelaySession {
             return Ok(None);
         }
         if self.is_lost() {
-            self.held = None;
+            self.applied = None;
         }
-        if let Some(held) = &self.held
-            && held.row == *row
-            && held.choice == choice
+        if let Some(applied) = &self.applied
+            && applied.row == *row
+            && applied.choice == choice
         {
-            return Ok(Some(held.backend));
+            return Ok(Some(applied.backend));
         }
-        let mut hosts = match self.held.take() {
-            Some(held) => held.hosts,
+        let mut hosts = match self.applied.take() {
+            Some(applied) => applied.hosts,
             None => Box::new(self.connect(row)?),
         };
         let applied = hosts.apply(vec![row.clone()], &[choice])?;
@@ -92,7 +92,7 @@ impl DelaySession {
             .first()
             .context("the node's agent did not answer the request to apply the delays")?
             .backend;
-        self.held = Some(AppliedDelays {
+        self.applied = Some(AppliedDelays {
             hosts,
             row: row.clone(),
             choice,
@@ -104,29 +104,31 @@ impl DelaySession {
     /// Returns `true` if the delays ended unexpectedly, because the agent exited or a command
     /// removed them.
     pub(super) fn is_lost(&mut self) -> bool {
-        let held = self.held.as_mut();
-        held.is_some_and(|held| {
+        let applied = self.applied.as_mut();
+        applied.is_some_and(|applied| {
             // The only host is this node.
-            !held.hosts.newly_lost().is_empty() || held.hosts.is_lost(0)
+            !applied.hosts.newly_lost().is_empty() || applied.hosts.is_lost(0)
         })
     }
 
     /// Returns `true` if the delays were applied but have since been lost. If so, the next
     /// [`hold`](Self::hold) applies them again.
     pub(super) fn take_interruption(&mut self) -> bool {
-        self.held.take_if(|held| !held.is_in_force()).is_some()
+        self.applied
+            .take_if(|applied| !applied.is_in_force())
+            .is_some()
     }
 
     /// Removes the delays unless another session has replaced them. Returns `true` if this guard
     /// had delays applied.
     pub(super) fn release(&mut self) -> bool {
-        let Some(mut held) = self.held.take() else {
+        let Some(mut applied) = self.applied.take() else {
             return false;
         };
         // Clear the delays explicitly, as other sessions, such as a measurement, would keep them in
         // place.
-        if held.is_in_force()
-            && let Err(error) = held.hosts.clear()
+        if applied.is_in_force()
+            && let Err(error) = applied.hosts.clear()
         {
             tracing::warn!(%error, "cannot remove the delays now; they will be removed when the agent's session ends");
         }
@@ -157,9 +159,9 @@ impl DelaySession {
     /// Returns the number of packets that the backend has handled so far.
     fn packets(&mut self) -> u64 {
         let statuses = self
-            .held
+            .applied
             .as_mut()
-            .and_then(|held| held.hosts.statuses().ok());
+            .and_then(|applied| applied.hosts.statuses().ok());
         statuses
             .into_iter()
             .flatten()
@@ -171,9 +173,9 @@ impl DelaySession {
 
     pub(super) async fn prove(&mut self) -> VerificationOutcome {
         let mut row = self
-            .held
+            .applied
             .as_ref()
-            .map(|held| held.row.clone())
+            .map(|applied| applied.row.clone())
             .unwrap_or_default();
         let pod = self.pod;
         if pod.is_some() {
@@ -182,16 +184,20 @@ impl DelaySession {
                 path.selectors.truncate(1);
             }
         }
-        let peers = peers(&row);
-        if peers.is_empty() {
-            return judge(&peers, &[], 0);
+        let targets = peers(&row);
+        if targets.is_empty() {
+            return judge(&targets, &[], 0);
         }
         let before = self.packets();
-        let pinged = peers.clone();
+        let pinged = targets.clone();
         // The replies are delayed too, so this may block for long.
         let pings = tokio::task::spawn_blocking(move || ping_from(pod, &pinged)).await;
         match pings.map_err(anyhow::Error::from).flatten() {
-            Ok(round_trips) => judge(&peers, &round_trips, self.packets().saturating_sub(before)),
+            Ok(round_trips) => judge(
+                &targets,
+                &round_trips,
+                self.packets().saturating_sub(before),
+            ),
             Err(error) => VerificationOutcome {
                 status: "Unknown",
                 reason: "NoProbes",
@@ -212,33 +218,33 @@ fn interface_toward(row: &Row) -> anyhow::Result<String> {
     Ok(route_lookup::interface_toward(&mut Connection::open()?, &toward)?.name)
 }
 
-/// Pings `peers` from the node or from a pod. Pinging from a pod needs a dedicated thread, which
+/// Pings `targets` from the node or from a pod. Pinging from a pod needs a dedicated thread, which
 /// stays in the pod's network namespace.
-fn ping_from(pod: Option<IpAddr>, peers: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
+fn ping_from(pod: Option<IpAddr>, targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
     let Some(pod) = pod else {
-        return ping(peers);
+        return ping(targets);
     };
     std::thread::scope(|scope| {
         let thread =
-            scope.spawn(|| longhaul_agent::pod_namespaces::enter(pod).and_then(|_| ping(peers)));
+            scope.spawn(|| longhaul_agent::pod_namespaces::enter(pod).and_then(|_| ping(targets)));
         thread.join().ok().context("the ping thread panicked")?
     })
 }
 
-fn ping(peers: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
-    let longest = peers.iter().map(|peer| peer.delay.as_nanos()).max();
+fn ping(targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
+    let longest = targets.iter().map(|peer| peer.delay.as_nanos()).max();
     // The return path may be equally slow.
     let grace = Span::from_nanos(2 * longest.unwrap_or_default() + 500_000_000);
     // Index 0 represents the node itself; its address is never used.
-    let addresses = peers
+    let addresses = targets
         .first()
         .into_iter()
-        .chain(peers)
+        .chain(targets)
         .map(|peer| peer.address)
         .collect();
     let order = order(SystemTime::now() + LEAD_TIME, 0, addresses, PINGS, grace);
     let report = IcmpProber::new(StopSignal::new().map_err(ProbeError::Wait)?).run(&order)?;
-    Ok((1..=peers.len())
+    Ok((1..=targets.len())
         .map(|index| percentile(&round_trips(&report, index), 50))
         .collect())
 }

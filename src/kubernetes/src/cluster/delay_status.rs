@@ -92,10 +92,10 @@ fn format_seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 
-/// Builds the status for `outcome`, given the previous status `before`.
+/// Builds the status for `state`, given the previous status `before`.
 pub(super) fn status(
-    outcome: DelayState,
-    gaps: &DelayInterruptions,
+    state: DelayState,
+    interruptions: &DelayInterruptions,
     generation: i64,
     now: SystemTime,
     before: &NodeDelaysStatus,
@@ -103,7 +103,7 @@ pub(super) fn status(
     let condition = |kind: &str, status: &str, reason: &str, message: String| {
         condition(kind, (status, reason, message), now, &before.conditions)
     };
-    let (reason, why) = match &outcome {
+    let (reason, why) = match &state {
         DelayState::Invalid(_) => (
             "Invalid",
             "the object is invalid, so no delays are applied on the node",
@@ -129,7 +129,7 @@ pub(super) fn status(
     };
     let is_held = if reason == "Held" { "True" } else { "False" };
     let applied = condition("Applied", is_held, reason, why.to_owned());
-    let accepted = match &outcome {
+    let accepted = match &state {
         DelayState::Invalid(error) => condition("Accepted", "False", "Invalid", error.to_string()),
         _ => condition("Accepted", "True", "Valid", String::new()),
     };
@@ -139,14 +139,19 @@ pub(super) fn status(
         conditions: vec![accepted, applied],
         ..NodeDelaysStatus::default()
     };
-    if let DelayState::Held(backend, paths, proof) = outcome {
+    if let DelayState::Held(backend, paths, verification) = state {
         status.backend = backend.map(|backend| backend.to_string());
         status.paths = paths;
-        let effective = condition("Effective", proof.status, proof.reason, proof.message);
+        let effective = condition(
+            "Effective",
+            verification.status,
+            verification.reason,
+            verification.message,
+        );
         status.conditions.push(effective);
     }
     if is_valid {
-        let interruption = interruption(gaps, generation, before, &condition);
+        let interruption = interruption(interruptions, generation, before, &condition);
         status.conditions.extend(interruption);
     }
     status
@@ -164,12 +169,12 @@ pub(super) fn stopped_at(before: &NodeDelaysStatus) -> Option<SystemTime> {
 /// Returns the `Interrupted` condition. A condition written by a previous agent is kept until the
 /// object changes.
 fn interruption(
-    gaps: &DelayInterruptions,
+    interruptions: &DelayInterruptions,
     generation: i64,
     before: &NodeDelaysStatus,
     condition: &impl Fn(&str, &str, &str, String) -> Condition,
 ) -> Option<Condition> {
-    match gaps.message() {
+    match interruptions.message() {
         Some(message) => Some(condition(INTERRUPTED, "True", "ContactLost", message)),
         None if before.observed_generation == generation => before
             .conditions
@@ -207,18 +212,18 @@ mod tests {
     #[test]
     fn interruptions_are_reported_until_spec_changes() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(100);
-        let mut gaps = DelayInterruptions::default();
-        let before = status(held(), &gaps, 3, now, &NodeDelaysStatus::default());
+        let mut interruptions = DelayInterruptions::default();
+        let before = status(held(), &interruptions, 3, now, &NodeDelaysStatus::default());
         assert_eq!(message(&before), None);
-        gaps.add(now, Duration::from_millis(3_100));
-        let once = status(held(), &gaps, 3, now, &before);
+        interruptions.add(now, Duration::from_millis(3_100));
+        let once = status(held(), &interruptions, 3, now, &before);
         let text = message(&once).unwrap_or_default();
         assert!(
             text.starts_with("the delays were off for 3.1 s, starting at 1970-01-01T00:01:40Z: "),
             "{text}"
         );
-        gaps.add(now, Duration::from_millis(400));
-        let twice = message(&status(held(), &gaps, 3, now, &once)).unwrap_or_default();
+        interruptions.add(now, Duration::from_millis(400));
+        let twice = message(&status(held(), &interruptions, 3, now, &once)).unwrap_or_default();
         assert!(
             twice.ends_with("; there were 2 such gaps, lasting 3.5 s in total"),
             "{twice}"
@@ -252,12 +257,12 @@ mod tests {
             now,
             &once,
         );
-        let mut gaps = DelayInterruptions::default();
-        gaps.restarted(
+        let mut interruptions = DelayInterruptions::default();
+        interruptions.restarted(
             stopped_at(&stopped).unwrap_or(now),
             now + Duration::from_secs(7),
         );
-        let text = message(&status(held(), &gaps, 3, now, &stopped)).unwrap_or_default();
+        let text = message(&status(held(), &interruptions, 3, now, &stopped)).unwrap_or_default();
         assert!(
             text.starts_with("the delays were off for 7.0 s, ")
                 && text.ends_with("no agent was running on the node"),

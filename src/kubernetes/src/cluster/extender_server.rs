@@ -78,7 +78,7 @@ struct ExtenderState {
     pods: Store<Pod>,
     /// Recent scheduling decisions whose pods have not been observed on a node yet.
     decided: BTreeMap<String, (PodPlacement, Instant)>,
-    decider: Option<NodePicker>,
+    picker: Option<NodePicker>,
 }
 
 type SharedState = Arc<Mutex<ExtenderState>>;
@@ -92,7 +92,7 @@ pub(super) async fn run(
     args: SchedulerArgs,
     probes: Option<u16>,
 ) -> anyhow::Result<()> {
-    let decider = match args.mode {
+    let picker = match args.mode {
         ExtenderMode::Score => None,
         ExtenderMode::Decide => {
             let names: Vec<&str> = PLUGINS.iter().map(|plugin| plugin.policy.name).collect();
@@ -111,7 +111,7 @@ pub(super) async fn run(
         matrix: None,
         pods,
         decided: BTreeMap::new(),
-        decider,
+        picker,
     };
     let state = Arc::new(Mutex::new(state));
     let listener = TcpListener::bind(args.listen)
@@ -262,8 +262,8 @@ impl ExtenderState {
         let pod = key(&args.pod);
         let group = group_of(&args.pod);
         let others = self.nodes_of_group(&args.pod);
-        let chosen = match (&mut self.decider, &self.matrix) {
-            (Some(decider), Some(matrix)) => decider.decide(matrix, &others, &nodes),
+        let chosen = match (&mut self.picker, &self.matrix) {
+            (Some(picker), Some(matrix)) => picker.decide(matrix, &others, &nodes),
             _ => None,
         };
         let answer = json!({"verb": "filter", "pod": pod, "group": group, "nodes": nodes.len(), "chosen": chosen});

@@ -15,24 +15,24 @@ use longhaul_core::sanitize::within_bytes;
 const MAX_NOTE_BYTES: usize = 1_024;
 
 /// Records a label error as a Kubernetes event on its Service. The proxies of all nodes find the
-/// same error, so the event is named by a hash of `fault` to prevent duplicates.
-pub(super) async fn write_fault(client: Client, fault: LabelProblem) {
+/// same error, so the event is named by a hash of `problem` to prevent duplicates.
+pub(super) async fn write_fault(client: Client, problem: LabelProblem) {
     let mut hasher = DefaultHasher::new();
-    fault.hash(&mut hasher);
-    let name = format!("{}.{:016x}", fault.service, hasher.finish());
+    problem.hash(&mut hasher);
+    let name = format!("{}.{:016x}", problem.service, hasher.finish());
     let event = json!({
-        "metadata": { "name": name, "namespace": fault.namespace },
+        "metadata": { "name": name, "namespace": problem.namespace },
         "regarding": {
             "apiVersion": "v1",
             "kind": "Service",
-            "namespace": fault.namespace,
-            "name": fault.service,
-            "uid": fault.uid,
+            "namespace": problem.namespace,
+            "name": problem.service,
+            "uid": problem.uid,
         },
         "type": "Warning",
         "reason": "InvalidLabel",
         "action": "Configure",
-        "note": within_bytes(&fault.note, MAX_NOTE_BYTES),
+        "note": within_bytes(&problem.note, MAX_NOTE_BYTES),
         "eventTime": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
         "reportingController": "longhaul.dev/proxy",
         "reportingInstance": std::env::var("HOSTNAME").unwrap_or_else(|_| "longhaul-proxy".to_owned()),
@@ -41,7 +41,7 @@ pub(super) async fn write_fault(client: Client, fault: LabelProblem) {
         Ok(event) => event,
         Err(error) => return tracing::warn!(%error, "cannot build a Kubernetes event"),
     };
-    match Api::namespaced(client, &fault.namespace)
+    match Api::namespaced(client, &problem.namespace)
         .create(&PostParams::default(), &event)
         .await
     {

@@ -144,12 +144,13 @@ pub fn command() -> ExitCode {
             }
             // The delay agent must see that the server is busy, and the rescheduler must see that a
             // disruption budget refuses an eviction.
-            let busy = if delays_packets || matches!(command, ClusterCommand::Rescheduler(_)) {
+            let throttling = if delays_packets || matches!(command, ClusterCommand::Rescheduler(_))
+            {
                 ThrottlingPolicy::Return
             } else {
                 ThrottlingPolicy::Retry
             };
-            let client = client(busy).await?;
+            let client = client(throttling).await?;
             Box::pin(work(command, client, health, shutdown)).await
         })?;
         // Do not wait for a measurement that is still running.

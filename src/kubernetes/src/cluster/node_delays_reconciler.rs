@@ -107,8 +107,8 @@ pub(super) fn version(object: &impl ResourceExt) -> (Option<String>, i64) {
 
 /// State of the reconciler for this node's delays.
 ///
-/// The delays are applied only while the object asks for them and `contact` allows them, so that
-/// they cannot keep the node cut off from the API server. A change of the object cancels
+/// The delays are applied only while the object asks for them and `connectivity` allows them, so
+/// that they cannot keep the node cut off from the API server. A change of the object cancels
 /// `reconcile` at any `await`, so all lasting state belongs in these fields.
 struct NodeDelaysReconciler<'a> {
     api: Api<DynamicObject>,
@@ -116,17 +116,19 @@ struct NodeDelaysReconciler<'a> {
     /// Publishes a newer version of the `NodeDelays` object when polling finds one before the watch
     /// does.
     object: watch::Sender<Option<DynamicObject>>,
-    holder: DelaySession,
+    session: DelaySession,
     start: Instant,
-    contact: ConnectivityMonitor,
+    connectivity: ConnectivityMonitor,
     /// True if the API server responded to the last poll.
     is_answering: bool,
-    /// UID and generation of the object that the `contact`, `gaps` and `proof` fields refer to.
+    /// UID and generation of the object that the `connectivity`, `interruptions` and `verification`
+    /// fields refer to.
     current_version: Option<(Option<String>, i64)>,
-    gaps: DelayInterruptions,
-    /// The time at which `contact` had the delays removed. It is added to `gaps` when they return.
-    off_since: Option<(SystemTime, Instant)>,
-    proof: Option<(Instant, VerificationOutcome)>,
+    interruptions: DelayInterruptions,
+    /// The time at which `connectivity` had the delays removed. It is added to `interruptions` when
+    /// they return.
+    interrupted_since: Option<(SystemTime, Instant)>,
+    verification: Option<(Instant, VerificationOutcome)>,
     /// True until this agent has applied delays for the first time.
     is_first: bool,
 }
@@ -141,7 +143,7 @@ impl<'a> NodeDelaysReconciler<'a> {
             api,
             node,
             object,
-            holder: DelaySession::new(
+            session: DelaySession::new(
                 node,
                 None,
                 hold_request::DelayHolder {
@@ -150,12 +152,12 @@ impl<'a> NodeDelaysReconciler<'a> {
                 },
             ),
             start: Instant::now(),
-            contact: ConnectivityMonitor::new(Duration::ZERO),
+            connectivity: ConnectivityMonitor::new(Duration::ZERO),
             is_answering: false,
             current_version: None,
-            gaps: DelayInterruptions::default(),
-            off_since: None,
-            proof: None,
+            interruptions: DelayInterruptions::default(),
+            interrupted_since: None,
+            verification: None,
             is_first: true,
         }
     }
@@ -170,8 +172,8 @@ impl<'a> NodeDelaysReconciler<'a> {
                 .as_ref()
                 .map(DesiredState::from_object);
             let Some(desired) = desired else {
-                self.holder.release();
-                self.off_since = None;
+                self.session.release();
+                self.interrupted_since = None;
                 object.changed().await?;
                 continue;
             };
@@ -188,12 +190,12 @@ impl<'a> NodeDelaysReconciler<'a> {
     /// Removes the delays at shutdown and records that in the status, because there may be no
     /// successor agent to do so.
     async fn stop(mut self) {
-        let was_delaying = self.holder.release();
+        let was_delaying = self.session.release();
         let desired = self.object.borrow().as_ref().map(DesiredState::from_object);
         if let Some(desired) = desired.filter(|_| was_delaying) {
             let status = status(
                 DelayState::Stopped,
-                &self.gaps,
+                &self.interruptions,
                 desired.version.1,
                 SystemTime::now(),
                 &desired.status,
@@ -206,30 +208,30 @@ impl<'a> NodeDelaysReconciler<'a> {
     async fn reconcile(&mut self, desired: &DesiredState) {
         if self.current_version.as_ref() != Some(&desired.version) {
             self.current_version = Some(desired.version.clone());
-            self.contact = ConnectivityMonitor::new(self.start.elapsed());
-            self.gaps = DelayInterruptions::default();
-            self.proof = None;
+            self.connectivity = ConnectivityMonitor::new(self.start.elapsed());
+            self.interruptions = DelayInterruptions::default();
+            self.verification = None;
         }
         // `longhaul panic` deletes the object before it removes the delays.
-        if self.holder.is_lost() && !self.poll_server(desired).await {
+        if self.session.is_lost() && !self.poll_server(desired).await {
             return;
         }
-        let outcome = self.apply(desired).await;
+        let state = self.apply(desired).await;
         if !self.poll_server(desired).await {
             return;
         }
-        if outcome == DelayState::CheckingContact {
+        if state == DelayState::CheckingContact {
             // Return without the usual sleep, so that a response restores the delays at once.
             // Requests may also fail immediately, so pause briefly to avoid a busy loop.
-            if self.contact.is_on_trial() {
+            if self.connectivity.is_on_trial() {
                 tokio::time::sleep(RETRY_INTERVAL / 10).await;
             }
             return;
         }
         let generation = desired.version.1;
         let status = status(
-            outcome,
-            &self.gaps,
+            state,
+            &self.interruptions,
             generation,
             SystemTime::now(),
             &desired.status,
@@ -237,20 +239,20 @@ impl<'a> NodeDelaysReconciler<'a> {
         if status != desired.status && self.is_answering {
             self.write(&status).await;
         }
-        let pause = if self.contact.is_fine() {
+        let pause = if self.connectivity.is_fine() {
             CHECK_INTERVAL
         } else {
             RETRY_INTERVAL
         };
-        tokio::time::sleep(pause.min(self.contact.time_left(self.start.elapsed()))).await;
+        tokio::time::sleep(pause.min(self.connectivity.time_left(self.start.elapsed()))).await;
     }
 
     async fn apply(&mut self, desired: &DesiredState) -> DelayState {
         let (row, choice) = match desired.task(SystemTime::now()) {
             Ok(ValidatedSpec::Delay(row, choice, _)) => (row, choice),
             other => {
-                self.holder.release();
-                self.off_since = None;
+                self.session.release();
+                self.interrupted_since = None;
                 return match other {
                     Err(error) => DelayState::Invalid(error),
                     Ok(ValidatedSpec::Suspended) => DelayState::Suspended,
@@ -258,24 +260,24 @@ impl<'a> NodeDelaysReconciler<'a> {
                 };
             }
         };
-        if !self.contact.allows_delays(self.start.elapsed()) {
-            if self.holder.release() {
-                self.off_since = Some((SystemTime::now(), Instant::now()));
+        if !self.connectivity.allows_delays(self.start.elapsed()) {
+            if self.session.release() {
+                self.interrupted_since = Some((SystemTime::now(), Instant::now()));
             }
-            return if self.contact.is_cut_off() {
+            return if self.connectivity.is_cut_off() {
                 DelayState::CutOff
             } else {
                 DelayState::CheckingContact
             };
         }
-        match self.holder.hold(&row, choice) {
+        match self.session.hold(&row, choice) {
             Ok(backend) => {
-                if let Some((at, since)) = self.off_since.take() {
-                    self.gaps.add(at, since.elapsed());
+                if let Some((at, since)) = self.interrupted_since.take() {
+                    self.interruptions.add(at, since.elapsed());
                 } else if let Some(at) =
                     self.is_first.then(|| stopped_at(&desired.status)).flatten()
                 {
-                    self.gaps.restarted(at, SystemTime::now());
+                    self.interruptions.restarted(at, SystemTime::now());
                 }
                 self.is_first = false;
                 DelayState::Held(backend, row.paths.len(), self.proof().await)
@@ -290,20 +292,20 @@ impl<'a> NodeDelaysReconciler<'a> {
     /// Fetches the object's version from the API server. Returns `false` if the server reports that
     /// the object has changed or was deleted.
     async fn poll_server(&mut self, desired: &DesiredState) -> bool {
-        if self.contact.is_on_trial()
+        if self.connectivity.is_on_trial()
             // A connection that lost packets retransmits late. A new connection shows immediately
             // whether the server is reachable.
             && let Ok(client) = client(ThrottlingPolicy::Return).await
         {
             self.api = objects::<NodeDelays>(client);
         }
-        let timeout = REQUEST_TIMEOUT.min(self.contact.time_left(self.start.elapsed()));
+        let timeout = REQUEST_TIMEOUT.min(self.connectivity.time_left(self.start.elapsed()));
         let answer = tokio::time::timeout(timeout, self.api.get_metadata(self.node)).await;
         self.is_answering = answer
             .as_ref()
             .is_ok_and(|answer| answer.as_ref().map_or_else(is_answer, |_| true));
         if self.is_answering {
-            self.contact.heard(self.start.elapsed());
+            self.connectivity.heard(self.start.elapsed());
         }
         match answer {
             Ok(Ok(found)) if version(&found) != desired.version => {
@@ -339,13 +341,13 @@ impl<'a> NodeDelaysReconciler<'a> {
     /// Returns the latest result of verifying the delays by ping, verifying again if it is older
     /// than `VERIFY_INTERVAL`.
     async fn proof(&mut self) -> VerificationOutcome {
-        if let Some((at, finding)) = &self.proof
+        if let Some((at, finding)) = &self.verification
             && at.elapsed() < VERIFY_INTERVAL
         {
             return finding.clone();
         }
-        let finding = self.holder.prove().await;
-        self.proof = Some((Instant::now(), finding.clone()));
+        let finding = self.session.prove().await;
+        self.verification = Some((Instant::now(), finding.clone()));
         finding
     }
 }

@@ -166,14 +166,14 @@ impl ProxySupervisor {
     /// Writes the proxy's configuration files if they have changed, and starts the proxy once there
     /// is at least one Service.
     async fn update(&mut self, slices: &[EndpointSlice]) -> anyhow::Result<()> {
-        let setup = NodeContext {
+        let context = NodeContext {
             instances_file: INSTANCES,
             any: any_address(),
             has_ipv6: has_ipv6(),
         };
         let none = BTreeMap::new();
         let last = self.files.as_ref().map_or(&none, |files| &files.settings);
-        let updated = files(slices, &setup, last, |config| {
+        let updated = files(slices, &context, last, |config| {
             let parsed = longhaul_dataplane::proxy::parse(CONFIG, &config.to_string());
             parsed
                 .map(drop)
@@ -182,15 +182,19 @@ impl ProxySupervisor {
         if self.files.as_ref() == Some(&updated) {
             return Ok(());
         }
-        let known = self.files.as_ref().map_or(&[][..], |files| &files.faults);
-        for fault in updated.faults.iter().filter(|fault| !known.contains(fault)) {
+        let known = self.files.as_ref().map_or(&[][..], |files| &files.problems);
+        for problem in updated
+            .problems
+            .iter()
+            .filter(|fault| !known.contains(fault))
+        {
             tracing::warn!(
-                service = fault.service,
-                namespace = fault.namespace,
+                service = problem.service,
+                namespace = problem.namespace,
                 "{}",
-                fault.note
+                problem.note
             );
-            tokio::spawn(write_fault(self.client.clone(), fault.clone()));
+            tokio::spawn(write_fault(self.client.clone(), problem.clone()));
         }
         write_atomically(&self.folder, INSTANCES, &updated.instances)?;
         let is_same = self

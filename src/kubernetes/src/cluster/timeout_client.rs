@@ -45,9 +45,9 @@ pub(super) enum ThrottlingPolicy {
 }
 
 /// Creates a client for the cluster that this process runs in, or for kubectl's current context.
-pub(super) async fn client(busy: ThrottlingPolicy) -> Result<Client, Error> {
+pub(super) async fn client(throttling: ThrottlingPolicy) -> Result<Client, Error> {
     let mut config = Config::infer().await.map_err(Error::InferConfig)?;
-    config.default_retry = busy == ThrottlingPolicy::Retry;
+    config.default_retry = throttling == ThrottlingPolicy::Retry;
     let unbounded = Client::try_from(config)?;
     let namespace = unbounded.default_namespace().to_owned();
     let bounded = tower::service_fn(move |request| send_with_timeout(unbounded.clone(), request));

@@ -21,10 +21,10 @@ pub(super) async fn run() -> anyhow::Result<()> {
     // Raise the open file limit, as each pod needs two descriptors.
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
-    let observer = TrafficAgent::start(Path::new(NAMESPACES)).with_context(|| {
+    let agent = TrafficAgent::start(Path::new(NAMESPACES)).with_context(|| {
         format!("cannot read {NAMESPACES}, which the manifest set `traffic` mounts from the node")
     })?;
-    let observer = Arc::new(Mutex::new(observer));
+    let observer = Arc::new(Mutex::new(agent));
     let listener = TcpListener::bind((any_address(), PORT))
         .await
         .with_context(|| format!("cannot listen on port {PORT}"))?;
@@ -41,16 +41,16 @@ pub(super) async fn run() -> anyhow::Result<()> {
     }
 }
 
-fn answer(uri: &Uri, observer: &Mutex<TrafficAgent>) -> TextResponse {
+fn answer(uri: &Uri, agent: &Mutex<TrafficAgent>) -> TextResponse {
     let window = parameter(uri, "seconds=")
         .and_then(|seconds| seconds.parse::<u32>().ok())
         .map(|seconds| Span::from_secs(seconds.into()));
     let probed = parameter(uri, "probed=").and_then(|name| parse_name(name).ok());
-    let mut observer = observer.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut agent = agent.lock().unwrap_or_else(PoisonError::into_inner);
     let report = match (uri.path(), window, probed) {
         ("/readyz", ..) => return TextResponse::line(StatusCode::OK, "ok"),
-        ("/flows", Some(window), None) => observer.report(window),
-        ("/slots", Some(window), Some(namespace)) => observer.report_slots(window, &namespace),
+        ("/flows", Some(window), None) => agent.report(window),
+        ("/slots", Some(window), Some(namespace)) => agent.report_slots(window, &namespace),
         _ => {
             return TextResponse::line(
                 StatusCode::NOT_FOUND,

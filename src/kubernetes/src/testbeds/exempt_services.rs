@@ -17,14 +17,14 @@ const VITAL: [&str; 6] = [
 /// if they cannot be looked up.
 pub(super) fn vital(kubectl: &Kubectl) -> Vec<ProtocolPorts> {
     let ports = kubectl.server_ports().unwrap_or_else(|_| vec![443, 6443]);
-    let mut services: Vec<ProtocolPorts> = ports
+    let mut ports: Vec<ProtocolPorts> = ports
         .into_iter()
         .map(|port| format!("tcp:{port}"))
         .chain(VITAL.map(str::to_owned))
         .filter_map(|service| service.parse().ok())
         .collect();
-    services.dedup();
-    services
+    ports.dedup();
+    ports
 }
 
 #[cfg(test)]

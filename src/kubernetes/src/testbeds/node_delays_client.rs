@@ -32,11 +32,11 @@ impl NodeDelaysClient<'_> {
         &self,
         nodes: &[Node],
         rows: &[(Row, BackendChoice)],
-        lifetime: DelayExpiry,
+        expiry: DelayExpiry,
     ) -> Value {
         let items = self.nodes.iter().zip(rows).map(|(node, (row, backend))| {
             let mut object = object(node, &spec(nodes, row, *backend, SystemTime::UNIX_EPOCH));
-            set_end(&mut object, lifetime);
+            set_end(&mut object, expiry);
             object
         });
         json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })

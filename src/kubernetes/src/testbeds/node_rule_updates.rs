@@ -64,9 +64,9 @@ impl NodeDelaysClient<'_> {
     ) -> Result<RuleEditOutcome, TestbedError> {
         // The lock orders concurrent commands. The agents need it to apply their objects.
         testbed.reserve()?;
-        let changed = self.rewrite(edit);
+        let outcome = self.rewrite(edit);
         testbed.release();
-        let changed = changed?;
+        let changed = outcome?;
         let objects = self.wait_for_agents()?;
         if objects.iter().any(has_failed) {
             return Err(TestbedError::new(
@@ -113,14 +113,14 @@ impl NodeDelaysClient<'_> {
             ];
             self.kubectl.run(&args, Some(patch.to_string()))?;
         }
-        let changed = RuleEditOutcome {
+        let outcome = RuleEditOutcome {
             nodes: edit.scope.nodes.clone(),
             operations: objects.len(),
             rows: before.into_iter().zip(rows).collect(),
             rules,
             ..RuleEditOutcome::default()
         };
-        Ok(changed.selecting(&paths))
+        Ok(outcome.selecting(&paths))
     }
 }
 

@@ -113,11 +113,11 @@ impl NodeSelection {
     }
 
     fn connect_nodes(&self, nodes: Vec<TestbedNode>) -> Result<ConnectedTestbed, TestbedError> {
-        let caller = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
+        let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
         connect_target(
             identity("--kube", "node"),
             &hosts(&nodes)?,
-            caller,
+            shell,
             false,
             |_| {
                 Box::new(NodeTestbedAdapter {
@@ -128,7 +128,7 @@ impl NodeSelection {
                     },
                     selection: self.clone(),
                     nodes,
-                    newcomers: NewNodeTracker::default(),
+                    new_nodes: NewNodeTracker::default(),
                 })
             },
         )
@@ -183,18 +183,18 @@ impl NodeSelection {
         } else {
             self.delete_objects()?
         };
-        let mut sweep = match nodes {
+        let mut report = match nodes {
             Some(nodes) => {
-                let caller = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
-                sweep_hosts(&hosts(&nodes)?, &caller, false, dry_run)?
+                let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
+                sweep_hosts(&hosts(&nodes)?, &shell, false, dry_run)?
             }
             None => CleanupReport {
                 removed: vec![without_testbed(deleted)],
                 ..CleanupReport::default()
             },
         };
-        pod_cleanup::sweep_pods(&self.kubectl, self.is_whole(), dry_run, &mut sweep)?;
-        Ok(sweep)
+        pod_cleanup::sweep_pods(&self.kubectl, self.is_whole(), dry_run, &mut report)?;
+        Ok(report)
     }
 }
 
@@ -203,7 +203,7 @@ struct NodeTestbedAdapter {
     nodes: Vec<TestbedNode>,
     /// Services on the nodes themselves that are never impaired.
     protected: Vec<ProtocolPorts>,
-    newcomers: NewNodeTracker,
+    new_nodes: NewNodeTracker,
 }
 
 impl NodeTestbedAdapter {
@@ -239,8 +239,8 @@ impl NodeTestbedAdapter {
     }
 
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        let mut newcomers = std::mem::take(&mut self.newcomers);
-        let events = newcomers.report(is_final, || {
+        let mut new_nodes = std::mem::take(&mut self.new_nodes);
+        let events = new_nodes.report(is_final, || {
             let nodes = self
                 .unconnected()?
                 .into_iter()
@@ -254,7 +254,7 @@ impl NodeTestbedAdapter {
                 })
                 .collect())
         });
-        self.newcomers = newcomers;
+        self.new_nodes = new_nodes;
         events
     }
 
@@ -265,7 +265,7 @@ impl NodeTestbedAdapter {
         exclusions: impl IntoIterator<Item = &'a PacketSelector>,
     ) -> Option<String> {
         let own: BTreeSet<&IpAddr> = self.nodes.iter().flat_map(|node| &node.addresses).collect();
-        let services: BTreeSet<ProtocolPorts> = exclusions
+        let ports: BTreeSet<ProtocolPorts> = exclusions
             .into_iter()
             .filter(|selector| {
                 let prefix = selector.prefix;
@@ -273,7 +273,7 @@ impl NodeTestbedAdapter {
             })
             .map(|selector| selector.service)
             .collect();
-        let names: Vec<String> = services.iter().map(ToString::to_string).collect();
+        let names: Vec<String> = ports.iter().map(ToString::to_string).collect();
         let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
         Some(format!("these ports of the nodes get no delay: {names}"))
     }
@@ -346,20 +346,20 @@ impl TestbedAdapter for NodeTestbedAdapter {
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         let objects = self.objects().declared()?;
         let now = SystemTime::now();
-        let mut survey = AdapterStatus {
+        let mut status = AdapterStatus {
             has_failed: objects.iter().any(|object| {
                 node_delays_client::is_active(object, now) && node_delays_client::has_failed(object)
             }),
             kept: node_delays_client::lines(&objects),
             ..AdapterStatus::default()
         };
-        survey.kept.extend(pod_delays_objects::describe_active(
+        status.kept.extend(pod_delays_objects::describe_active(
             &self.selection.kubectl,
         )?);
         for (node, is_left_out) in self.unconnected()? {
             let name = node.metadata.name.as_str();
             if is_left_out {
-                survey.notes.push(format!(
+                status.notes.push(format!(
                     "note: skipping node `{name}`, which has a taint and no agent"
                 ));
             } else {
@@ -367,10 +367,10 @@ impl TestbedAdapter for NodeTestbedAdapter {
                     "no delays applied: the node has no running agent; see: kubectl --namespace \
                      {TESTBED} get pods --output wide"
                 );
-                survey.absent.push((name.parse().map_err(mismatch)?, why));
+                status.absent.push((name.parse().map_err(mismatch)?, why));
             }
         }
-        Ok(survey)
+        Ok(status)
     }
 
     fn notes(&self, rows: &[Row]) -> Vec<String> {

@@ -37,7 +37,7 @@ pub(super) struct PodTestbedAdapter {
     can_keep_rules: bool,
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<String>>>,
-    newcomers: NewNodeTracker,
+    new_nodes: NewNodeTracker,
 }
 
 impl PodTestbedAdapter {
@@ -56,7 +56,7 @@ impl PodTestbedAdapter {
             pods: selected.pods.into_iter().map(|(pod, _)| pod).collect(),
             obstacles: selected.obstacles,
             caveats: RefCell::default(),
-            newcomers: NewNodeTracker::default(),
+            new_nodes: NewNodeTracker::default(),
         }
     }
 
@@ -78,7 +78,7 @@ impl PodTestbedAdapter {
         };
         let mut network = intended.to_network();
         self.caveats.replace(Some(match frontends {
-            Ok(frontends) => cluster_ip_delays::route(&mut network, &self.pods, &frontends),
+            Ok(services) => cluster_ip_delays::route(&mut network, &self.pods, &services),
             Err(error) => vec![format!(
                 "note: requests to cluster IPs are not delayed, only their replies: {error}"
             )],
@@ -108,9 +108,9 @@ impl PodTestbedAdapter {
             }
             _ if !self.can_keep_rules => return Err(outdated()),
             _ => {
-                let changed = rules_after(&task, &self.pods, change, regions)?;
-                spec["rules"] = json!(json!(changed.rules).to_string());
-                changed
+                let outcome = rules_after(&task, &self.pods, change, regions)?;
+                spec["rules"] = json!(json!(outcome.rules).to_string());
+                outcome
             }
         };
         replace(&self.selection.kubectl, object, &spec)?;
@@ -126,7 +126,7 @@ impl PodTestbedAdapter {
     }
 
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.newcomers.report(is_final, || {
+        self.new_nodes.report(is_final, || {
             let now = self.selection.select(ConnectPurpose::Inspect)?;
             let new = now
                 .pods
@@ -204,19 +204,19 @@ impl TestbedAdapter for PodTestbedAdapter {
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        let mut survey = AdapterStatus::default();
+        let mut status = AdapterStatus::default();
         for OverlappingPodDelays { object, .. } in self.selection.related()?.0 {
-            survey.expects_delays |= object.is_active();
-            survey.has_failed |= object.is_active() && !object.problems().is_empty();
-            survey.kept.extend(object.lines());
+            status.expects_delays |= object.is_active();
+            status.has_failed |= object.is_active() && !object.problems().is_empty();
+            status.kept.extend(object.lines());
         }
         for (name, error) in undelayable(&self.obstacles) {
-            survey.absent.push((
+            status.absent.push((
                 name.parse().map_err(mismatch)?,
                 format!("no delays applied: {error}"),
             ));
         }
-        Ok(survey)
+        Ok(status)
     }
 
     fn notes(&self, _rows: &[Row]) -> Vec<String> {
@@ -238,10 +238,10 @@ impl TestbedAdapter for PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let mut changed = match self.active_object()? {
+        let mut outcome = match self.active_object()? {
             None => {
                 let edit = RuleEdit {
-                    finish: Some(cluster_ip_delays::reroute),
+                    finalizer: Some(cluster_ip_delays::reroute),
                     ..RuleEdit::new(change, regions, self.scope(testbed.nodes()))
                 };
                 change_rules(testbed, identity, &edit)?
@@ -268,20 +268,20 @@ impl TestbedAdapter for PodTestbedAdapter {
                 .map(|status| status.unwrap_or_default().row)
                 .collect();
             match self.selection.frontends() {
-                Ok(frontends) => {
-                    changed.leaks =
-                        cluster_ip_delays::leaks(&self.pods, &frontends, &rows, &changed.paths);
+                Ok(services) => {
+                    outcome.leaks =
+                        cluster_ip_delays::leaks(&self.pods, &services, &rows, &outcome.paths);
                 }
-                Err(error) => changed.notes.push(format!(
+                Err(error) => outcome.notes.push(format!(
                     "cannot check whether cluster IPs bypass the partition: {error}"
                 )),
             }
             let obstacles = undelayable(&self.obstacles);
-            changed.notes.extend(obstacles.map(|(name, error)| {
+            outcome.notes.extend(obstacles.map(|(name, error)| {
                 format!("pod `{name}` is not cut off by the partition: {error}")
             }));
         }
-        Ok(changed)
+        Ok(outcome)
     }
 
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {

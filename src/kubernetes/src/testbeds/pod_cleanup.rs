@@ -13,14 +13,15 @@ use longhaul_testbed::hosts::CleanupOutcome;
 use longhaul_testbed::port::CleanupReport;
 use std::process::Command;
 
-/// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs `sweep`.
+/// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs
+/// `report`.
 pub(super) fn suspend_before(
     kubectl: &Kubectl,
     dry_run: bool,
-    sweep: impl FnOnce() -> Result<CleanupReport, TestbedError>,
+    clean_up: impl FnOnce() -> Result<CleanupReport, TestbedError>,
 ) -> Result<CleanupReport, TestbedError> {
     let suspended = moves::client::suspend(kubectl, &kubectl.command_line(), dry_run);
-    let mut sweep = match sweep() {
+    let mut clean_up = match clean_up() {
         // The user must still learn what was suspended.
         Err(error) if !suspended.undone.is_empty() => CleanupReport {
             remaining: vec![error.to_string()],
@@ -28,9 +29,9 @@ pub(super) fn suspend_before(
         },
         result => result?,
     };
-    sweep.removed.splice(..0, suspended.undone);
-    sweep.remaining.extend(suspended.remaining);
-    Ok(sweep)
+    clean_up.removed.splice(..0, suspended.undone);
+    clean_up.remaining.extend(suspended.remaining);
+    Ok(clean_up)
 }
 
 /// Sweeps the pods if the whole cluster is selected. Otherwise lists their delays and moves.
@@ -38,41 +39,41 @@ pub(super) fn sweep_pods(
     kubectl: &Kubectl,
     is_whole: bool,
     dry_run: bool,
-    sweep: &mut CleanupReport,
+    report: &mut CleanupReport,
 ) -> Result<(), TestbedError> {
     if dry_run {
-        sweep
+        report
             .removed
             .extend(pod_delays_objects::describe_active(kubectl)?);
         if is_whole && let Ok(moves) = moves::client::clear(kubectl, None, true) {
-            sweep.removed.extend(moves.undone);
+            report.removed.extend(moves.undone);
         }
     } else if is_whole {
-        sweep_cluster(kubectl, sweep)?;
+        sweep_cluster(kubectl, report)?;
     } else {
-        sweep.remaining = pod_delays_objects::describe_active(kubectl)?;
-        sweep.remaining.extend(moves::client::activity(kubectl));
+        report.remaining = pod_delays_objects::describe_active(kubectl)?;
+        report.remaining.extend(moves::client::activity(kubectl));
     }
     Ok(())
 }
 
 /// Deletes all `PodDelays` objects, and removes all longhaul state from the pods of every node.
-fn sweep_cluster(kubectl: &Kubectl, sweep: &mut CleanupReport) -> Result<(), TestbedError> {
+fn sweep_cluster(kubectl: &Kubectl, report: &mut CleanupReport) -> Result<(), TestbedError> {
     for object in pod_delays_objects::list_visible(kubectl)? {
         match object.delete(kubectl) {
-            Ok(()) => sweep.removed.push(format!("deleted {object}")),
-            Err(error) => sweep.remaining.push(format!(
+            Ok(()) => report.removed.push(format!("deleted {object}")),
+            Err(error) => report.remaining.push(format!(
                 "cannot delete {object}, so its delays remain: {error}"
             )),
         }
     }
     match moves::client::clear(kubectl, None, false) {
         Ok(cleared) => {
-            sweep.removed.extend(cleared.undone);
-            sweep.remaining.extend(cleared.remaining);
+            report.removed.extend(cleared.undone);
+            report.remaining.extend(cleared.remaining);
         }
         Err(ApiError::Forbidden(_)) => {}
-        Err(error) => sweep
+        Err(error) => report
             .remaining
             .push(format!("cannot clean up the PodMove objects: {error}")),
     }
@@ -96,7 +97,7 @@ fn sweep_cluster(kubectl: &Kubectl, sweep: &mut CleanupReport) -> Result<(), Tes
             }
             Err(error) => CleanupOutcome::Unknown(error.to_string()),
         };
-        sweep
+        report
             .nodes
             .push((format!("pods of {}", node_name(agent)), cleanup));
     }

@@ -38,7 +38,7 @@ pub(super) fn rules_after(
         .map_err(mismatch)?;
     let rows = rules.rows(&scope, &base);
     refuse_links(&rows)?;
-    let changed = RuleEditOutcome {
+    let outcome = RuleEditOutcome {
         rows: task
             .rules
             .rows(&scope, &base)
@@ -49,7 +49,7 @@ pub(super) fn rules_after(
         rules,
         ..RuleEditOutcome::default()
     };
-    Ok(changed.selecting(&paths))
+    Ok(outcome.selecting(&paths))
 }
 
 fn refuse_links(rows: &[Row]) -> Result<(), TestbedError> {

@@ -167,7 +167,7 @@ impl PodSelection {
     pub(super) fn object(
         &self,
         delays: &UnresolvedDelays,
-        lifetime: DelayExpiry,
+        expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
         if self.node_selector.is_some() {
             return Err(unsupported(
@@ -193,7 +193,7 @@ impl PodSelection {
             "metadata": { "name": self.object_name.as_deref().unwrap_or(POD_DELAYS_NAME) },
             "spec": spec,
         });
-        set_end(&mut object, lifetime);
+        set_end(&mut object, expiry);
         let names: Vec<&str> = self
             .namespaces
             .iter()

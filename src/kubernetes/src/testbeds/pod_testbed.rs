@@ -38,11 +38,11 @@ impl PodSelection {
     }
 
     fn connect_pods(&self, selected: SelectedPods) -> Result<ConnectedTestbed, TestbedError> {
-        let (inventory, caller) = self.hosts(&selected)?;
+        let (inventory, shell) = self.hosts(&selected)?;
         connect_target(
             identity("--kube --pods …", "pod"),
             &inventory,
-            caller,
+            shell,
             false,
             |hosts| Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts)),
         )
@@ -104,14 +104,13 @@ impl TestbedSelection for PodSelection {
                 lines.push(error);
             }
         }
-        if let (Ok(task), Ok(frontends)) =
-            (ValidatedPodDelays::read(&object.json), self.frontends())
+        if let (Ok(task), Ok(services)) = (ValidatedPodDelays::read(&object.json), self.frontends())
         {
             let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
             lines.extend(cluster_ip_delays::route(
                 &mut task.network(&pods),
                 &pods,
-                &frontends,
+                &services,
             ));
         }
         Ok(Some(OperationReport { lines, is_success }))
@@ -120,9 +119,9 @@ impl TestbedSelection for PodSelection {
     fn objects(
         &self,
         delays: &UnresolvedDelays,
-        lifetime: DelayExpiry,
+        expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
-        self.object(delays, lifetime)
+        self.object(delays, expiry)
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {
@@ -154,15 +153,15 @@ impl TestbedSelection for PodSelection {
         if selected.pods.is_empty() && selected.obstacles.is_empty() && removed.is_empty() {
             return Err(self.choice(false).no_pods().into());
         }
-        let (inventory, caller) = self.hosts(&selected)?;
-        let mut sweep = sweep_hosts(&inventory, &caller, false, dry_run)?;
+        let (inventory, shell) = self.hosts(&selected)?;
+        let mut report = sweep_hosts(&inventory, &shell, false, dry_run)?;
         for (name, error) in selected.obstacles {
             if matches!(error, PodError::NoAgent { .. }) {
-                sweep
+                report
                     .nodes
                     .push((name, CleanupOutcome::Unknown(error.to_string())));
             }
         }
-        Ok(Some(CleanupReport { removed, ..sweep }))
+        Ok(Some(CleanupReport { removed, ..report }))
     }
 }

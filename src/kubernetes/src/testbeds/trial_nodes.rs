@@ -27,18 +27,21 @@ pub(super) fn connect(
     }
     inventory.hosts.truncate(count);
     let exec = kubectl.exec_in_set(TESTBED)?;
-    let starts = inventory
+    let launchers = inventory
         .hosts
         .iter()
         .map(|host| in_pod(exec.clone(), host.ssh.host.clone()))
         .collect();
     let identity = identity("--kube", "node");
-    let caller = RemoteShell::Exec(exec);
+    let shell = RemoteShell::Exec(exec);
     Ok(TrialNodes {
-        target: connect_target(identity, &inventory, caller, false, |_| {
+        testbed: connect_target(identity, &inventory, shell, false, |_| {
             Box::new(FixedNodesAdapter)
         })?,
-        launcher: ProgramLauncher::Remote { starts, mark: None },
+        launcher: ProgramLauncher::Remote {
+            launchers,
+            mark: None,
+        },
     })
 }
 

@@ -90,26 +90,26 @@ pub struct UnsupportedVersion;
 fn finish(
     text: &str,
     image: &str,
-    release: KubernetesVersion,
+    version: KubernetesVersion,
 ) -> Result<String, UnsupportedVersion> {
-    if release < KubernetesVersion::WITH_MOVES {
+    if version < KubernetesVersion::WITH_MOVES {
         return Err(UnsupportedVersion);
     }
     let text = text.replace(IMAGE, &format!("image: {}", Value::from(image)));
-    Ok(for_release(&text, release))
+    Ok(for_release(&text, version))
 }
 
 pub fn traffic_manifests(
     image: &str,
-    release: KubernetesVersion,
+    version: KubernetesVersion,
 ) -> Result<String, UnsupportedVersion> {
-    finish(TRAFFIC, image, release)
+    finish(TRAFFIC, image, version)
 }
 
 /// Renders the rescheduler's manifests for `namespaces`, which must be valid names.
 pub fn rescheduler_manifests(
     image: &str,
-    release: KubernetesVersion,
+    version: KubernetesVersion,
     namespaces: &[String],
     prometheus: Option<&PrometheusOptions>,
 ) -> Result<String, UnsupportedVersion> {
@@ -148,12 +148,12 @@ pub fn rescheduler_manifests(
     });
     let objects: Vec<String> = std::iter::once(shared).chain(bindings).collect();
     // The policy comes first, so that it is in place before the right that it limits.
-    let policy = if release < KubernetesVersion::WITH_ADMISSION_POLICIES {
+    let policy = if version < KubernetesVersion::WITH_ADMISSION_POLICIES {
         NO_POLICY.to_owned()
     } else {
         format!("{POLICY}---\n")
     };
-    finish(&(policy + &objects.join("---\n")), image, release)
+    finish(&(policy + &objects.join("---\n")), image, version)
 }
 
 #[cfg(test)]

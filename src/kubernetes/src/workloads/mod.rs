@@ -27,9 +27,9 @@ pub fn measured_delays(api: &dyn ApiClient) -> Result<Option<DelayMatrix>, ApiEr
         Err(ApiError::NotFound(_)) => return Ok(None),
         objects => objects?,
     };
-    let rows: Vec<_> = objects
+    let objects: Vec<_> = objects
         .iter()
         .filter_map(|object| read_row(object).0)
         .collect();
-    Ok(latencies(&rows, SystemTime::now()).matrix)
+    Ok(latencies(&objects, SystemTime::now()).matrix)
 }

@@ -42,13 +42,13 @@ pub fn serve(listener: &UnixListener) -> Result<(), LineError> {
                 ));
             }
         };
-        let inbox = match &inbox {
+        let commands = match &inbox {
             Some(inbox) => Arc::clone(inbox),
             None => Arc::clone(inbox.insert(EventLoop::spawn(LineMode::Central)?.0)),
         };
         // If there is no thread, or the connection fails, the node sees it close.
         let builder = thread::Builder::new().stack_size(STACK_SIZE);
-        drop(builder.spawn(move || serve_connection(&stream, inbox)));
+        drop(builder.spawn(move || serve_connection(&stream, commands)));
     }
     Ok(())
 }
@@ -62,9 +62,9 @@ fn is_transient(error: &io::Error) -> bool {
     )
 }
 
-fn serve_connection(mut stream: &UnixStream, inbox: Arc<CommandQueue>) -> io::Result<()> {
+fn serve_connection(mut stream: &UnixStream, commands: Arc<CommandQueue>) -> io::Result<()> {
     let mut connection = Connection {
-        inbox,
+        commands,
         sockets: receive_sockets(stream)?,
         handle: None,
     };
@@ -108,7 +108,7 @@ fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
 }
 
 struct Connection {
-    inbox: Arc<CommandQueue>,
+    commands: Arc<CommandQueue>,
     /// The node's sockets, until it attaches them.
     sockets: Vec<OwnedFd>,
     handle: Option<SenderHandle>,
@@ -132,27 +132,31 @@ impl Connection {
                 let schedule = schedule(&config, emit.framing()?, &neighbours);
                 let interface = config.capture;
                 let capture = Arc::new(CaptureSockets { interface, sockets });
-                let sender = InterfaceSender::new(self.inbox.next_id(), capture, emit, schedule);
-                self.handle = Some(SenderHandle::attach(&self.inbox, sender, &from_row(paths))?);
+                let sender = InterfaceSender::new(self.commands.next_id(), capture, emit, schedule);
+                self.handle = Some(SenderHandle::attach(
+                    &self.commands,
+                    sender,
+                    &from_row(paths),
+                )?);
             }
             Request::SetPaths(paths) => self.handle()?.set_paths(&from_row(paths))?,
             Request::SetLinks(hops) => self.handle()?.set_links(hops)?,
             Request::Counters => {
                 let handle = self.handle()?;
                 // The counters of a thread that has ended would look like those of an idle one.
-                self.inbox.check()?;
+                self.commands.check()?;
                 return Ok(Response::Counters(Box::new(handle.counters())));
             }
             Request::Detach => self.handle = None,
             Request::ReadLinks { with_history } => {
-                let links = self.inbox.ask(|reply| DelayLineCommand::ReadLinks {
+                let links = self.commands.ask(|reply| DelayLineCommand::ReadLinks {
                     with_history,
                     reply,
                 })?;
                 return Ok(Response::Links(links));
             }
             Request::RecordLinks { step } => {
-                self.inbox
+                self.commands
                     .ask(|reply| DelayLineCommand::RecordLinks(step, reply))?;
             }
         }

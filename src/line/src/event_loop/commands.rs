@@ -18,7 +18,7 @@ const DRAIN_TIMEOUT: Span = Span::from_millis(1_000);
 impl EventLoop {
     /// Executes the next command, if any. Replies are ignored if their recipient has gone.
     pub(super) fn handle_command(&mut self) -> Result<(), LineError> {
-        let Some(command) = self.inbox.pop() else {
+        let Some(command) = self.commands.pop() else {
             return Ok(());
         };
         // Packets that were sent before a change still get the old impairments.
@@ -35,7 +35,8 @@ impl EventLoop {
             DelayLineCommand::SetLinks(id, hops, reply) => {
                 let sender = self.senders.get(&id);
                 for (sender, hop) in sender.into_iter().cycle().zip(&hops) {
-                    self.links.set(hop, sender.schedule.framing, self.complete);
+                    self.links
+                        .set(hop, sender.schedule.framing, self.complete_until);
                 }
                 (sender.is_some(), reply)
             }
@@ -93,7 +94,7 @@ impl EventLoop {
         sender.replace(paths, &mut self.links, timestamp_conversion::now());
         self.update(id);
         let senders = self.senders.values();
-        self.shortest = senders
+        self.shortest_delay = senders
             .filter_map(|sender| sender.schedule.shortest_delay())
             .min();
         true
@@ -118,17 +119,17 @@ impl EventLoop {
     /// Sends all packets of a sender that have not entered a link, and retires it.
     fn finish(&mut self, id: SenderId) -> Result<bool, LineError> {
         let start = timestamp_conversion::now();
-        while self.role == LineMode::Single
+        while self.mode == LineMode::Single
             && self.drain_capture()?
             && timestamp_conversion::now().since(start) < DRAIN_TIMEOUT
         {}
         let is_known = self.retire(id);
         if let Some(sender) = self.senders.get_mut(&id) {
-            sender.release_all(timestamp_conversion::now(), &mut self.workspace.pool);
+            sender.release_all(timestamp_conversion::now(), &mut self.resources.pool);
         }
         self.flush(id, timestamp_conversion::now());
         while let Some(retry) = self.senders.get(&id).and_then(InterfaceSender::retry) {
-            let waited = self.alarm.wait(Some(retry), []).map_err(io::Error::from);
+            let waited = self.timer.wait(Some(retry), []).map_err(io::Error::from);
             waited.map_err(kernel_error("wait for the timer of"))?;
             self.flush(id, timestamp_conversion::now());
         }
@@ -148,11 +149,11 @@ impl EventLoop {
         let Some(sender) = self.senders.remove(&id) else {
             return;
         };
-        if let Some(time) = sender.listed {
+        if let Some(time) = sender.listed_at {
             self.events.remove(&(time, id));
         }
-        match self.role {
-            LineMode::Single => self.ended = Some(reason),
+        match self.mode {
+            LineMode::Single => self.end_reason = Some(reason),
             // Closing a packet socket takes milliseconds, which other senders cannot spare.
             LineMode::Central => drop(std::thread::Builder::new().spawn(move || drop(sender))),
         }

@@ -282,7 +282,7 @@ fn duplication_and_corruption_match_probabilities() {
     assert_share(copies, PACKETS, 0.1);
     let damaged = fates
         .iter()
-        .filter(|(_, damage, _)| damage.is_some_and(|damage| damage.bit < 8))
+        .filter(|(_, damage, _)| damage.is_some_and(|corruption| corruption.bit < 8))
         .count();
     assert_share(damaged, PACKETS, 0.03);
 }

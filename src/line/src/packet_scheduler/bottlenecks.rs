@@ -30,13 +30,13 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         packet: QueuedPacket<T>,
     ) {
         let Some(lane) = stage else {
-            let path = self.path_of(&packet.arrival);
-            return self.delay(now, packet.arrival, path, packet.timing);
+            let path = self.path_of(&packet.packet);
+            return self.delay(now, packet.packet, path, packet.timing);
         };
         while self.depart(lane, now) {}
         let entry = self.start_waiting(now, packet);
-        let event = self.lanes[lane].next_event();
-        if let Some(bottleneck) = &mut self.lanes[lane].bottleneck {
+        let event = self.path_states[lane].next_event();
+        if let Some(bottleneck) = &mut self.path_states[lane].bottleneck {
             bottleneck.offer(now, entry, &mut self.drops);
         }
         self.reschedule(lane, event);
@@ -46,8 +46,8 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     /// Passes on the next packet of a lane's bottleneck. Returns `false` if none departs by
     /// `until`.
     pub(super) fn depart(&mut self, lane: PathStateIndex, until: MonotonicTime) -> bool {
-        let event = self.lanes[lane].next_event();
-        let bottleneck = self.lanes[lane].bottleneck.as_mut();
+        let event = self.path_states[lane].next_event();
+        let bottleneck = self.path_states[lane].bottleneck.as_mut();
         let Some((departure, packet)) =
             bottleneck.and_then(|bottleneck| bottleneck.depart(until, &mut self.drops))
         else {
@@ -56,17 +56,17 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         self.reschedule(lane, event);
         self.count_drops();
         self.stop_waiting(&packet);
-        self.pass_on(departure, self.lanes[lane].next_stage, packet);
+        self.pass_on(departure, self.path_states[lane].next_stage, packet);
         true
     }
 
     /// Replaces a lane's `previous` event by its next one.
     pub(super) fn reschedule(&mut self, lane: PathStateIndex, previous: Option<MonotonicTime>) {
-        let next = self.lanes[lane].next_event();
+        let next = self.path_states[lane].next_event();
         if next == previous {
             return;
         }
-        let events = if self.lanes[lane].is_feeder {
+        let events = if self.path_states[lane].is_feeder {
             &mut self.feeders
         } else {
             &mut self.last_stages
@@ -126,18 +126,18 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         mut packet: QueuedPacket<T>,
     ) -> QueueEntry<QueuedPacket<T>> {
         self.waiting += 1;
-        self.bytes += packet.arrival.size;
+        self.bytes += packet.packet.size;
         packet.is_marked = false;
         QueueEntry {
             since: now,
-            length: packet.arrival.packet.length(),
+            length: packet.packet.packet.length(),
             item: packet,
         }
     }
 
     pub(super) fn stop_waiting(&mut self, packet: &QueuedPacket<T>) {
         self.waiting -= 1;
-        self.bytes -= packet.arrival.size;
+        self.bytes -= packet.packet.size;
         self.counts.marked += u64::from(packet.is_marked);
     }
 

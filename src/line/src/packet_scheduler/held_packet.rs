@@ -14,7 +14,7 @@ pub(crate) struct HeldPacket<T> {
     pub(crate) size: usize,
     pub(crate) packet: T,
     /// The links that the packet crosses from `due` on.
-    pub(crate) itinerary: Option<PacketRoute>,
+    pub(crate) route: Option<PacketRoute>,
 }
 
 impl<T> HeldPacket<T> {

@@ -18,8 +18,8 @@ pub(super) type PathStateIndex = usize;
 /// A packet in a bottleneck.
 #[derive(Debug)]
 pub(super) struct QueuedPacket<T> {
-    pub(super) arrival: ArrivingPacket<T>,
-    pub(super) medium: LinkLayer,
+    pub(super) packet: ArrivingPacket<T>,
+    pub(super) link_layer: LinkLayer,
     pub(super) timing: PacketTiming,
     /// True if the queue has set the packet's ECN mark.
     pub(super) is_marked: bool,
@@ -29,11 +29,11 @@ pub(super) struct QueuedPacket<T> {
 
 impl<T: SchedulablePacket> QueueablePacket for QueuedPacket<T> {
     fn flow_hash(&self) -> u64 {
-        self.arrival.flow.map_or(0, |flow| flow.hash())
+        self.packet.flow.map_or(0, |flow| flow.hash())
     }
 
     fn mark(&mut self) -> bool {
-        self.is_marked = self.arrival.packet.mark(self.medium);
+        self.is_marked = self.packet.packet.mark(self.link_layer);
         self.is_marked
     }
 }
@@ -76,11 +76,13 @@ impl<T: SchedulablePacket> PathState<T> {
     ) -> Self {
         let index = lanes.len();
         let parent = parent.map(|parent| &lanes[parent]);
-        let owners = RandomImpairment::ALL.map(|effect| match parent {
-            Some(parent) if effect.is_equal(&impairment, &parent.impairment) => {
-                parent.owners[effect as usize]
+        let owners = RandomImpairment::ALL.map(|random_impairment| match parent {
+            Some(parent) if random_impairment.is_equal(&impairment, &parent.impairment) => {
+                parent.owners[random_impairment as usize]
             }
-            _ => (!effect.is_equal(&impairment, &Impairment::default())).then_some(index),
+            _ => {
+                (!random_impairment.is_equal(&impairment, &Impairment::default())).then_some(index)
+            }
         });
         let next_stage = parent.and_then(|parent| parent.first_stage);
         let inherits_limit = std::iter::successors(next_stage, |stage| lanes[*stage].next_stage)

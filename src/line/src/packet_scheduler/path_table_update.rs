@@ -29,23 +29,23 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     /// their due time.
     pub(crate) fn replace(&mut self, paths: PathTable, now: MonotonicTime) {
         self.advance_feeders(now);
-        for lane in 0..self.lanes.len() {
+        for lane in 0..self.path_states.len() {
             while self.depart(lane, now) {}
         }
         let mut floors = vec![OrderingBounds::default(); paths.len()];
-        let mut removed = self.floors.clone();
+        let mut removed = self.ordering_bounds.clone();
         for (old, new) in paths.inherited(&self.paths) {
-            floors[new].inherit(self.floors[old]);
+            floors[new].inherit(self.ordering_bounds[old]);
             removed[old] = OrderingBounds::default();
         }
         self.removed_due = removed
             .iter()
-            .map(|floors| floors.last_due)
+            .map(|bounds| bounds.last_due)
             .fold(self.removed_due, MonotonicTime::max);
-        self.floors = floors;
+        self.ordering_bounds = floors;
         self.paths = paths;
 
-        let previous = take(&mut self.lanes);
+        let previous = take(&mut self.path_states);
         self.lane_of = vec![None; self.paths.len()];
         let mut indices = PathStateIndices::new();
         for path in 0..self.paths.len() {
@@ -54,7 +54,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         for bottleneck in self.inherit(previous, now) {
             for packet in bottleneck.release() {
                 self.stop_waiting(&packet);
-                let path = self.path_of(&packet.arrival);
+                let path = self.path_of(&packet.packet);
                 if path.is_some_and(|path| self.is_cut(path)) {
                     self.counts.lost += 1;
                     continue;
@@ -62,7 +62,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                 let lane = path.and_then(|path| self.lane_of[path]);
                 self.pass_on(
                     now,
-                    lane.and_then(|lane| self.lanes[lane].next_stage),
+                    lane.and_then(|lane| self.path_states[lane].next_stage),
                     packet,
                 );
             }
@@ -70,7 +70,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         self.set_uplink(now);
         self.cut_due = (0..self.paths.len())
             .filter(|path| self.is_cut(*path))
-            .map(|path| self.floors[path].last_due.max(self.removed_due))
+            .map(|path| self.ordering_bounds[path].last_due.max(self.removed_due))
             .fold(MonotonicTime::START, MonotonicTime::max);
     }
 
@@ -113,15 +113,15 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                     self.paths.selector(path),
                     impairment.clone(),
                     parent,
-                    &self.lanes,
+                    &self.path_states,
                 );
                 let mut stage = lane.next_stage;
-                while let Some(wider) = stage.map(|stage| &mut self.lanes[stage]) {
+                while let Some(wider) = stage.map(|stage| &mut self.path_states[stage]) {
                     wider.shortest = wider.shortest.min(lane.shortest);
                     stage = wider.next_stage;
                 }
-                self.lanes.push(lane);
-                self.lanes.len() - 1
+                self.path_states.push(lane);
+                self.path_states.len() - 1
             });
         self.lane_of[path] = Some(lane);
         Some(lane)
@@ -134,15 +134,18 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         mut previous: Vec<PathState<T>>,
         now: MonotonicTime,
     ) -> Vec<Bottleneck<QueuedPacket<T>>> {
-        for (lane, state) in previous.iter().zip(take(&mut self.states)) {
+        for (lane, state) in previous.iter().zip(take(&mut self.random_states)) {
             if state.is_used() {
                 self.dormant.insert(lane.selector, state);
             }
         }
         self.feeders.clear();
         self.last_stages.clear();
-        for (index, predecessor) in predecessors(&previous, &self.lanes).into_iter().enumerate() {
-            let lane = &mut self.lanes[index];
+        for (index, predecessor) in predecessors(&previous, &self.path_states)
+            .into_iter()
+            .enumerate()
+        {
+            let lane = &mut self.path_states[index];
             let predecessor = predecessor.map(|index| &mut previous[index]);
             let selector = predecessor
                 .as_ref()
@@ -154,17 +157,20 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                 .remove(&selector)
                 .unwrap_or_else(|| RandomState::new(seed));
             state.update(&lane.impairment);
-            self.states.push(state);
+            self.random_states.push(state);
             lane.last_due = predecessor
                 .as_ref()
                 .map_or(MonotonicTime::START, |old| old.last_due);
             if lane.first_stage == Some(index)
-                && let Some(limit) = BottleneckConfig::from_impairment(&lane.impairment)
+                && let Some(bottleneck_config) = BottleneckConfig::from_impairment(&lane.impairment)
             {
                 lane.bottleneck = predecessor.and_then(|old| old.bottleneck.take());
                 match &mut lane.bottleneck {
-                    Some(bottleneck) => bottleneck.set(now, limit),
-                    None => lane.bottleneck = Some(Bottleneck::new(now, limit, self.framing, seed)),
+                    Some(bottleneck) => bottleneck.set(now, bottleneck_config),
+                    None => {
+                        lane.bottleneck =
+                            Some(Bottleneck::new(now, bottleneck_config, self.framing, seed));
+                    }
                 }
                 self.reschedule(index, None);
             }

@@ -33,8 +33,8 @@ impl SchedulablePacket for u32 {
         false
     }
 
-    fn damaged(self, damage: Corruption) -> Option<Self> {
-        Some(self | 1 << (16 + damage.bit))
+    fn damaged(self, corruption: Corruption) -> Option<Self> {
+        Some(self | 1 << (16 + corruption.bit))
     }
 }
 

@@ -25,13 +25,13 @@ pub(super) struct Codel<T> {
     ecn: bool,
     full_frame: usize,
     /// The time at which the queueing delay will have exceeded the target for a whole interval.
-    tolerated_until: Option<MonotonicTime>,
+    first_above_time: Option<MonotonicTime>,
     is_dropping: bool,
     next_drop: MonotonicTime,
     /// The RFC's `count`, which rises with each drop or mark. At least 1 in the dropping state.
     count: u32,
     /// The value of `count` on entering the dropping state, which is the RFC's `lastcount`.
-    first_count: u32,
+    initial_count: u32,
 }
 
 impl<T: QueueablePacket> Codel<T> {
@@ -42,11 +42,11 @@ impl<T: QueueablePacket> Codel<T> {
             interval: settings.interval,
             ecn: settings.ecn,
             full_frame,
-            tolerated_until: None,
+            first_above_time: None,
             is_dropping: false,
             next_drop: MonotonicTime::START,
             count: 0,
-            first_count: 0,
+            initial_count: 0,
         }
     }
 
@@ -90,22 +90,22 @@ impl<T: QueueablePacket> Codel<T> {
     /// whole interval.
     fn pop(&mut self, now: MonotonicTime, other_bytes: usize) -> Option<(QueueEntry<T>, bool)> {
         let Some(entry) = self.fifo.pop() else {
-            self.tolerated_until = None;
+            self.first_above_time = None;
             self.is_dropping = false;
             return None;
         };
         // Never drop the last frames, or the link would go idle.
         if now.since(entry.since) < self.target || self.fifo.bytes + other_bytes <= self.full_frame
         {
-            self.tolerated_until = None;
+            self.first_above_time = None;
             return Some((entry, false));
         }
-        let until = *self.tolerated_until.get_or_insert(now.plus(self.interval));
+        let until = *self.first_above_time.get_or_insert(now.plus(self.interval));
         Some((entry, now > until))
     }
 
     fn start_dropping(&mut self, now: MonotonicTime) {
-        let previous = self.count.saturating_sub(self.first_count);
+        let previous = self.count.saturating_sub(self.initial_count);
         let is_recent =
             now.since(self.next_drop).as_nanos() < MEMORY_INTERVALS * self.interval.as_nanos();
         self.count = if previous > 1 && is_recent {
@@ -113,7 +113,7 @@ impl<T: QueueablePacket> Codel<T> {
         } else {
             1
         };
-        self.first_count = self.count;
+        self.initial_count = self.count;
         self.is_dropping = true;
         self.next_drop = now.plus(self.gap());
     }

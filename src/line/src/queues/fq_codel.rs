@@ -26,17 +26,18 @@ struct FlowQueue<T> {
 
 /// The deficit round-robin scheduler of RFC 8290, section 4, with a quantum of one full frame.
 ///
-/// A flow with packets is in exactly one of `new` and `old`. An empty flow stays listed until its
-/// turn comes, and keeps its `CoDel` state in `flows` afterwards. `backlog` is the sum over all
-/// flows. An arrival is never rejected: on overflow, the flow with the most bytes loses packets.
+/// A flow with packets is in exactly one of `new_flows` and `old_flows`. An empty flow stays listed
+/// until its turn comes, and keeps its `CoDel` state in `flows` afterwards. `backlog` is the sum
+/// over all flows. An arrival is never rejected: on overflow, the flow with the most bytes loses
+/// packets.
 #[derive(Debug)]
 pub(super) struct FqCodel<T> {
     settings: AqmSettings,
     full_frame: usize,
     /// The queue of each hash bucket that has been used.
     flows: BTreeMap<u64, FlowQueue<T>>,
-    new: VecDeque<u64>,
-    old: VecDeque<u64>,
+    new_flows: VecDeque<u64>,
+    old_flows: VecDeque<u64>,
     backlog: Backlog,
 }
 
@@ -46,8 +47,8 @@ impl<T: QueueablePacket> FqCodel<T> {
             settings: *settings,
             full_frame,
             flows: BTreeMap::new(),
-            new: VecDeque::new(),
-            old: VecDeque::new(),
+            new_flows: VecDeque::new(),
+            old_flows: VecDeque::new(),
             backlog: Backlog::default(),
         }
     }
@@ -92,7 +93,7 @@ impl<T: QueueablePacket> QueueDiscipline<T> for FqCodel<T> {
         if !flow.is_listed {
             flow.is_listed = true;
             flow.credit = self.full_frame.cast_signed();
-            self.new.push_back(bucket);
+            self.new_flows.push_back(bucket);
         }
         if is_full {
             self.shorten_longest_flow(dropped);
@@ -102,13 +103,17 @@ impl<T: QueueablePacket> QueueDiscipline<T> for FqCodel<T> {
 
     fn dequeue(&mut self, now: MonotonicTime, dropped: &mut Vec<T>) -> Option<QueueEntry<T>> {
         loop {
-            let is_new = !self.new.is_empty();
-            let list = if is_new { &mut self.new } else { &mut self.old };
+            let is_new = !self.new_flows.is_empty();
+            let list = if is_new {
+                &mut self.new_flows
+            } else {
+                &mut self.old_flows
+            };
             let bucket = list.pop_front()?;
             let flow = self.flows.get_mut(&bucket)?;
             if flow.credit <= 0 {
                 flow.credit += self.full_frame.cast_signed();
-                self.old.push_back(bucket);
+                self.old_flows.push_back(bucket);
                 continue;
             }
             let before = flow.codel.backlog();
@@ -125,8 +130,8 @@ impl<T: QueueablePacket> QueueDiscipline<T> for FqCodel<T> {
             }
             // A new flow that becomes empty moves to the list of old flows, so that it cannot
             // starve them.
-            if is_new && !self.old.is_empty() {
-                self.old.push_back(bucket);
+            if is_new && !self.old_flows.is_empty() {
+                self.old_flows.push_back(bucket);
             } else {
                 flow.is_listed = false;
             }

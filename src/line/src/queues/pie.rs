@@ -36,14 +36,14 @@ pub(super) struct Pie<T> {
     rng: ChaCha8Rng,
     probability: f64,
     /// Sum of the drop probabilities since the last drop, used to space drops evenly.
-    accumulated: f64,
+    accumulated_probability: f64,
     /// The queueing delay of the last dequeued packet, or zero if it left the queue empty.
-    wait: Span,
-    /// The value of `wait` at the previous update.
-    previous_wait: Span,
+    queue_delay: Span,
+    /// The value of `queue_delay` at the previous update.
+    previous_queue_delay: Span,
     /// The remaining time without early drops. It runs down between dequeues, and is restored when
     /// `probability` is 0 and both delays are below half of `target`.
-    allowance: Span,
+    burst_allowance: Span,
     last_dequeue: Option<MonotonicTime>,
     next_update: MonotonicTime,
 }
@@ -58,10 +58,10 @@ impl<T> Pie<T> {
             full_frame,
             rng: RandomStreams::new(seed).stream("pie", 0),
             probability: 0.0,
-            accumulated: 0.0,
-            wait: Span::ZERO,
-            previous_wait: Span::ZERO,
-            allowance: BURST_ALLOWANCE,
+            accumulated_probability: 0.0,
+            queue_delay: Span::ZERO,
+            previous_queue_delay: Span::ZERO,
+            burst_allowance: BURST_ALLOWANCE,
             last_dequeue: None,
             next_update: MonotonicTime::START,
         }
@@ -70,16 +70,16 @@ impl<T> Pie<T> {
     /// Runs the periodic updates that were due by `now`.
     fn catch_up(&mut self, now: MonotonicTime) {
         while self.next_update <= now {
-            let before = (self.probability.to_bits(), self.previous_wait);
+            let before = (self.probability.to_bits(), self.previous_queue_delay);
             self.update();
             // Once an update changes nothing, later ones would not either.
-            let is_steady = before == (self.probability.to_bits(), self.previous_wait);
+            let is_steady = before == (self.probability.to_bits(), self.previous_queue_delay);
             self.next_update = if is_steady { now } else { self.next_update }.plus(self.interval);
         }
     }
 
     fn update(&mut self) {
-        let [wait, previous, target] = [self.wait, self.previous_wait, self.target]
+        let [wait, previous, target] = [self.queue_delay, self.previous_queue_delay, self.target]
             .map(|span| span.as_duration().as_secs_f64());
         // Small probabilities change in small steps.
         let decades = [1e-2, 1e-3, 1e-4, 1e-5, 1e-6]
@@ -93,19 +93,22 @@ impl<T> Pie<T> {
         if self.probability >= HIGH {
             step = step.min(MAX_STEP);
         }
-        if self.wait > EXCESSIVE_WAIT {
+        if self.queue_delay > EXCESSIVE_WAIT {
             step += MAX_STEP;
         }
         self.probability = (self.probability + step).clamp(0.0, 1.0);
-        if (self.wait, self.previous_wait, self.fifo.bytes) == (Span::ZERO, Span::ZERO, 0) {
+        if (self.queue_delay, self.previous_queue_delay, self.fifo.bytes)
+            == (Span::ZERO, Span::ZERO, 0)
+        {
             self.probability *= 63.0 / 64.0;
         }
-        if self.probability == 0.0 && self.is_short(self.wait.max(self.previous_wait)) {
-            self.allowance = BURST_ALLOWANCE;
+        if self.probability == 0.0 && self.is_short(self.queue_delay.max(self.previous_queue_delay))
+        {
+            self.burst_allowance = BURST_ALLOWANCE;
             self.last_dequeue = None;
-            self.accumulated = 0.0;
+            self.accumulated_probability = 0.0;
         }
-        self.previous_wait = self.wait;
+        self.previous_queue_delay = self.queue_delay;
     }
 
     fn is_short(&self, wait: Span) -> bool {
@@ -114,19 +117,20 @@ impl<T> Pie<T> {
 
     /// Returns `true` if the next arriving packet should be dropped or marked.
     fn signals_congestion(&mut self) -> bool {
-        let is_mild = self.is_short(self.wait) && self.probability < 0.2;
-        if self.allowance > Span::ZERO || is_mild || self.fifo.bytes < 2 * self.full_frame {
+        let is_mild = self.is_short(self.queue_delay) && self.probability < 0.2;
+        if self.burst_allowance > Span::ZERO || is_mild || self.fifo.bytes < 2 * self.full_frame {
             return false;
         }
-        self.accumulated = if self.probability == 0.0 {
+        self.accumulated_probability = if self.probability == 0.0 {
             0.0
         } else {
-            self.accumulated + self.probability
+            self.accumulated_probability + self.probability
         };
-        let signals = self.accumulated >= 8.5
-            || self.accumulated >= 0.85 && unit_interval(&mut self.rng) < self.probability;
+        let signals = self.accumulated_probability >= 8.5
+            || self.accumulated_probability >= 0.85
+                && unit_interval(&mut self.rng) < self.probability;
         if signals {
-            self.accumulated = 0.0;
+            self.accumulated_probability = 0.0;
         }
         signals
     }
@@ -143,7 +147,7 @@ impl<T: QueueablePacket> QueueDiscipline<T> for Pie<T> {
         self.catch_up(now);
         let may_mark = self.ecn && self.probability <= HIGH;
         if is_full || self.signals_congestion() && !(may_mark && entry.item.mark()) {
-            self.accumulated = 0.0;
+            self.accumulated_probability = 0.0;
             return Err(entry.item);
         }
         self.fifo.push(entry);
@@ -153,14 +157,14 @@ impl<T: QueueablePacket> QueueDiscipline<T> for Pie<T> {
     fn dequeue(&mut self, now: MonotonicTime, _: &mut Vec<T>) -> Option<QueueEntry<T>> {
         self.catch_up(now);
         let entry = self.fifo.pop()?;
-        self.wait = if self.fifo.bytes == 0 {
+        self.queue_delay = if self.fifo.bytes == 0 {
             Span::ZERO
         } else {
             now.since(entry.since)
         };
         if let Some(last) = self.last_dequeue.replace(now) {
-            self.allowance = Span::from_nanos(
-                self.allowance
+            self.burst_allowance = Span::from_nanos(
+                self.burst_allowance
                     .as_nanos()
                     .saturating_sub(now.since(last).as_nanos()),
             );

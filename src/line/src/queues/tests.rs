@@ -34,7 +34,7 @@ impl QueueablePacket for Packet {
 }
 
 const BARE: LinkFraming = LinkFraming {
-    medium: LinkLayer::Bare,
+    link_layer: LinkLayer::Bare,
     mtu: 1_514,
 };
 

@@ -63,21 +63,23 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
         self.hop = Arc::clone(hop);
         let impairment = &hop.impairment;
         self.random[0].update(impairment);
-        self.owners = RandomImpairment::ALL
-            .map(|effect| (!effect.is_equal(impairment, &Impairment::default())).then_some(0));
+        self.owners = RandomImpairment::ALL.map(|random_impairment| {
+            (!random_impairment.is_equal(impairment, &Impairment::default())).then_some(0)
+        });
         if hop.is_failed {
             self.last_arrival = MonotonicTime::START;
             self.ordered_flows.clear();
         }
-        let Some(limit) = BottleneckConfig::from_impairment(impairment).filter(|_| !hop.is_failed)
+        let Some(bottleneck_config) =
+            BottleneckConfig::from_impairment(impairment).filter(|_| !hop.is_failed)
         else {
             return self.bottleneck.take();
         };
         if let Some(bottleneck) = &mut self.bottleneck {
-            bottleneck.set(now, limit);
+            bottleneck.set(now, bottleneck_config);
         } else {
             let seed = impairment.seed.unwrap_or(self.seed);
-            self.bottleneck = Some(Bottleneck::new(now, limit, framing, seed));
+            self.bottleneck = Some(Bottleneck::new(now, bottleneck_config, framing, seed));
         }
         None
     }
@@ -90,16 +92,16 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
     }
 
     /// Decides on the loss and corruption of an arriving packet. Returns `false` if it is lost.
-    pub(super) fn survives(&mut self, travel: &mut PacketInTransit<T>) -> bool {
+    pub(super) fn survives(&mut self, in_transit: &mut PacketInTransit<T>) -> bool {
         let mut fates = self.fates();
         let survives = fates.survivors() > 0;
-        if let Some(damage) = fates.damage(PacketCopy::Original) {
-            travel.packet = travel
+        if let Some(corruption) = fates.damage(PacketCopy::Original) {
+            in_transit.packet = in_transit
                 .packet
                 .take()
-                .and_then(|packet| packet.damaged(damage));
+                .and_then(|packet| packet.damaged(corruption));
         }
-        survives && travel.packet.is_some()
+        survives && in_transit.packet.is_some()
     }
 
     /// Returns `true` if the link has no random effect, and no queue that may soon drop or mark.
@@ -125,18 +127,18 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
     pub(super) fn transmit(
         &mut self,
         now: MonotonicTime,
-        travel: &mut PacketInTransit<T>,
+        packet: &mut PacketInTransit<T>,
     ) -> MonotonicTime {
-        let sending = self.sending_time(travel.length);
-        let wait = now.since(travel.queued).saturating_sub(sending);
-        let marks = u64::from(std::mem::take(&mut travel.is_marked));
-        travel.marks += marks;
+        let sending = self.sending_time(packet.length);
+        let wait = now.since(packet.queued).saturating_sub(sending);
+        let marks = u64::from(std::mem::take(&mut packet.is_marked));
+        packet.marks += marks;
         self.record(now, |load| {
-            load.packets += travel.frames;
-            load.bytes += travel.length as u64;
+            load.packets += packet.frames;
+            load.bytes += packet.length as u64;
             load.marks += marks;
             load.busy = load.busy + sending;
-            load.total_wait = load.total_wait + Span::from_nanos(wait.as_nanos() * travel.frames);
+            load.total_wait = load.total_wait + Span::from_nanos(wait.as_nanos() * packet.frames);
             load.longest_wait = load.longest_wait.max(wait);
         });
 
@@ -146,17 +148,17 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
         let nominal = now.after(impairment.delay).shifted(jitter);
         self.last_arrival = self.last_arrival.max(nominal).max(now);
 
-        let itinerary = &mut travel.itinerary;
-        let taken = itinerary.advance.min(self.last_arrival.since(now));
-        itinerary.advance = itinerary.advance.saturating_sub(taken);
+        let route = &mut packet.route;
+        let taken = route.advance.min(self.last_arrival.since(now));
+        route.advance = route.advance.saturating_sub(taken);
         let arrival = MonotonicTime::from_nanos(self.last_arrival.as_nanos() - taken.as_nanos());
-        if !itinerary.keeps_order {
+        if !route.keeps_order {
             return arrival;
         }
         if self.ordered_flows.len() >= MAX_ORDERED_FLOWS {
             self.ordered_flows.retain(|_, last| *last > now);
         }
-        let last = self.ordered_flows.entry(itinerary.flow).or_default();
+        let last = self.ordered_flows.entry(route.flow).or_default();
         *last = arrival.max(*last);
         *last
     }

@@ -33,7 +33,7 @@ pub(crate) struct PacketInTransit<T> {
     pub(crate) size: usize,
     /// Number of queues that have marked the packet with ECN.
     pub(crate) marks: u64,
-    pub(super) itinerary: PacketRoute,
+    pub(super) route: PacketRoute,
     /// Number of links whose queue the packet has passed.
     pub(super) position: usize,
     /// The length on the wire, in bytes.
@@ -44,12 +44,12 @@ pub(crate) struct PacketInTransit<T> {
     pub(super) queued: MonotonicTime,
     /// True if the current link's queue has marked the packet.
     pub(super) is_marked: bool,
-    /// True if the itinerary began with an advance.
+    /// True if the route began with an advance.
     pub(super) is_hurried: bool,
 }
 
 impl<T: SchedulablePacket> PacketInTransit<T> {
-    pub(crate) fn new(sender: u64, held: HeldPacket<T>, itinerary: PacketRoute) -> Self {
+    pub(crate) fn new(sender: u64, held: HeldPacket<T>, route: PacketRoute) -> Self {
         Self {
             length: held.packet.length(),
             frames: held.packet.frames() as u64,
@@ -58,8 +58,8 @@ impl<T: SchedulablePacket> PacketInTransit<T> {
             stamp: held.stamp,
             size: held.size,
             marks: 0,
-            is_hurried: itinerary.advance != Span::ZERO,
-            itinerary,
+            is_hurried: route.advance != Span::ZERO,
+            route,
             position: 0,
             queued: held.due,
             is_marked: false,
@@ -67,21 +67,18 @@ impl<T: SchedulablePacket> PacketInTransit<T> {
     }
 
     pub(super) fn next_hop(&self) -> Option<HopIndex> {
-        self.itinerary.hops.get(self.position).copied()
+        self.route.hops.get(self.position).copied()
     }
 
     /// Returns the link on whose wire the packet is, unless it is in a queue.
     pub(super) fn previous_hop(&self) -> Option<HopIndex> {
-        self.itinerary
-            .hops
-            .get(self.position.checked_sub(1)?)
-            .copied()
+        self.route.hops.get(self.position.checked_sub(1)?).copied()
     }
 }
 
 impl<T: SchedulablePacket> QueueablePacket for PacketInTransit<T> {
     fn flow_hash(&self) -> u64 {
-        self.itinerary.flow
+        self.route.flow
     }
 
     fn mark(&mut self) -> bool {
@@ -96,7 +93,7 @@ impl<T: SchedulablePacket> QueueablePacket for PacketInTransit<T> {
 pub(super) struct ScheduledPacket<T> {
     pub(super) time: MonotonicTime,
     pub(super) sequence: u64,
-    pub(super) travel: PacketInTransit<T>,
+    pub(super) packet: PacketInTransit<T>,
 }
 
 impl<T> Ord for ScheduledPacket<T> {

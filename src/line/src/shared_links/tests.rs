@@ -12,7 +12,7 @@ use longhaul_core::units::{Probability, Rate};
 use longhaul_shaping::{Corruption, Impairment, Jitter};
 
 const FRAMING: LinkFraming = LinkFraming {
-    medium: LinkLayer::Ethernet,
+    link_layer: LinkLayer::Ethernet,
     mtu: 1_500,
 };
 const FRAME: usize = 1_250;
@@ -68,7 +68,7 @@ fn at(millis: u64) -> MonotonicTime {
 }
 
 fn enter(links: &mut SharedLinks<Frame>, sender: u64, time: MonotonicTime, route: &[&Arc<Hop>]) {
-    let itinerary = PacketRoute {
+    let route = PacketRoute {
         hops: route
             .iter()
             .map(|hop| links.index(hop, FRAMING, time))
@@ -83,18 +83,18 @@ fn enter(links: &mut SharedLinks<Frame>, sender: u64, time: MonotonicTime, route
         sequence: 0,
         size: FRAME,
         packet: Frame,
-        itinerary: None,
+        route: None,
     };
-    links.enter(time, PacketInTransit::new(sender, held, itinerary));
+    links.enter(time, PacketInTransit::new(sender, held, route));
 }
 
 /// Appends the time that each packet due by `now` has taken to the list of its sender.
 fn deliver(links: &mut SharedLinks<Frame>, now: MonotonicTime, taken: &mut [Vec<f64>]) {
     links.advance(now);
     links.dropped.clear();
-    while let Some((due, travel)) = links.pop_due(now) {
-        taken[usize::try_from(travel.sender).unwrap()]
-            .push(due.since(travel.stamp).as_millis_f64());
+    while let Some((due, packet)) = links.pop_due(now) {
+        taken[usize::try_from(packet.sender).unwrap()]
+            .push(due.since(packet.stamp).as_millis_f64());
     }
 }
 

@@ -31,17 +31,19 @@ pub(super) fn upgrade(
             path.display()
         )
     };
-    let moved = name_entries(group.domains, record).map_err(|damage| changed(&damage))?;
+    let migrations = name_entries(group.domains, record).map_err(|damage| changed(&damage))?;
     // Indices alone do not reveal every change, so also compare with the view.
-    let view: Option<ServiceLocationsFile> = group
+    let locations: Option<ServiceLocationsFile> = group
         .view
         .and_then(|view| longhaul_core::json::from_slice(&std::fs::read(view).ok()?).ok());
-    match view.filter(|view| !matches_view(&view.services, group.domains, &moved)) {
-        Some(_) if !moved.is_empty() => Err(changed(
+    match locations
+        .filter(|locations| !matches_view(&locations.services, group.domains, &migrations))
+    {
+        Some(_) if !migrations.is_empty() => Err(changed(
             &"the manager's view file lists different services, or places them in different \
                 domains",
         )),
-        _ => Ok(moved),
+        _ => Ok(migrations),
     }
 }
 
@@ -50,14 +52,14 @@ pub(super) fn upgrade(
 fn matches_view(
     view: &BTreeMap<String, String>,
     domains: &DomainModel,
-    moved: &[NamedMigration],
+    migrations: &[NamedMigration],
 ) -> bool {
     let declared = domains.services.iter().zip(&domains.homes.real);
     let mut homes: BTreeMap<String, String> = declared
         .map(|(service, home)| (service.clone(), domains.names[*home].clone()))
         .collect();
     let mut is_found = homes == *view;
-    for migration in moved {
+    for migration in migrations {
         homes.insert(migration.service.clone(), migration.to.clone());
         is_found = is_found || homes == *view;
     }

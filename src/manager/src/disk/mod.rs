@@ -51,7 +51,7 @@ pub(crate) struct StateFile {
 /// The result of opening a state file.
 #[derive(Debug)]
 pub(crate) struct OpenedStateFile {
-    pub(crate) disk: StateFile,
+    pub(crate) state_file: StateFile,
     /// All stored records merged into one. Empty for a new state file.
     pub(crate) records: Vec<StateRecord>,
     /// Number of records read from the file. It differs each time the manager starts.
@@ -69,16 +69,16 @@ impl StateFile {
         group: ConsensusGroup<'_>,
     ) -> anyhow::Result<OpenedStateFile> {
         let file = open_locked(path)?;
-        let mut kept = PersistentState::default();
+        let mut persistent = PersistentState::default();
         let mut reader = StateFileReader::default();
-        let (length, read) = read(path, &file, &mut reader, &mut kept, group)?;
+        let (length, read) = read(path, &file, &mut reader, &mut persistent, group)?;
         file.set_len(length).with_context(|| cannot_open(path))?;
         let names = &group.domains.names;
         let canonical = std::fs::canonicalize(path).with_context(|| cannot_open(path))?;
         // Remove the temporary file left by a manager that was killed during a snapshot. The lock
         // ensures that it is not in use.
         let _ = std::fs::remove_file(temp_path(&canonical));
-        let disk = Self {
+        let state_file = Self {
             path: canonical,
             file,
             head: FileHeader::new(names),
@@ -87,32 +87,33 @@ impl StateFile {
             sync,
         };
         let mut opened = OpenedStateFile {
-            disk,
+            state_file,
             records: Vec::new(),
             read,
             renamed: Vec::new(),
         };
         let before = reader.head.map(|head| head.managers);
         if read > 0 {
-            let mut record = kept.record();
+            let mut record = persistent.record();
             match &before {
                 Some(before) => {
                     let vote = membership_change::remap_vote(record.vote, before, names, group.own);
-                    let path = opened.disk.path.display();
+                    let path = opened.state_file.path.display();
                     record.vote = vote.map_err(|reason| anyhow::anyhow!("{path}: {reason}"))?;
                 }
                 None => {
                     opened.renamed =
-                        legacy_upgrade::upgrade(&opened.disk.path, group, &mut record)?;
+                        legacy_upgrade::upgrade(&opened.state_file.path, group, &mut record)?;
                 }
             }
             opened.records.push(record);
         }
         if before.as_ref() != Some(names) {
-            let written = opened.disk.replace(&opened.records);
-            written.with_context(|| format!("cannot rewrite {}", opened.disk.path.display()))?;
+            let written = opened.state_file.replace(&opened.records);
+            written
+                .with_context(|| format!("cannot rewrite {}", opened.state_file.path.display()))?;
         } else if sync {
-            sync_folder(&opened.disk.path).with_context(|| cannot_open(path))?;
+            sync_folder(&opened.state_file.path).with_context(|| cannot_open(path))?;
         }
         Ok(opened)
     }
@@ -237,7 +238,7 @@ fn read(
     path: &Path,
     file: &File,
     reader: &mut StateFileReader,
-    kept: &mut PersistentState,
+    persistent: &mut PersistentState,
     group: ConsensusGroup<'_>,
 ) -> anyhow::Result<(u64, u64)> {
     let mut input = BufReader::new(file);
@@ -269,8 +270,9 @@ fn read(
         if let Some(record) = reader.read(text).map_err(|reason| damaged(&reason))? {
             let members = reader.head.as_ref().map(|head| head.managers.len());
             let members = members.unwrap_or(group.domains.names.len());
-            kept.take(record, members)
-                .map_err(|damage| damaged(&damage))?;
+            persistent
+                .take(record, members)
+                .map_err(|corruption| damaged(&corruption))?;
             records += 1;
         }
         length += line.len() as u64;

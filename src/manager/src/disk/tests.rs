@@ -76,24 +76,28 @@ fn torn_record_is_discarded() {
         let path = folder.path().join("state");
         drop(open(&path, sync).unwrap());
         let OpenedStateFile {
-            mut disk, records, ..
+            mut state_file,
+            records,
+            ..
         } = open(&path, sync).unwrap();
         assert!(records.is_empty());
         assert!(error_message(open(&path, sync)).contains("another manager is using"));
-        disk.append(&record(1, &[1])).unwrap();
-        disk.append(&record(2, &[2])).unwrap();
+        state_file.append(&record(1, &[1])).unwrap();
+        state_file.append(&record(2, &[2])).unwrap();
         let torn = fs::read_to_string(&path).unwrap() + "{\"term\":3,";
         fs::write(&path, &torn).unwrap();
         assert!(open(&path, sync).is_err());
         // The other manager may be writing this line.
         assert_eq!(fs::read_to_string(&path).unwrap(), torn);
-        drop(disk);
+        drop(state_file);
         let OpenedStateFile {
-            mut disk, records, ..
+            mut state_file,
+            records,
+            ..
         } = open(&path, sync).unwrap();
         assert_eq!((records[0].term, records[0].entries.len()), (2, 2));
-        disk.append(&record(4, &[3])).unwrap();
-        drop(disk);
+        state_file.append(&record(4, &[3])).unwrap();
+        drop(state_file);
         assert_eq!(open(&path, sync).unwrap().records[0].entries.len(), 3);
     }
 }
@@ -105,12 +109,12 @@ fn snapshot_replaces_earlier_records() {
     std::os::unix::fs::symlink(&real, &link).unwrap();
     // Simulate a manager that was killed during an earlier snapshot.
     fs::write(temp_path(&real), "{\"format\":").unwrap();
-    let mut disk = open(&link, true).unwrap().disk;
+    let mut state_file = open(&link, true).unwrap().state_file;
     for index in 1..=300 {
-        disk.append(&record(1, &[index])).unwrap();
+        state_file.append(&record(1, &[index])).unwrap();
     }
     let before = fs::metadata(&real).unwrap().len();
-    disk.append(&snapshot(2, 299, &[300])).unwrap();
+    state_file.append(&snapshot(2, 299, &[300])).unwrap();
     assert!(
         fs::metadata(&real).unwrap().len() * 20 < before
             && fs::symlink_metadata(&link).unwrap().is_symlink()
@@ -118,11 +122,11 @@ fn snapshot_replaces_earlier_records() {
     assert!(!temp_path(&real).exists());
     // The new file is locked too.
     assert!(error_message(open(&link, true)).contains("another manager is using"));
-    disk.append(&record(3, &[301])).unwrap();
-    drop(disk);
-    let kept = open(&link, true).unwrap().records.remove(0);
-    assert_eq!((kept.term, kept.entries.len()), (3, 2));
-    assert_eq!(kept.snapshot.unwrap().index, 299);
+    state_file.append(&record(3, &[301])).unwrap();
+    drop(state_file);
+    let persistent = open(&link, true).unwrap().records.remove(0);
+    assert_eq!((persistent.term, persistent.entries.len()), (3, 2));
+    assert_eq!(persistent.snapshot.unwrap().index, 299);
 }
 
 fn without_line(text: &str, line: usize) -> String {
@@ -139,11 +143,11 @@ fn corrupt(text: &str) -> String {
 fn corruption_error_has_line_and_advice() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state");
-    let mut disk = open(&path, false).unwrap().disk;
+    let mut state_file = open(&path, false).unwrap().state_file;
     for index in 1..=5 {
-        disk.append(&record(index, &[index])).unwrap();
+        state_file.append(&record(index, &[index])).unwrap();
     }
-    drop(disk);
+    drop(state_file);
     let whole = fs::read_to_string(&path).unwrap();
     let lower = whole.replacen("\"term\":3", "\"term\":2", 1);
     for (text, expected) in [
@@ -194,23 +198,23 @@ fn version_1_state_is_upgraded() {
     let path = folder.path().join("state");
     fs::write(&path, VERSION_1_STATE).unwrap();
     let opened = open(&path, false).unwrap();
-    let moved = NamedMigration {
+    let migration = NamedMigration {
         service: "ms10".into(),
         from: "europe-west3".into(),
         to: "asia-southeast1".into(),
     };
-    assert_eq!(opened.renamed, [moved]);
+    assert_eq!(opened.renamed, [migration]);
     let kept = opened.records;
     assert_eq!((kept[0].term, kept[0].vote), (3, 3));
     assert_eq!(kept[0].entries.len(), 4);
-    drop(opened.disk);
+    drop(opened.state_file);
     // After the upgrade, the application may change.
     let first = "services:\n  - {name: ms0, domain: us-east4}\n";
     let more = APPLICATION.replace("services:\n", first);
     let again = open_with(&path, false, &more, None).unwrap();
     assert_eq!((again.records, again.renamed), (kept, Vec::new()));
     // Before the upgrade, a changed application would attribute the migration to another service.
-    drop(again.disk);
+    drop(again.state_file);
     fs::write(&path, VERSION_1_STATE).unwrap();
     let message = error_message(open_with(&path, false, &more, None));
     for part in [
@@ -237,9 +241,11 @@ fn version_1_state_is_upgraded() {
 #[test]
 fn replace_survives_concurrent_sweep() {
     let folder = tempfile::tempdir().unwrap();
-    let mut disk = open(&folder.path().join("state"), false).unwrap().disk;
+    let mut state_file = open(&folder.path().join("state"), false)
+        .unwrap()
+        .state_file;
     std::thread::scope(|scope| {
-        let writer = scope.spawn(move || (0..2_000).try_for_each(|_| disk.replace(&[])));
+        let writer = scope.spawn(move || (0..2_000).try_for_each(|_| state_file.replace(&[])));
         while !writer.is_finished() {
             longhaul_core::storage::sweep(folder.path());
         }

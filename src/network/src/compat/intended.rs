@@ -59,11 +59,11 @@ impl IntendedNetwork {
     pub fn change(
         &mut self,
         rule: &PathRule,
-        spot: YamlLocation,
+        location: YamlLocation,
         applied: &Self,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Vec<(NodeIndex, NodeIndex)>, NetworkLoadError> {
-        self.apply_rule(&rule.0, spot, applied, read)
+        self.apply_rule(&rule.0, location, applied, read)
     }
 }
 

@@ -3,13 +3,16 @@
 /// Declares a released struct or enum, and converts it field by field.
 ///
 /// A struct names one of three ways back to the engine's type: `exact` if that has the same fields,
-/// `extended` if further fields take their defaults, and `output` if there is none.
+/// `extended` if further fields take their defaults, and `output` if there is none. Except with
+/// `exact`, `= name` after a field's type gives its name in the engine.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! compat_mirror {
     (
         $(#[$attribute:meta])*
-        pub struct $name:ident: $way:ident $engine:path { $(pub $field:ident: $type:ty,)* }
+        pub struct $name:ident: $way:ident $engine:path {
+            $(pub $field:ident: $type:ty $(= $renamed:ident)?,)*
+        }
     ) => {
         $(#[$attribute])*
         pub struct $name { $(pub $field: $type,)* }
@@ -18,13 +21,18 @@ macro_rules! compat_mirror {
             type Engine = $engine;
 
             fn from_engine(engine: $engine) -> Self {
-                Self { $($field: $crate::compat::field_from_engine(engine.$field),)* }
+                Self {$(
+                    $field: $crate::compat::field_from_engine(
+                        $crate::compat::mirror!(@field engine $($renamed)? $field)
+                    ),
+                )*}
             }
         }
 
-        $crate::compat::mirror!(@$way $name $($field)*);
+        $crate::compat::mirror!(@$way $name $($field $(= $renamed)?)*);
     };
-    (@output $($unused:ident)*) => {};
+    (@field $engine:ident $field:ident $($released:ident)?) => { $engine.$field };
+    (@output $($unused:tt)*) => {};
     (@exact $name:ident $($field:ident)*) => {
         impl $crate::compat::ToEngine for $name {
             fn to_engine(&self) -> Self::Engine {
@@ -32,11 +40,14 @@ macro_rules! compat_mirror {
             }
         }
     };
-    (@extended $name:ident $($field:ident)*) => {
+    (@extended $name:ident $($field:ident $(= $renamed:ident)?)*) => {
         impl $crate::compat::ToEngine for $name {
             fn to_engine(&self) -> Self::Engine {
                 let mut engine = Self::Engine::default();
-                $(engine.$field = $crate::compat::field_to_engine(&self.$field);)*
+                $(
+                    $crate::compat::mirror!(@field engine $($renamed)? $field) =
+                        $crate::compat::field_to_engine(&self.$field);
+                )*
                 engine
             }
         }

@@ -128,7 +128,7 @@ mirror! {
     #[derive(Debug, Clone, PartialEq, Eq, Default)]
     pub struct PathIntent: extended engine::PathImpairments {
         pub all: Impairment,
-        pub services: Vec<(ProtocolPorts, Impairment)>,
+        pub services: Vec<(ProtocolPorts, Impairment)> = ports,
         pub except: Vec<ProtocolPorts>,
     }
 }

@@ -102,7 +102,7 @@ fn network_of(scope: &NameScope, rows: &[Row]) -> NetworkImpairments {
             let intent = &mut network.paths[from * count + to];
             match service {
                 ProtocolPorts::All => intent.all = path.impairment.clone(),
-                _ => intent.services.push((service, path.impairment.clone())),
+                _ => intent.ports.push((service, path.impairment.clone())),
             }
             for selector in path
                 .selectors
@@ -259,8 +259,8 @@ impl NetworkChanges {
             all.map(|path| path.deliveries.as_ref()),
         );
         let services = paths.map(|path| {
-            let services = path.services.iter();
-            services
+            let ports = path.ports.iter();
+            ports
                 .map(|(service, own)| (*service, own.to_string()))
                 .collect::<BTreeSet<_>>()
         });

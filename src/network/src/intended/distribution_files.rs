@@ -40,16 +40,16 @@ impl DistributionFiles {
         folder: &Path,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, NetworkLoadError> {
-        let mut shapes = Self::default();
+        let mut distributions = Self::default();
         for file in rules.into_iter().flat_map(files_of) {
             let file = &file;
-            if !shapes.0.contains_key(file) {
+            if !distributions.0.contains_key(file) {
                 let (DistributionFile::Table(path) | DistributionFile::Samples(path)) = file;
                 let path = folder.join(path);
-                shapes.add(file, &display_name(&path), &read(&path)?)?;
+                distributions.add(file, &display_name(&path), &read(&path)?)?;
             }
         }
-        Ok(shapes)
+        Ok(distributions)
     }
 
     /// Parses and stores a file; `file` is the name used in error messages.
@@ -98,14 +98,14 @@ impl DistributionFiles {
         Ok(Some(spread))
     }
 
-    /// Returns the jitter distribution for `shape`, or `None` if its file was not loaded. For a
-    /// file of samples, also returns the jitter that scales the distribution.
+    /// Returns the jitter distribution for `distribution_spec`, or `None` if its file was not
+    /// loaded. For a file of samples, also returns the jitter that scales the distribution.
     pub(super) fn prepared(
         &self,
-        shape: &DistributionSpec,
+        distribution_spec: &DistributionSpec,
         jitter: Option<Span>,
     ) -> Result<Option<ResolvedDistribution>, NetworkLoadError> {
-        let file = match shape {
+        let file = match distribution_spec {
             DistributionSpec::Named(distribution) => return Ok(Some((distribution.clone(), None))),
             DistributionSpec::File(file) => file,
         };

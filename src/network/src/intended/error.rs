@@ -34,13 +34,17 @@ fn remedy(problem: &ImpairmentFileErrorKind) -> &'static str {
 impl NetworkLoadError {
     /// Returns a function that attributes a problem to `file`, for `map_err`.
     pub(super) fn in_file(file: &str) -> impl Fn(LocatedFileError) -> Self {
-        move |(spot, problem)| Self::new(file, spot, problem)
+        move |(location, problem)| Self::new(file, location, problem)
     }
 
-    pub(super) fn new(file: &str, spot: YamlLocation, problem: ImpairmentFileErrorKind) -> Self {
+    pub(super) fn new(
+        file: &str,
+        location: YamlLocation,
+        problem: ImpairmentFileErrorKind,
+    ) -> Self {
         Self::File {
             file: file.to_owned(),
-            spot,
+            spot: location,
             problem: Box::new(problem),
         }
     }

@@ -63,18 +63,18 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             let folder = path.parent().unwrap_or(Path::new(""));
             let in_file = document.matrices.files(folder);
             let (matrix, imported) = self.matrix(&name, &document, folder)?;
-            let sides = self.sides(files, &in_file, imported, &matrix, None)?;
-            return self.resolved(&name, &document, folder, &matrix, &sides, None);
+            let grids = self.sides(files, &in_file, imported, &matrix, None)?;
+            return self.resolved(&name, &document, folder, &matrix, &grids, None);
         }
         let (matrix, imported) = self.import(&name, &bytes)?;
         let mut only_links = NonDelayImpairments::default();
-        only_links.links.clone_from(&imported.quantities.links);
-        if *files == ImpairmentTableFiles::default() && imported.quantities == only_links {
+        only_links.links.clone_from(&imported.impairments.links);
+        if *files == ImpairmentTableFiles::default() && imported.impairments == only_links {
             return Ok(
                 IntendedNetwork::plain(matrix).with_imported_links(only_links.links.as_ref())
             );
         }
-        let sides = self.sides(
+        let grids = self.sides(
             files,
             &ImpairmentTableFiles::default(),
             imported,
@@ -86,7 +86,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             &ImpairmentDocument::empty(),
             Path::new(""),
             &matrix,
-            &sides,
+            &grids,
             None,
         )
     }
@@ -100,7 +100,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         let import = import(file, bytes, self.options)?;
         let imported = ImportedQuantities {
             file: file.to_owned(),
-            quantities: import.quantities,
+            impairments: import.impairments,
         };
         Ok((import.matrix, imported))
     }
@@ -133,7 +133,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             });
             if may_have_regions
                 && let Ok((table, others)) = self.table(&file, &bytes)
-                && others.quantities == NonDelayImpairments::default()
+                && others.impairments == NonDelayImpairments::default()
                 && let Some(matrix) =
                     between_members(&table, document).map_err(NetworkLoadError::in_file(name))?
             {
@@ -143,7 +143,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         }
         let delays = document.delays.as_ref();
         let first_link = document.links.0.first().map(|(link, _)| link.spot);
-        let Some(spot) = delays.map(|delays| delays.spot).or(first_link) else {
+        let Some(location) = delays.map(|delays| delays.spot).or(first_link) else {
             return Err(NetworkLoadError::new(
                 name,
                 YamlLocation::File,
@@ -153,14 +153,14 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         if self.options.split_rtt.is_some() {
             return Err(NetworkLoadError::new(
                 name,
-                spot,
+                location,
                 ImpairmentFileErrorKind::NothingToSplit,
             ));
         }
         if self.options.rows.is_some() {
             return Err(NetworkLoadError::new(
                 name,
-                spot,
+                location,
                 ImpairmentFileErrorKind::NoRows,
             ));
         }
@@ -182,7 +182,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         in_file: &ImpairmentTableFiles,
         imported: ImportedQuantities,
         matrix: &DelayMatrix,
-        expansion: Option<&ExpandedRegionMatrix<'_>>,
+        expanded: Option<&ExpandedRegionMatrix<'_>>,
     ) -> Result<ImpairmentGrids, NetworkLoadError> {
         Ok(ImpairmentGrids {
             jitter: self.side(
@@ -190,7 +190,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 given.jitter.as_deref(),
                 in_file.jitter.as_deref(),
                 matrix,
-                expansion,
+                expanded,
             )?,
             imported,
             loss: self.side(
@@ -198,14 +198,14 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 given.loss.as_deref(),
                 in_file.loss.as_deref(),
                 matrix,
-                expansion,
+                expanded,
             )?,
             rate: self.side(
                 "rate",
                 given.rate.as_deref(),
                 in_file.rate.as_deref(),
                 matrix,
-                expansion,
+                expanded,
             )?,
         })
     }
@@ -216,30 +216,31 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         document: &ImpairmentDocument,
         folder: &Path,
         matrix: &DelayMatrix,
-        sides: &ImpairmentGrids,
-        expansion: Option<&ExpandedRegionMatrix<'_>>,
+        grids: &ImpairmentGrids,
+        expanded: Option<&ExpandedRegionMatrix<'_>>,
     ) -> Result<IntendedNetwork, NetworkLoadError> {
         let rules = std::iter::once(&document.defaults).chain(&document.paths);
-        let shapes = DistributionFiles::load(rules, folder, &self.read)?;
-        let resolver = ImpairmentResolver::new(name, document, matrix, sides, &shapes, expansion)?;
+        let distributions = DistributionFiles::load(rules, folder, &self.read)?;
+        let resolver =
+            ImpairmentResolver::new(name, document, matrix, grids, &distributions, expanded)?;
         let (delays, paths, provenances) = resolver.paths()?;
         let networks = resolver.networks();
         let mut effective = DelayMatrix::new(matrix.names().to_vec(), delays)
             .map_err(|error| NetworkLoadError::new(name, YamlLocation::File, error.into()))?;
         effective.keep_origin_of(matrix);
         let notes = [
-            side_notes(sides.jitter.as_ref()),
-            side_notes(sides.loss.as_ref()),
-            side_notes(sides.rate.as_ref()),
-            sides.imported.overridden(&document.defaults),
-            sides.overridden(&document.paths),
+            side_notes(grids.jitter.as_ref()),
+            side_notes(grids.loss.as_ref()),
+            side_notes(grids.rate.as_ref()),
+            grids.imported.overridden(&document.defaults),
+            grids.overridden(&document.paths),
         ];
         for note in notes.concat() {
             effective.remark(note);
         }
         // Links of its own take the place of those that the file of delays has.
-        let imported = sides.imported.quantities.links.as_ref();
-        let imported = imported.filter(|_| resolver.topology.is_none() && expansion.is_none());
+        let imported = grids.imported.impairments.links.as_ref();
+        let imported = imported.filter(|_| resolver.topology.is_none() && expanded.is_none());
         let intended = IntendedNetwork {
             paths,
             provenances,
@@ -258,7 +259,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         };
         let mut intended = intended.with_imported_links(imported);
         let has_rate_rules =
-            sides.rate.is_some() || document.paths.iter().any(|rule| rule.rate.is_some());
+            grids.rate.is_some() || document.paths.iter().any(|rule| rule.rate.is_some());
         intended
             .configure_imported_links(document.routing.as_ref(), has_rate_rules)
             .map_err(NetworkLoadError::in_file(name))?;
@@ -271,7 +272,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         given: Option<&Path>,
         in_file: Option<&Path>,
         matrix: &DelayMatrix,
-        expansion: Option<&ExpandedRegionMatrix<'_>>,
+        expanded: Option<&ExpandedRegionMatrix<'_>>,
     ) -> Result<Option<ImpairmentGrid<T>>, NetworkLoadError> {
         let Some(path) = given.or(in_file) else {
             return Ok(None);
@@ -283,14 +284,14 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             (Ok(bytes), _) => Grid::parse(&file, &bytes, self.options.rows)?,
             (Err(_), Some(value)) => {
                 file = format!("--{field} {file}");
-                let nodes = expansion.map_or(matrix, |expansion| expansion.regions);
+                let nodes = expanded.map_or(matrix, |expanded| expanded.regions);
                 Grid::uniform(nodes.len(), value)
             }
             (Err(error), None) => return Err(error.into()),
         };
-        let order = match expansion {
-            Some(expansion) => order(&grid, expansion.regions.names())
-                .map(|order| expansion.homes.iter().map(|home| order[*home]).collect()),
+        let order = match expanded {
+            Some(expanded) => order(&grid, expanded.regions.names())
+                .map(|order| expanded.homes.iter().map(|home| order[*home]).collect()),
             None => order(&grid, matrix.names()),
         };
         match order {
@@ -303,8 +304,8 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
     }
 }
 
-fn side_notes<T: Quantity>(side: Option<&ImpairmentGrid<T>>) -> Vec<String> {
-    let Some(ImpairmentGrid { file, grid, .. }) = side else {
+fn side_notes<T: Quantity>(impairment_grid: Option<&ImpairmentGrid<T>>) -> Vec<String> {
+    let Some(ImpairmentGrid { file, grid, .. }) = impairment_grid else {
         return Vec::new();
     };
     grid.notes()

@@ -201,7 +201,7 @@ impl ImpairmentDocument {
         })?;
         document
             .check()
-            .map_err(|(spot, problem)| NetworkLoadError::new(name, spot, problem))?;
+            .map_err(|(location, problem)| NetworkLoadError::new(name, location, problem))?;
         Ok(document)
     }
 
@@ -222,8 +222,8 @@ impl ImpairmentDocument {
         }
         for rule in self.paths.iter().chain([defaults]) {
             let name = rule.name.as_ref().map(|name| name.spot);
-            if let Some(spot) = name.or(rule.state.map(|state| state.spot)) {
-                return Err((spot, SharedLinkError::InPathRule.into()));
+            if let Some(location) = name.or(rule.state.map(|state| state.spot)) {
+                return Err((location, SharedLinkError::InPathRule.into()));
             }
         }
         Ok(())

@@ -16,7 +16,7 @@ use longhaul_shaping::{
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FieldSourceLocation<'a> {
     pub(super) file: &'a str,
-    pub(super) spot: YamlLocation,
+    pub(super) location: YamlLocation,
 }
 
 #[derive(Debug, Clone)]
@@ -28,22 +28,22 @@ pub(super) struct ImpairmentBuilder<'a> {
     /// True if a trace has set a rate of 0, which a rule may keep but not introduce.
     has_outage: bool,
     /// Source locations, indexed by [`ImpairmentField`].
-    origins: [FieldSourceLocation<'a>; 7],
+    locations: [FieldSourceLocation<'a>; 7],
 }
 
 impl<'a> ImpairmentBuilder<'a> {
-    /// Starts from `impairment`, attributing all of its parts to `origin`.
-    pub(super) fn new(impairment: Impairment, origin: FieldSourceLocation<'a>) -> Self {
+    /// Starts from `impairment`, attributing all of its parts to `location`.
+    pub(super) fn new(impairment: Impairment, location: FieldSourceLocation<'a>) -> Self {
         Self {
             has_outage: impairment.has_outage(),
             impairment,
             burst_length: None,
-            origins: [origin; 7],
+            locations: [location; 7],
         }
     }
 
-    pub(super) fn origin(&self, aspect: ImpairmentField) -> FieldSourceLocation<'a> {
-        self.origins[aspect as usize]
+    pub(super) fn origin(&self, field: ImpairmentField) -> FieldSourceLocation<'a> {
+        self.locations[field as usize]
     }
 
     /// Returns the validated impairment after the last rule.
@@ -75,9 +75,9 @@ impl<'a> ImpairmentBuilder<'a> {
         }
     }
 
-    /// Records where `aspect` was last set.
-    pub(super) fn note(&mut self, aspect: ImpairmentField, origin: FieldSourceLocation<'a>) {
-        self.origins[aspect as usize] = origin;
+    /// Records where `field` was last set.
+    pub(super) fn note(&mut self, field: ImpairmentField, location: FieldSourceLocation<'a>) {
+        self.locations[field as usize] = location;
     }
 }
 
@@ -85,11 +85,11 @@ impl Rule {
     /// Validates the rule as far as possible without knowing the nodes.
     pub(super) fn check(&self) -> Result<(), LocatedFileError> {
         let losses = [
-            spot(self.loss)
-                .or(spot(self.loss_correlation))
-                .or(spot(self.burst_length)),
-            spot(self.bursts),
-            spot(self.states),
+            location(self.loss)
+                .or(location(self.loss_correlation))
+                .or(location(self.burst_length)),
+            location(self.bursts),
+            location(self.states),
         ];
         if let Some(second) = losses.into_iter().flatten().nth(1) {
             return Err((second, ImpairmentFileErrorKind::SeveralLosses));
@@ -126,8 +126,8 @@ impl Rule {
         shape: Option<ResolvedDistribution>,
         below: &mut ImpairmentBuilder<'a>,
     ) -> Result<(), LocatedFileError> {
-        for (aspect, spot) in self.spots().rev() {
-            below.note(aspect, FieldSourceLocation { file, spot });
+        for (field, location) in self.spots().rev() {
+            below.note(field, FieldSourceLocation { file, location });
         }
         if self.bursts.is_some() || self.states.is_some() {
             below.burst_length = None;
@@ -207,10 +207,12 @@ impl Rule {
             return Ok(None);
         }
         if below.is_none() && probability.is_none() {
-            return match (spot(self.gap), spot(self.reorder_correlation)) {
-                (Some(spot), _) => Err((spot, ImpairmentFileErrorKind::Alone("gap", "reorder"))),
-                (_, Some(spot)) => Err((
-                    spot,
+            return match (location(self.gap), location(self.reorder_correlation)) {
+                (Some(location), _) => {
+                    Err((location, ImpairmentFileErrorKind::Alone("gap", "reorder")))
+                }
+                (_, Some(location)) => Err((
+                    location,
                     ImpairmentFileErrorKind::Alone("reorderCorrelation", "reorder"),
                 )),
                 _ => Ok(None),
@@ -231,7 +233,7 @@ fn value<T>(at: Option<Located<FromStrValue<T>>>) -> Option<T> {
     at.map(|at| at.value.0)
 }
 
-fn spot<T>(at: Option<Located<T>>) -> Option<YamlLocation> {
+fn location<T>(at: Option<Located<T>>) -> Option<YamlLocation> {
     at.map(|at| at.spot)
 }
 

@@ -23,7 +23,7 @@ pub(super) struct ImpairmentGrid<T> {
 #[derive(Debug, Default)]
 pub(super) struct ImportedQuantities {
     pub(super) file: String,
-    pub(super) quantities: NonDelayImpairments,
+    pub(super) impairments: NonDelayImpairments,
 }
 
 /// All values per path besides the delays. A table overrides the file of delays, cell by cell.
@@ -46,18 +46,24 @@ impl ImportedQuantities {
 
     /// Returns a note for each field of `defaults` that the file overrides.
     pub(super) fn overridden(&self, defaults: &Rule) -> Vec<String> {
-        let Self { file, quantities } = self;
+        let Self { file, impairments } = self;
         [
             (
                 "jitter",
-                quantities.jitter.is_some() && defaults.jitter.is_some(),
+                impairments.jitter.is_some() && defaults.jitter.is_some(),
             ),
-            ("loss", quantities.loss.is_some() && defaults.loss.is_some()),
+            (
+                "loss",
+                impairments.loss.is_some() && defaults.loss.is_some(),
+            ),
             (
                 "corrupt",
-                quantities.corrupt.is_some() && defaults.corrupt.is_some(),
+                impairments.corrupt.is_some() && defaults.corrupt.is_some(),
             ),
-            ("rate", quantities.rate.is_some() && defaults.rate.is_some()),
+            (
+                "rate",
+                impairments.rate.is_some() && defaults.rate.is_some(),
+            ),
         ]
         .into_iter()
         .filter(|(_, is_overridden)| *is_overridden)
@@ -105,53 +111,53 @@ impl ImpairmentGrids {
         path: NodePair,
         in_file: NodePair,
         defaults: &Rule,
-        layer: &mut ImpairmentBuilder<'a>,
+        builder: &mut ImpairmentBuilder<'a>,
     ) {
         let imported = &self.imported;
-        let quantities = &imported.quantities;
+        let impairments = &imported.impairments;
         let from_table = cell(self.jitter.as_ref(), path);
-        if let Some((span, origin)) =
-            from_table.or(imported.cell(quantities.jitter.as_ref(), in_file))
+        if let Some((span, location)) =
+            from_table.or(imported.cell(impairments.jitter.as_ref(), in_file))
         {
-            let is_deviation = from_table.is_none() && quantities.is_jitter_deviation;
+            let is_deviation = from_table.is_none() && impairments.is_jitter_deviation;
             if span == Span::ZERO {
-                layer.impairment.jitter = Jitter::default();
+                builder.impairment.jitter = Jitter::default();
             } else if is_deviation && defaults.distribution.is_none() {
-                layer.impairment.jitter.distribution = Distribution::Normal;
+                builder.impairment.jitter.distribution = Distribution::Normal;
             }
-            layer.impairment.jitter.span = span;
-            layer.note(ImpairmentField::Jitter, origin);
+            builder.impairment.jitter.span = span;
+            builder.note(ImpairmentField::Jitter, location);
         }
-        if let Some((loss, origin)) =
-            cell(self.loss.as_ref(), path).or(imported.cell(quantities.loss.as_ref(), in_file))
+        if let Some((loss, location)) =
+            cell(self.loss.as_ref(), path).or(imported.cell(impairments.loss.as_ref(), in_file))
         {
-            layer.impairment.loss = loss.into();
-            layer.note(ImpairmentField::Loss, origin);
+            builder.impairment.loss = loss.into();
+            builder.note(ImpairmentField::Loss, location);
         }
-        if let Some((corrupt, origin)) = imported.cell(quantities.corrupt.as_ref(), in_file) {
-            layer.impairment.corrupt.probability = corrupt;
-            layer.note(ImpairmentField::Corrupt, origin);
+        if let Some((corrupt, location)) = imported.cell(impairments.corrupt.as_ref(), in_file) {
+            builder.impairment.corrupt.probability = corrupt;
+            builder.note(ImpairmentField::Corrupt, location);
         }
-        if let Some((rate, origin)) =
-            cell(self.rate.as_ref(), path).or(imported.cell(quantities.rate.as_ref(), in_file))
+        if let Some((rate, location)) =
+            cell(self.rate.as_ref(), path).or(imported.cell(impairments.rate.as_ref(), in_file))
         {
-            layer.impairment.rate = Some(rate);
-            layer.note(ImpairmentField::Rate, origin);
+            builder.impairment.rate = Some(rate);
+            builder.note(ImpairmentField::Rate, location);
         }
     }
 }
 
 fn cell<T: Quantity>(
-    side: Option<&ImpairmentGrid<T>>,
+    impairment_grid: Option<&ImpairmentGrid<T>>,
     (from, to): NodePair,
 ) -> Option<(T, FieldSourceLocation<'_>)> {
-    let ImpairmentGrid { file, order, grid } = side?;
+    let ImpairmentGrid { file, order, grid } = impairment_grid?;
     Some((grid.get(order[from], order[to])?, origin(file)))
 }
 
 fn origin(file: &str) -> FieldSourceLocation<'_> {
     FieldSourceLocation {
         file,
-        spot: YamlLocation::File,
+        location: YamlLocation::File,
     }
 }

@@ -83,9 +83,9 @@ pub(super) struct ImpairmentResolver<'a> {
     document: &'a ImpairmentDocument,
     nodes: NodeResolver,
     matrix: &'a DelayMatrix,
-    sides: &'a ImpairmentGrids,
+    grids: &'a ImpairmentGrids,
     defaults: ResolvedRule<'a>,
-    steps: Vec<ResolvedRule<'a>>,
+    rules: Vec<ResolvedRule<'a>>,
     /// Delays between regions, with their source location.
     regional: Option<(RegionalDelays, YamlLocation)>,
     /// The region of each node, if the matrix was expanded from a table of regions.
@@ -104,19 +104,19 @@ impl<'a> ImpairmentResolver<'a> {
         file: &'a str,
         document: &'a ImpairmentDocument,
         matrix: &'a DelayMatrix,
-        sides: &'a ImpairmentGrids,
-        shapes: &DistributionFiles,
-        expansion: Option<&'a ExpandedRegionMatrix<'_>>,
+        grids: &'a ImpairmentGrids,
+        distributions: &DistributionFiles,
+        expanded: Option<&'a ExpandedRegionMatrix<'_>>,
     ) -> Result<Self, NetworkLoadError> {
-        let groups = expansion.map(|expansion| expansion.groups.clone());
+        let groups = expanded.map(|expanded| expanded.groups.clone());
         let nodes = NodeResolver::in_groups(matrix.names(), groups, document)
             .map_err(NetworkLoadError::in_file(file))?;
-        let steps = document
+        let rules = document
             .paths
             .iter()
-            .map(|rule| ResolvedRule::new(file, rule, &nodes, shapes))
+            .map(|rule| ResolvedRule::new(file, rule, &nodes, distributions))
             .collect::<Result<_, _>>()?;
-        let defaults = ResolvedRule::new(file, &document.defaults, &nodes, shapes)?;
+        let defaults = ResolvedRule::new(file, &document.defaults, &nodes, distributions)?;
         let regional = match &document.delays {
             Some(delays) => Some((
                 nodes
@@ -129,9 +129,9 @@ impl<'a> ImpairmentResolver<'a> {
         let mut uplinks = BTreeMap::new();
         let mut downlinks = BTreeMap::new();
         let settings = node_settings(document, &nodes).map_err(NetworkLoadError::in_file(file))?;
-        let imported = &sides.imported.quantities;
+        let imported = &grids.imported.impairments;
         for (node, mut extras) in settings.iter().cloned().enumerate() {
-            let home = expansion.map_or(node, |expansion| expansion.homes[node]);
+            let home = expanded.map_or(node, |expanded| expanded.homes[node]);
             let [up, down] =
                 (extras.profile).map_or([None; 2], |profile| profile.0.rates().map(Some));
             for (setting, typical, rates) in [
@@ -154,11 +154,11 @@ impl<'a> ImpairmentResolver<'a> {
             document,
             nodes,
             matrix,
-            sides,
+            grids,
             defaults,
-            steps,
+            rules,
             regional,
-            homes: expansion.map(|expansion| expansion.homes.as_slice()),
+            homes: expanded.map(|expanded| expanded.homes.as_slice()),
             settings,
             uplinks,
             downlinks,
@@ -179,14 +179,14 @@ impl<'a> ImpairmentResolver<'a> {
             let routes = routing
                 .as_ref()
                 .map_or_else(Vec::new, |router| router.routes(from));
-            let steps: Vec<&ResolvedRule<'_>> = self
-                .steps
+            let rules: Vec<&ResolvedRule<'_>> = self
+                .rules
                 .iter()
                 .filter(|step| step.matches_from(from))
                 .collect();
             for to in (0..n).filter(|to| *to != from) {
                 let base = self.base((from, to), routes.get(to).cloned().flatten())?;
-                let intent = self.path((from, to), &base, &steps, &mut provenances)?;
+                let intent = self.path((from, to), &base, &rules, &mut provenances)?;
                 delays[from * n + to] = intent.all.delay;
                 if intent != PathImpairments::all(Impairment::delay(intent.all.delay)) {
                     intents.insert((from, to), intent);
@@ -244,8 +244,8 @@ impl<'a> ImpairmentResolver<'a> {
         self.nodes.regions.clone()
     }
 
-    fn error(&self, (spot, problem): LocatedFileError) -> NetworkLoadError {
-        NetworkLoadError::new(self.file, spot, problem)
+    fn error(&self, (location, problem): LocatedFileError) -> NetworkLoadError {
+        NetworkLoadError::new(self.file, location, problem)
     }
 
     /// Returns `true` if only rules that name both ends apply to a path: it lies within one region
@@ -256,27 +256,27 @@ impl<'a> ImpairmentResolver<'a> {
     }
 
     fn is_unreachable(&self, path: (NodeIndex, NodeIndex)) -> bool {
-        let unreachable = &self.sides.imported.quantities.unreachable;
+        let unreachable = &self.grids.imported.impairments.unreachable;
         unreachable.contains(&self.in_file(path))
     }
 
-    /// Resolves one path. `steps` are the rules that match any path of its sender.
+    /// Resolves one path. `rules` are the rules that match any path of its sender.
     fn path(
         &self,
         (from, to): (NodeIndex, NodeIndex),
         base: &ImpairmentBuilder<'a>,
-        steps: &[&ResolvedRule<'_>],
+        rules: &[&ResolvedRule<'_>],
         provenances: &mut ProvenanceTable,
     ) -> Result<PathImpairments, NetworkLoadError> {
         let is_exempt = self.is_exempt((from, to));
-        let steps: Vec<&ResolvedRule<'_>> = steps
+        let rules: Vec<&ResolvedRule<'_>> = rules
             .iter()
             .filter(|step| step.matches((from, to)) && (!is_exempt || step.rule.names_both_ends()))
             .copied()
             .collect();
         let mut services = BTreeSet::new();
         let mut except = BTreeSet::new();
-        for step in steps
+        for step in rules
             .iter()
             .copied()
             .chain((!is_exempt).then_some(&self.defaults))
@@ -287,13 +287,13 @@ impl<'a> ImpairmentResolver<'a> {
         let mut intent = PathImpairments::all(self.impairment(
             (from, to),
             base,
-            &steps,
+            &rules,
             ProtocolPorts::All,
             provenances,
         )?);
-        for service in services {
-            let impairment = self.impairment((from, to), base, &steps, service, provenances)?;
-            intent.services.push((service, impairment));
+        for ports in services {
+            let impairment = self.impairment((from, to), base, &rules, ports, provenances)?;
+            intent.ports.push((ports, impairment));
         }
         intent.except.extend(except);
         Ok(intent)
@@ -305,52 +305,52 @@ impl<'a> ImpairmentResolver<'a> {
         &self,
         path: (NodeIndex, NodeIndex),
         base: &ImpairmentBuilder<'a>,
-        steps: &[&ResolvedRule<'_>],
-        service: ProtocolPorts,
+        rules: &[&ResolvedRule<'_>],
+        ports: ProtocolPorts,
         provenances: &mut ProvenanceTable,
     ) -> Result<Impairment, NetworkLoadError> {
         let names = self.matrix.names();
-        let mut layer = base.clone();
+        let mut builder = base.clone();
         let mut provenance = ImpairmentProvenance::default();
         if !self.is_exempt(path) {
-            if self.defaults.is_for(service) {
-                self.defaults.apply(names, path, &mut layer)?;
+            if self.defaults.is_for(ports) {
+                self.defaults.apply(names, path, &mut builder)?;
                 provenance.record(self.defaults.rule);
             }
-            self.sides
-                .apply(path, self.in_file(path), self.defaults.rule, &mut layer);
+            self.grids
+                .apply(path, self.in_file(path), self.defaults.rule, &mut builder);
         } else if self.is_unreachable(path) {
-            layer.impairment.loss = Probability::ONE.into();
+            builder.impairment.loss = Probability::ONE.into();
         }
-        for step in steps.iter().filter(|step| step.is_for(service)) {
-            step.apply(names, path, &mut layer)?;
+        for step in rules.iter().filter(|step| step.is_for(ports)) {
+            step.apply(names, path, &mut builder)?;
             provenance.record(step.rule);
         }
         if provenance != ImpairmentProvenance::default() {
             provenances
                 .entry(path)
                 .or_default()
-                .push((service, provenance));
+                .push((ports, provenance));
         }
         for profile in [path.0, path.1]
             .into_iter()
             .filter_map(|end| self.settings[end].profile)
         {
-            let delay = &mut layer.impairment.delay;
+            let delay = &mut builder.impairment.delay;
             *delay = Delay::from_nanos(
                 delay
                     .as_nanos()
                     .saturating_add(profile.0.one_way().as_nanos()),
             );
-            profile.0.disturb(&mut layer.impairment);
+            profile.0.disturb(&mut builder.impairment);
         }
         // A default queue only applies to paths that have a rate.
-        let names_queue = steps.iter().any(|step| step.rule.queue.is_some());
-        if layer.impairment.rate.is_none() && !names_queue {
-            layer.impairment.queue = None;
+        let names_queue = rules.iter().any(|step| step.rule.queue.is_some());
+        if builder.impairment.rate.is_none() && !names_queue {
+            builder.impairment.queue = None;
         }
-        layer.impairment.uplink = self.uplinks.get(&path.0).copied();
-        layer.checked(names, path)
+        builder.impairment.uplink = self.uplinks.get(&path.0).copied();
+        builder.checked(names, path)
     }
 
     /// Returns a path as it is before any rule.
@@ -360,12 +360,12 @@ impl<'a> ImpairmentResolver<'a> {
         route: Option<Route>,
     ) -> Result<ImpairmentBuilder<'a>, NetworkLoadError> {
         let mut delay = self.matrix.delay(from, to);
-        let mut spot = YamlLocation::File;
+        let mut location = YamlLocation::File;
         if let Some((delays, at)) = &self.regional
             && let Some(regional) = delays.delay(from, to)
         {
             delay = regional;
-            spot = *at;
+            location = *at;
         }
         let base = Impairment::delay(delay).with_seed(self.document.seed.map(|seed| seed.0.0));
         if let Some(route) = &route {
@@ -375,7 +375,7 @@ impl<'a> ImpairmentResolver<'a> {
                 .links
                 .0
                 .first()
-                .map_or(spot, |(link, _)| link.spot);
+                .map_or(location, |(link, _)| link.spot);
             let links = route.delay();
             if route.hops.is_empty() {
                 return Err(self.error((first_link, SharedLinkError::NoRoute(from, to).into())));
@@ -393,7 +393,7 @@ impl<'a> ImpairmentResolver<'a> {
         let file = self.file;
         Ok(ImpairmentBuilder::new(
             base.rerouted(route),
-            FieldSourceLocation { file, spot },
+            FieldSourceLocation { file, location },
         ))
     }
 

@@ -24,7 +24,7 @@ const PLAIN: &str = "from,to,delay\na,b,10\n";
 /// Loads an impairment file with `rules`, for a node `web` in the region `a`.
 fn load(matrix: &str, rules: &str) -> IntendedNetwork {
     let yaml = format!("apiVersion: longhaul/v1\nmatrix: m\n{rules}");
-    let members = [LookupNode {
+    let nodes = [LookupNode {
         name: "web".parse().unwrap(),
         service: None,
         region: Some("a".to_owned()),
@@ -33,7 +33,7 @@ fn load(matrix: &str, rules: &str) -> IntendedNetwork {
         Path::new("net.yaml"),
         &ImpairmentTableFiles::default(),
         ReadOptions::default(),
-        &members,
+        &nodes,
         |path| {
             Ok(if path == Path::new("m") {
                 matrix
@@ -148,7 +148,7 @@ fn load_with(
     file: &str,
     [jitter, loss, rate]: [&str; 3],
 ) -> Result<IntendedNetwork, NetworkLoadError> {
-    let members = [LookupNode {
+    let nodes = [LookupNode {
         name: "web".parse().unwrap(),
         service: None,
         region: Some("a".to_owned()),
@@ -173,7 +173,7 @@ fn load_with(
         Ok(text.into_bytes())
     };
     let options = ReadOptions::default();
-    IntendedNetwork::load_for_members(Path::new(file), &tables, options, &members, read)
+    IntendedNetwork::load_for_members(Path::new(file), &tables, options, &nodes, read)
 }
 
 #[test]

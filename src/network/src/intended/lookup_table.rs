@@ -44,20 +44,18 @@ impl IntendedNetwork {
     /// Returns the matrix index of each member. Matches by node or service name, and also by region
     /// if that leaves any member unmatched.
     #[doc(hidden)]
-    pub fn entries(&self, members: &[LookupNode]) -> Vec<Option<NodeIndex>> {
+    pub fn entries(&self, nodes: &[LookupNode]) -> Vec<Option<NodeIndex>> {
         let names = self.matrix.names();
-        let by_name: Vec<Option<NodeIndex>> = members
-            .iter()
-            .map(|member| self.entry_by_name(member))
-            .collect();
+        let by_name: Vec<Option<NodeIndex>> =
+            nodes.iter().map(|node| self.entry_by_name(node)).collect();
         if !by_name.contains(&None) {
             return by_name;
         }
-        members
+        nodes
             .iter()
             .zip(by_name)
-            .map(|(member, by_name)| {
-                let region = member
+            .map(|(node, by_name)| {
+                let region = node
                     .region
                     .as_ref()
                     .and_then(|region| find_region(names, region));
@@ -70,13 +68,13 @@ impl IntendedNetwork {
             .collect()
     }
 
-    fn entry_by_name(&self, member: &LookupNode) -> Option<NodeIndex> {
+    fn entry_by_name(&self, node: &LookupNode) -> Option<NodeIndex> {
         // A service that is scaled down to one replica loses the number in its name.
-        let first_replica = format!("{}-1", member.name);
+        let first_replica = format!("{}-1", node.name);
         [
-            Some(member.name.as_str()),
-            member.service.as_deref(),
-            member.service.as_ref().map(|_| first_replica.as_str()),
+            Some(node.name.as_str()),
+            node.service.as_deref(),
+            node.service.as_ref().map(|_| first_replica.as_str()),
         ]
         .into_iter()
         .flatten()
@@ -156,7 +154,7 @@ struct EncodedPath {
 impl From<&IntendedNetwork> for EncodedTable {
     fn from(table: &IntendedNetwork) -> Self {
         let impairments = table.paths.values().flat_map(|path| {
-            path.services
+            path.ports
                 .iter()
                 .map(|(_, impairment)| impairment)
                 .chain([&path.all])
@@ -173,7 +171,7 @@ impl From<&IntendedNetwork> for EncodedTable {
                 .map(|(ends, path)| EncodedPath {
                     ends: *ends,
                     all: path.all.clone(),
-                    services: path.services.clone(),
+                    services: path.ports.clone(),
                     except: path.except.clone(),
                 })
                 .collect(),
@@ -199,7 +197,7 @@ impl TryFrom<EncodedTable> for IntendedNetwork {
         let paths = table.paths.into_iter().map(|path| {
             let intent = PathImpairments {
                 all: path.all,
-                services: path.services,
+                ports: path.services,
                 except: path.except,
             };
             (path.ends, intent)
@@ -261,11 +259,11 @@ mod tests {
     }
 
     /// Describes the paths from the first member to the others.
-    fn paths_from_first(table: &IntendedNetwork, members: &[LookupNode]) -> Vec<String> {
-        let nodes: Vec<_> = members
+    fn paths_from_first(table: &IntendedNetwork, lookup_nodes: &[LookupNode]) -> Vec<String> {
+        let nodes: Vec<_> = lookup_nodes
             .iter()
-            .zip(table.entries(members))
-            .map(|(member, entry)| (member.name.clone(), entry.unwrap()))
+            .zip(table.entries(lookup_nodes))
+            .map(|(node, entry)| (node.name.clone(), entry.unwrap()))
             .collect();
         let intended = table.for_nodes(&nodes).unwrap();
         (1..nodes.len())

@@ -431,7 +431,7 @@ impl IntendedNetwork {
         let services = self
             .paths
             .values()
-            .filter(|intent| !intent.services.is_empty());
+            .filter(|intent| !intent.ports.is_empty());
         let except = self
             .paths
             .values()

@@ -191,12 +191,12 @@ impl NodeResolver {
         Ok(nodes)
     }
 
-    /// Returns for each node whether `ends` selects it. `None` selects all nodes.
+    /// Returns for each node whether `selectors` selects it. `None` selects all nodes.
     pub(super) fn select(
         &self,
-        ends: Option<&Located<NodeSelector>>,
+        selector: Option<&Located<NodeSelector>>,
     ) -> Result<Vec<bool>, LocatedFileError> {
-        let Some(ends) = ends else {
+        let Some(ends) = selector else {
             return Ok(vec![true; self.names.len()]);
         };
         let mut selected = vec![false; self.names.len()];
@@ -247,7 +247,7 @@ impl NodeResolver {
         &self,
         selected: &mut [bool],
         text: &str,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<(), LocatedFileError> {
         let region = text.strip_prefix(REGION);
         let name = region.unwrap_or(text);
@@ -258,11 +258,11 @@ impl NodeResolver {
             Ok(())
         } else if region.is_some() {
             Err((
-                spot,
+                location,
                 ImpairmentFileErrorKind::UnknownRegion(name.to_owned()),
             ))
         } else {
-            self.add_named(selected, name, spot)
+            self.add_named(selected, name, location)
         }
     }
 
@@ -270,7 +270,7 @@ impl NodeResolver {
         &self,
         selected: &mut [bool],
         pattern: &str,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<(), LocatedFileError> {
         if let Some(index) = self.indices.get(pattern) {
             selected[*index] = true;
@@ -288,7 +288,7 @@ impl NodeResolver {
             Ok(())
         } else {
             let unknown = ImpairmentFileErrorKind::UnknownNode(pattern.to_owned());
-            Err((spot, self.with_suggestion(pattern, unknown)))
+            Err((location, self.with_suggestion(pattern, unknown)))
         }
     }
 
@@ -334,7 +334,7 @@ impl NodeResolver {
         })
     }
 
-    fn homes(&self, spot: YamlLocation) -> Result<Vec<Option<usize>>, LocatedFileError> {
+    fn homes(&self, location: YamlLocation) -> Result<Vec<Option<usize>>, LocatedFileError> {
         let mut homes = vec![None; self.names.len()];
         for (region, (_, inside)) in self.regions.all.iter().enumerate() {
             for (node, _) in inside.iter().enumerate().filter(|(_, inside)| **inside) {
@@ -342,7 +342,7 @@ impl NodeResolver {
                     let region = self.regions.all[first].0.clone();
                     let problem =
                         ImpairmentFileErrorKind::InTwoRegions(self.names[node].clone(), region);
-                    return Err((spot, problem));
+                    return Err((location, problem));
                 }
             }
         }
@@ -358,7 +358,7 @@ impl NodeResolver {
     ) -> Result<DelayMatrix, LocatedFileError> {
         let n = self.names.len();
         let known = delays.map(|delays| self.delays(delays)).transpose()?;
-        let spot = delays.map_or(YamlLocation::File, |delays| delays.spot);
+        let location = delays.map_or(YamlLocation::File, |delays| delays.spot);
         let mut all = vec![Delay::ZERO; n * n];
         for (index, delay) in all.iter_mut().enumerate() {
             let from = index / n;
@@ -390,9 +390,9 @@ impl NodeResolver {
                     self.region_name(to),
                 ),
             };
-            return Err((spot, problem));
+            return Err((location, problem));
         }
-        DelayMatrix::new(self.names.clone(), all).map_err(|error| (spot, error.into()))
+        DelayMatrix::new(self.names.clone(), all).map_err(|error| (location, error.into()))
     }
 }
 

@@ -121,17 +121,17 @@ impl PathRule {
             Some(DistributionSpec::Named(distribution)) => Some((distribution.clone(), None)),
             _ => None,
         };
-        let mut layer = ImpairmentBuilder::new(
+        let mut builder = ImpairmentBuilder::new(
             impairment,
             FieldSourceLocation {
                 file: "",
-                spot: YamlLocation::File,
+                location: YamlLocation::File,
             },
         );
         self.0
-            .apply("", shape, &mut layer)
+            .apply("", shape, &mut builder)
             .map_err(|(_, problem)| problem)?;
-        layer
+        builder
             .finish()
             .map_err(|error| ImpairmentFileErrorKind::Form(error.to_string()))
     }
@@ -189,8 +189,11 @@ pub struct PathChanges {
 }
 
 pub(super) fn at<T>(value: T) -> Located<T> {
-    let spot = YamlLocation::File;
-    Located { value, spot }
+    let location = YamlLocation::File;
+    Located {
+        value,
+        spot: location,
+    }
 }
 
 /// Parses a comma-separated list of nodes.
@@ -313,7 +316,7 @@ impl PathRule {
 
 pub(super) fn set_uplink(intent: &mut PathImpairments, uplink: Option<AccessLink>) {
     intent.all.uplink = uplink;
-    for (_, impairment) in &mut intent.services {
+    for (_, impairment) in &mut intent.ports {
         impairment.uplink = uplink;
     }
 }
@@ -330,15 +333,15 @@ impl IntendedNetwork {
     ///
     /// Fields that the rule does not set are kept; a rule without fields restores the paths from
     /// `applied`. Errors have an empty file name and point to the offending field, or else to
-    /// `spot`.
+    /// `location`.
     pub fn apply_rule(
         &mut self,
         rule: &PathRule,
-        spot: YamlLocation,
+        location: YamlLocation,
         applied: &Self,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Vec<(NodeIndex, NodeIndex)>, NetworkLoadError> {
-        let at_rule = |problem| NetworkLoadError::new("", spot, problem);
+        let at_rule = |problem| NetworkLoadError::new("", location, problem);
         rule.check().map_err(at_rule)?;
         if rule.link().is_some() {
             let (now, original) = (self.topology.as_deref().zip(applied.topology.as_deref()))
@@ -350,8 +353,8 @@ impl IntendedNetwork {
         }
         let names = self.matrix.names().to_vec();
         let nodes = NodeResolver::in_regions(&names, self.regions.clone());
-        let shapes = DistributionFiles::load([&rule.0], Path::new(""), read)?;
-        let step = ResolvedRule::new("", &rule.0, &nodes, &shapes)?;
+        let distributions = DistributionFiles::load([&rule.0], Path::new(""), read)?;
+        let step = ResolvedRule::new("", &rule.0, &nodes, &distributions)?;
         let mut delays = self.matrix.delays().to_vec();
         let paths: Vec<(NodeIndex, NodeIndex)> = self
             .matrix
@@ -380,7 +383,7 @@ impl IntendedNetwork {
                     let uplink = change.base(before.all.uplink, original);
                     set_uplink(&mut before, uplink);
                 }
-                step.changed(&names, *path, before, spot)?
+                step.changed(&names, *path, before, location)?
             };
             delays[path.0 * names.len() + path.1] = intent.all.delay;
             self.paths.insert(*path, intent);

@@ -25,13 +25,13 @@ impl IntendedNetwork {
     /// Reads an impairment file for nodes that are in regions.
     ///
     /// The matrix may have delays within regions, `delays` needs no list of regions, and rules may
-    /// name the `members` and their services.
+    /// name the `nodes` and their services.
     #[doc(hidden)]
     pub fn load_for_members(
         path: &Path,
         beside: &ImpairmentTableFiles,
         options: ReadOptions,
-        members: &[LookupNode],
+        nodes: &[LookupNode],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, NetworkLoadError> {
         let loader = NetworkFileLoader { options, read };
@@ -48,24 +48,27 @@ impl IntendedNetwork {
             return Err(error);
         };
         let in_file = document.matrices.files(folder);
-        let sides = loader.sides(beside, &in_file, imported, &table.matrix, None)?;
-        let resolved = loader.resolved(&name, &document, folder, &table.matrix, &sides, None);
+        let grids = loader.sides(beside, &in_file, imported, &table.matrix, None)?;
+        let resolved = loader.resolved(&name, &document, folder, &table.matrix, &grids, None);
         // Otherwise the rules may name members.
         if let Ok(resolved) = resolved {
             return Ok(resolved.with_within(table.within));
         }
-        let (entries, expansion) = expand(&table.matrix, members);
+        let (entries, expanded_region_matrix) = expand(&table.matrix, nodes);
         let expanded = table
             .spread(&entries)
             .map_err(|error| NetworkLoadError::new(&name, YamlLocation::File, error.into()))?;
-        let sides = loader.sides(
+        let grids = loader.sides(
             beside,
             &in_file,
-            sides.imported,
+            grids.imported,
             &expanded.matrix,
-            Some(&expansion),
+            Some(&expanded_region_matrix),
         )?;
-        let within = expansion.homes.iter().map(|home| table.within(*home));
+        let within = expanded_region_matrix
+            .homes
+            .iter()
+            .map(|home| table.within(*home));
         Ok(Self {
             within: within.collect(),
             region_entries: table.matrix.len(),
@@ -74,8 +77,8 @@ impl IntendedNetwork {
                 &document,
                 folder,
                 &expanded.matrix,
-                &sides,
-                Some(&expansion),
+                &grids,
+                Some(&expanded_region_matrix),
             )?
         })
     }
@@ -104,7 +107,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 .take()
                 .map(|delays| listed(&delays).map(|table| (table, ImportedQuantities::default())))
                 .transpose()
-                .map_err(|(spot, problem)| NetworkLoadError::new(name, spot, problem));
+                .map_err(|(location, problem)| NetworkLoadError::new(name, location, problem));
         };
         let path = folder.join(&file.value);
         let bytes = (self.read)(&path)?;
@@ -221,21 +224,21 @@ fn listed_delay(delays: &RegionDelays, from: &str, to: &str) -> Option<Delay> {
 /// and nodes in them.
 fn expand<'a>(
     regions: &'a DelayMatrix,
-    members: &[LookupNode],
+    nodes: &[LookupNode],
 ) -> (Vec<(NodeName, NodeIndex)>, ExpandedRegionMatrix<'a>) {
     let mut entries: Vec<(NodeName, NodeIndex)> =
         regions.names().iter().cloned().zip(0..).collect();
     let mut services = vec![None; entries.len()];
-    for member in members {
-        let region = member.region.as_ref();
+    for node in nodes {
+        let region = node.region.as_ref();
         let Some(home) = region.and_then(|region| find_region(regions.names(), region)) else {
             continue;
         };
-        let service = member.service.as_ref().and_then(|name| name.parse().ok());
-        for name in service.into_iter().chain([member.name.clone()]) {
+        let service = node.service.as_ref().and_then(|name| name.parse().ok());
+        for name in service.into_iter().chain([node.name.clone()]) {
             if entries.iter().all(|(known, _)| *known != name) {
                 entries.push((name, home));
-                services.push(member.service.as_deref());
+                services.push(node.service.as_deref());
             }
         }
     }
@@ -247,10 +250,10 @@ fn expand<'a>(
             services.iter().map(|own| *own == Some(*service)).collect(),
         );
     }
-    let expansion = ExpandedRegionMatrix {
+    let expanded = ExpandedRegionMatrix {
         regions,
         homes,
         groups,
     };
-    (entries, expansion)
+    (entries, expanded)
 }

@@ -34,12 +34,12 @@ impl<'a> ResolvedRule<'a> {
         file: &'a str,
         rule: &'a Rule,
         nodes: &NodeResolver,
-        shapes: &DistributionFiles,
+        distributions: &DistributionFiles,
     ) -> Result<Self, NetworkLoadError> {
         rule.check().map_err(NetworkLoadError::in_file(file))?;
         let jitter = rule.jitter.as_ref().map(|jitter| jitter.value.0);
-        let shape = match &rule.distribution {
-            Some(shape) => shapes.prepared(&shape.value, jitter)?,
+        let distribution = match &rule.distribution {
+            Some(shape) => distributions.prepared(&shape.value, jitter)?,
             None => None,
         };
         let (first, second) = rule.ends();
@@ -51,13 +51,13 @@ impl<'a> ResolvedRule<'a> {
             .map_err(NetworkLoadError::in_file(file))?;
         let is_single_node = from.iter().filter(|selected| **selected).count() == 1;
         if is_single_node && from == to {
-            let spot = second.map_or(YamlLocation::File, |ends| ends.spot);
+            let location = second.map_or(YamlLocation::File, |ends| ends.spot);
             let problem = if rule.between.is_some() {
                 ImpairmentFileErrorKind::NoPathBetween
             } else {
                 ImpairmentFileErrorKind::NoPath
             };
-            return Err(NetworkLoadError::new(file, spot, problem));
+            return Err(NetworkLoadError::new(file, location, problem));
         }
         Ok(Self {
             file,
@@ -65,8 +65,8 @@ impl<'a> ResolvedRule<'a> {
             from,
             to,
             both_ways: rule.between.is_some(),
-            shape,
-            spread: shapes.spread(rule)?,
+            shape: distribution,
+            spread: distributions.spread(rule)?,
         })
     }
 
@@ -108,24 +108,25 @@ impl<'a> ResolvedRule<'a> {
     }
 
     /// Returns `true` if the rule covers all packets of a service.
-    pub(super) fn is_for(&self, service: ProtocolPorts) -> bool {
+    pub(super) fn is_for(&self, ports: ProtocolPorts) -> bool {
         self.rule
             .service
-            .is_none_or(|wider| wider.value.covers(&service))
+            .is_none_or(|wider| wider.value.covers(&ports))
     }
 
-    /// Applies the rule to `layer`, the impairment that earlier rules have built up for the path.
+    /// Applies the rule to `builder`, the impairment that earlier rules have built up for the path.
     pub(super) fn apply(
         &self,
         names: &[NodeName],
         path: NodePair,
-        layer: &mut ImpairmentBuilder<'a>,
+        builder: &mut ImpairmentBuilder<'a>,
     ) -> Result<(), NetworkLoadError> {
         let file = self.file;
         if let Some(change) = &self.rule.delay {
-            let spot = change.spot;
-            let fixed = layer.impairment.fixed_delay().as_nanos();
-            let delay = Delay::from_nanos(layer.impairment.delay.as_nanos().saturating_sub(fixed));
+            let location = change.spot;
+            let fixed = builder.impairment.fixed_delay().as_nanos();
+            let delay =
+                Delay::from_nanos(builder.impairment.delay.as_nanos().saturating_sub(fixed));
             let own = change.value.0.applied(delay).map_err(|less| {
                 let problem = ImpairmentFileErrorKind::BelowZero {
                     from: names[path.0].clone(),
@@ -133,44 +134,48 @@ impl<'a> ResolvedRule<'a> {
                     delay,
                     less,
                 };
-                NetworkLoadError::new(file, spot, problem)
+                NetworkLoadError::new(file, location, problem)
             })?;
-            layer.impairment.delay = Delay::from_nanos(own.as_nanos().saturating_add(fixed));
-            layer.note(ImpairmentField::Delay, FieldSourceLocation { file, spot });
+            builder.impairment.delay = Delay::from_nanos(own.as_nanos().saturating_add(fixed));
+            builder.note(
+                ImpairmentField::Delay,
+                FieldSourceLocation { file, location },
+            );
         }
         if let Some(spread) = &self.spread {
-            layer.impairment.spread = Some(spread.clone()).filter(|spread| !spread.is_zero());
+            builder.impairment.spread = Some(spread.clone()).filter(|spread| !spread.is_zero());
         }
         self.rule
-            .apply(file, self.shape.clone(), layer)
+            .apply(file, self.shape.clone(), builder)
             .map_err(NetworkLoadError::in_file(file))
     }
 
     /// Applies the rule on top of the impairments `before`. Errors in fields that the rule does not
-    /// set are reported at the source location `spot`.
+    /// set are reported at the source location `location`.
     pub(super) fn changed(
         &self,
         names: &[NodeName],
         path: NodePair,
         before: PathImpairments,
-        spot: YamlLocation,
+        location: YamlLocation,
     ) -> Result<PathImpairments, NetworkLoadError> {
         let file = self.file;
-        let apply = |service: ProtocolPorts, impairment: Impairment| {
-            if !self.is_for(service) {
+        let apply = |ports: ProtocolPorts, impairment: Impairment| {
+            if !self.is_for(ports) {
                 return Ok(impairment);
             }
-            let mut layer = ImpairmentBuilder::new(impairment, FieldSourceLocation { file, spot });
-            self.apply(names, path, &mut layer)?;
-            layer.checked(names, path)
+            let mut builder =
+                ImpairmentBuilder::new(impairment, FieldSourceLocation { file, location });
+            self.apply(names, path, &mut builder)?;
+            builder.checked(names, path)
         };
         let mut after = before;
         if let Some(new) = &self.rule.service {
             after.set_apart(new.value);
         }
         after.all = apply(ProtocolPorts::All, after.all)?;
-        for (service, impairment) in &mut after.services {
-            *impairment = apply(*service, impairment.clone())?;
+        for (ports, impairment) in &mut after.ports {
+            *impairment = apply(*ports, impairment.clone())?;
         }
         for service in &self.rule.except {
             if !after.except.contains(&service.value) {
@@ -219,17 +224,17 @@ impl ImpairmentBuilder<'_> {
         let ends = || (names[path.0].clone(), names[path.1].clone());
         let delay = self.impairment.delay;
         if delay > MAX_DELAY {
-            let FieldSourceLocation { file, spot } = self.origin(ImpairmentField::Delay);
+            let FieldSourceLocation { file, location } = self.origin(ImpairmentField::Delay);
             let (from, to) = ends();
             let problem = ImpairmentFileErrorKind::TooLong { from, to, delay };
-            return Err(NetworkLoadError::new(file, spot, problem));
+            return Err(NetworkLoadError::new(file, location, problem));
         }
         self.finish().map_err(|cause| {
-            let FieldSourceLocation { file, spot } = self.origin(cause.aspect());
+            let FieldSourceLocation { file, location } = self.origin(cause.aspect());
             let (from, to) = ends();
             NetworkLoadError::new(
                 file,
-                spot,
+                location,
                 ImpairmentFileErrorKind::Nonsense { from, to, cause },
             )
         })

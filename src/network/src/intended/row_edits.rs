@@ -196,7 +196,7 @@ mod tests {
         let mut rows = applied();
         let mut intent = rows[0].to_node(&nodes()[1]);
         let short = Impairment::delay(Delay::from_millis(5));
-        intent.services = vec![("tcp:80".parse().unwrap(), short)];
+        intent.ports = vec![("tcp:80".parse().unwrap(), short)];
         rows[0].set_to_node(&nodes(), (0, 1), &intent);
         rows
     }
@@ -215,11 +215,11 @@ mod tests {
             ..delay("0ms")
         };
         let gone = set(&with_service(), ["n1", "n2"], false, &none);
-        assert!(gone.rows[0].to_node(&nodes()[1]).services.is_empty());
+        assert!(gone.rows[0].to_node(&nodes()[1]).ports.is_empty());
         let back = set(&gone.rows, ["n1", "n2"], false, &delay("60ms"));
         let long = Impairment::delay(Delay::from_millis(60));
         let now = back.rows[0].to_node(&nodes()[1]);
-        assert_eq!(now.services, [("tcp:80".parse().unwrap(), long)]);
+        assert_eq!(now.ports, [("tcp:80".parse().unwrap(), long)]);
         assert!(back.rows[0].exclusions.is_empty());
     }
 
@@ -229,7 +229,7 @@ mod tests {
         let paths = same.rows[0].set_paths(&nodes(), 0);
         assert_eq!(paths, same.paths);
         assert_eq!(paths[0].before.all, paths[0].now.all);
-        assert_ne!(paths[0].before.services, paths[0].now.services);
+        assert_ne!(paths[0].before.ports, paths[0].now.ports);
     }
 
     #[test]

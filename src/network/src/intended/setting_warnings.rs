@@ -29,16 +29,16 @@ impl IntendedNetwork {
     fn service_rate_notes(&self) -> impl Iterator<Item = String> {
         let mut limited: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (path, intent) in &self.paths {
-            for (service, impairment) in &intent.services {
+            for (ports, impairment) in &intent.ports {
                 let mut limits = intent
-                    .services
+                    .ports
                     .iter()
-                    .filter(|(wider, _)| wider.covers(service))
+                    .filter(|(wider, _)| wider.covers(ports))
                     .filter_map(|(_, wider)| wider.rate)
                     .chain(intent.all.rate);
                 if limits.any(|limit| impairment.rate.is_none_or(|rate| rate > limit)) {
                     limited
-                        .entry((*service, impairment.rate))
+                        .entry((*ports, impairment.rate))
                         .or_default()
                         .push(*path);
                 }
@@ -77,7 +77,7 @@ impl IntendedNetwork {
         let has_rate = self.paths.values().any(|intent| {
             intent.all.rate.is_some()
                 || intent
-                    .services
+                    .ports
                     .iter()
                     .any(|(_, service)| service.rate.is_some())
         });
@@ -97,8 +97,8 @@ impl IntendedNetwork {
     /// because of its correlation setting.
     fn correlation_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        for ((what, share), paths) in self.correlated_shares() {
-            let Some(effective) = share.effective() else {
+        for ((what, probability), paths) in self.correlated_shares() {
+            let Some(effective) = probability.effective() else {
                 continue;
             };
             let or_bursts = if what == "loss" {
@@ -109,8 +109,8 @@ impl IntendedNetwork {
             notes.push(format!(
                 "note: {what} of {} with a correlation of {} is effectively {effective} on {}; \
                  remove the correlation{or_bursts}",
-                share.probability,
-                share.correlation,
+                probability.probability,
+                probability.correlation,
                 describe_paths(self.matrix.names(), &paths)
             ));
         }
@@ -132,13 +132,13 @@ impl IntendedNetwork {
     fn correlated_shares(&self) -> PathsByCorrelation {
         let mut shares = PathsByCorrelation::new();
         for (path, intent) in &self.paths {
-            let services = intent.services.iter().map(|(_, impairment)| impairment);
+            let services = intent.ports.iter().map(|(_, impairment)| impairment);
             for impairment in services.chain([&intent.all]) {
-                for (what, share) in impairment.shares() {
-                    if share.correlation == Probability::ZERO {
+                for (what, probability) in impairment.shares() {
+                    if probability.correlation == Probability::ZERO {
                         continue;
                     }
-                    let paths = shares.entry((what, share)).or_default();
+                    let paths = shares.entry((what, probability)).or_default();
                     if paths.last() != Some(path) {
                         paths.push(*path);
                     }

@@ -33,8 +33,8 @@ fn describe(intended: &IntendedNetwork) -> Vec<String> {
             let intent = intended.path_intent(from, to);
             let names = intended.matrix().names();
             let mut parts = vec![format!("{}>{} {}", names[from], names[to], intent.all)];
-            for (service, impairment) in &intent.services {
-                parts.push(format!("{service}: {impairment}"));
+            for (ports, impairment) in &intent.ports {
+                parts.push(format!("{ports}: {impairment}"));
             }
             for service in &intent.except {
                 parts.push(format!("except {service}"));

@@ -23,7 +23,7 @@ impl PathRule {
 
 /// Returns `true` if a path or one of its services has a loss of its own.
 pub(crate) fn is_lossy(path: &PathImpairments) -> bool {
-    let services = path.services.iter().map(|(_, service)| service);
+    let services = path.ports.iter().map(|(_, service)| service);
     services
         .chain([&path.all])
         .any(|own| own.expected_loss() > 0.0)

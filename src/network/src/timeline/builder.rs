@@ -50,7 +50,7 @@ pub struct Timeline {
     pub(super) traced: TraceChanges,
     /// For each node, the incoming traffic that is excluded from impairment on every path.
     protected: Vec<Vec<PacketSelector>>,
-    pace: ReplaySchedule,
+    schedule: ReplaySchedule,
 }
 
 impl Timeline {
@@ -130,7 +130,7 @@ impl Timeline {
             whole: BTreeMap::new(),
             traced: TraceChanges::default(),
             protected: Vec::new(),
-            pace: ReplaySchedule::default(),
+            schedule: ReplaySchedule::default(),
         })
     }
 
@@ -143,12 +143,12 @@ impl Timeline {
 
     /// Sets the length of a pass, the number of passes and the end, checking them against the
     /// steps.
-    pub fn paced(self, pace: ReplaySchedule) -> Result<Self, TimelineError> {
+    pub fn paced(self, schedule: ReplaySchedule) -> Result<Self, TimelineError> {
         let ReplaySchedule {
             length,
             repeat,
             until,
-        } = pace;
+        } = schedule;
         let first = self.steps[0].at;
         let last = self.steps[self.steps.len() - 1].at;
         if let Some(length) = length.filter(|length| *length <= last) {
@@ -164,7 +164,7 @@ impl Timeline {
         }
         match until.filter(|until| *until <= first) {
             Some(until) => Err(TimelineError::Over { until, first }),
-            None => Ok(Self { pace, ..self }),
+            None => Ok(Self { schedule, ..self }),
         }
     }
 
@@ -177,13 +177,13 @@ impl Timeline {
     }
 
     pub fn pace(&self) -> ReplaySchedule {
-        self.pace
+        self.schedule
     }
 
     /// Returns `true` if the timeline wraps around from its last step to the first for a second
     /// pass.
     pub fn begins_again(&self) -> bool {
-        self.pace.length.is_some() && self.switches().nth(self.steps.len()).is_some()
+        self.schedule.length.is_some() && self.switches().nth(self.steps.len()).is_some()
     }
 
     /// Returns the end of the replay, or `None` if it is endless. Without an explicit end or pass
@@ -192,16 +192,19 @@ impl Timeline {
         let mut instants = self.steps.iter().rev().map(|step| step.at.as_nanos());
         let last = instants.next()?;
         let before = instants.next().unwrap_or(last);
-        let pass = self.pace.length.map_or(2 * last - before, Span::as_nanos);
-        let passes = match self.pace.repeat {
+        let pass = self
+            .schedule
+            .length
+            .map_or(2 * last - before, Span::as_nanos);
+        let passes = match self.schedule.repeat {
             RepeatCount::Times(times) => {
                 Some(Span::from_nanos(pass.saturating_mul(u64::from(times))))
             }
             RepeatCount::Forever => None,
         };
-        match (self.pace.until, passes) {
+        match (self.schedule.until, passes) {
             // A single pass without a length has no requested end.
-            (Some(until), _) if self.pace.length.is_none() => Some(until),
+            (Some(until), _) if self.schedule.length.is_none() => Some(until),
             (Some(until), Some(passes)) => Some(until.min(passes)),
             (until, passes) => until.or(passes),
         }
@@ -211,7 +214,7 @@ impl Timeline {
     /// replay repeats forever and has no end time.
     pub fn switches(&self) -> impl Iterator<Item = StepSwitch> + use<> {
         let instants = self.steps.iter().map(|step| step.at);
-        self.pace.switches(instants.collect())
+        self.schedule.switches(instants.collect())
     }
 
     pub fn path(&self, step: usize, from: NodeIndex, to: NodeIndex) -> Impairment {

@@ -131,13 +131,16 @@ impl ScheduleDocument {
                     at: entry.at.0,
                     matrix: entry.matrix,
                 });
-                let pace = ReplaySchedule {
+                let schedule = ReplaySchedule {
                     length,
                     repeat,
                     until,
                 };
                 let steps = in_order(steps.collect())?;
-                Ok(Schedule { steps, pace })
+                Ok(Schedule {
+                    steps,
+                    pace: schedule,
+                })
             }
             (None, Some(StepOffset(every)), Some(matrices)) => {
                 if length.is_some() {

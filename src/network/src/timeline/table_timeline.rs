@@ -23,7 +23,7 @@ impl TableTimeline {
     pub fn from_files(
         steps: Vec<(Span, usize)>,
         files: Vec<(String, IntendedNetwork)>,
-        pace: ReplaySchedule,
+        schedule: ReplaySchedule,
     ) -> Result<Self, TimelineError> {
         // Only the timeline's instants are used, since the files may have different entries.
         let mut builder = TimelineBuilder::new(vec![NodeName::numbered(1), NodeName::numbered(2)]);
@@ -31,7 +31,7 @@ impl TableTimeline {
             builder.add_network(*at, files[*file].0.clone(), vec![Impairment::default(); 4])?;
         }
         Ok(Self {
-            timeline: builder.finish()?.paced(pace)?,
+            timeline: builder.finish()?.paced(schedule)?,
             files,
             file_of_step: Some(steps.into_iter().map(|(_, file)| file).collect()),
         })

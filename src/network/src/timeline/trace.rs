@@ -186,7 +186,7 @@ pub fn parse_trace_for(
         rates: Vec::new(),
         notes: reader.remarks(&header, &lifted),
         has_round_trips: reader.has_round_trips,
-        names: reader.roster.into_names(),
+        names: reader.name_index.into_names(),
         base: reader.base,
         without_delay,
     })

@@ -91,12 +91,12 @@ impl TraceBaseline {
             .get(&(from, to))
             .map_or(&[][..], Vec::as_slice);
         let inherited = ImpairmentProvenance::default();
-        let services = intent
-            .services
+        let ports = intent
+            .ports
             .iter_mut()
             .map(|(service, impairment)| (*service, impairment));
         for (service, impairment) in
-            std::iter::once((ProtocolPorts::All, &mut intent.all)).chain(services)
+            std::iter::once((ProtocolPorts::All, &mut intent.all)).chain(ports)
         {
             let provenance = provenances
                 .iter()

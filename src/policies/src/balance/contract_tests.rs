@@ -49,16 +49,16 @@ pub(super) struct TestBalancer<B: ?Sized = dyn Balancer> {
 
 impl<B: Balancer + ?Sized> TestBalancer<B> {
     pub(super) fn new(balancer: Box<B>, instances: &[u32]) -> Self {
-        let mut driven = Self {
+        let mut balancer = Self {
             now: Moment::START,
             requests: 0,
             in_flight: Vec::new(),
             balancer,
         };
         for instance in instances {
-            driven.add(*instance, None);
+            balancer.add(*instance, None);
         }
-        driven
+        balancer
     }
 
     pub(super) fn add(&mut self, instance: u32, ms: Option<f64>) {
@@ -243,7 +243,7 @@ type PolicyResponse = (Option<u32>, Vec<(InstanceId, f64)>);
 
 /// Feeds `events` to a policy, checks the invariants after each one, and returns the reactions.
 fn replay(policy: &Policy, given: &[(&str, &str)], events: &[Event]) -> Vec<PolicyResponse> {
-    let mut driven = TestBalancer::new(build(policy, setting(policy, given, 1)), &[]);
+    let mut balancer = TestBalancer::new(build(policy, setting(policy, given, 1)), &[]);
     let mut present = std::collections::BTreeSet::new();
     let mut reactions = Vec::new();
     for event in events {
@@ -252,12 +252,12 @@ fn replay(policy: &Policy, given: &[(&str, &str)], events: &[Event]) -> Vec<Poli
             Event::Remove(instance) => _ = present.remove(instance),
             _ => {}
         }
-        let picked = driven.play(event);
+        let picked = balancer.play(event);
         let is_right = match picked {
             Some(picked) => present.contains(&picked),
             None => present.is_empty() || !matches!(event, Event::Pick),
         };
-        let weights = driven.balancer.weights();
+        let weights = balancer.balancer.weights();
         let instances = weights.iter().map(|(instance, _)| instance.0);
         let sum: f64 = weights.iter().map(|(_, share)| share).sum();
         assert!(
@@ -355,9 +355,9 @@ fn turns_of_thirty(
 ) -> Vec<Vec<u32>> {
     let picks: Vec<Vec<u32>> = (0..30)
         .map(|seed| {
-            let mut driven = TestBalancer::new(build(policy, setting(policy, given, seed)), &[]);
-            prepare(&mut driven);
-            driven.picks(10)
+            let mut balancer = TestBalancer::new(build(policy, setting(policy, given, seed)), &[]);
+            prepare(&mut balancer);
+            balancer.picks(10)
         })
         .collect();
     (0..10)
@@ -368,35 +368,35 @@ fn turns_of_thirty(
 /// A named sequence of events that is applied to a balancer before it is compared with others.
 type EventScenario<'a> = (&'a str, &'a dyn Fn(&mut TestBalancer));
 
-fn add(driven: &mut TestBalancer, ms: Option<f64>) {
-    (1..=10).for_each(|instance| driven.add(instance, ms));
+fn add(balancer: &mut TestBalancer, ms: Option<f64>) {
+    (1..=10).for_each(|instance| balancer.add(instance, ms));
 }
 
-fn serve(driven: &mut TestBalancer, count: usize) {
-    (0..count).for_each(|_| _ = driven.served_in(|_| 20.0));
+fn serve(balancer: &mut TestBalancer, count: usize) {
+    (0..count).for_each(|_| _ = balancer.served_in(|_| 20.0));
 }
 
 /// Balancers that have seen the same events must not all pick the same instance at the same time.
 #[test]
 fn balancers_do_not_synchronise() {
-    let situations: [EventScenario; 5] = [
-        ("equally near", &|driven| add(driven, Some(10.0))),
-        ("at unknown distances", &|driven| add(driven, None)),
-        ("out of reach", &|driven| add(driven, Some(200.0))),
-        ("beside one that is known", &|driven| {
-            driven.add(0, Some(10.0));
-            serve(driven, 100);
-            driven.maintain();
-            add(driven, Some(10.0));
+    let scenarios: [EventScenario; 5] = [
+        ("equally near", &|balancer| add(balancer, Some(10.0))),
+        ("at unknown distances", &|balancer| add(balancer, None)),
+        ("out of reach", &|balancer| add(balancer, Some(200.0))),
+        ("beside one that is known", &|balancer| {
+            balancer.add(0, Some(10.0));
+            serve(balancer, 100);
+            balancer.maintain();
+            add(balancer, Some(10.0));
         }),
-        ("back again", &|driven| {
-            driven.add(0, Some(10.0));
-            add(driven, Some(10.0));
-            serve(driven, 100);
-            driven.maintain();
-            (1..=10).for_each(|instance| driven.remove(instance));
-            serve(driven, 10);
-            add(driven, Some(10.0));
+        ("back again", &|balancer| {
+            balancer.add(0, Some(10.0));
+            add(balancer, Some(10.0));
+            serve(balancer, 100);
+            balancer.maintain();
+            (1..=10).for_each(|instance| balancer.remove(instance));
+            serve(balancer, 10);
+            add(balancer, Some(10.0));
         }),
     ];
     let given = [
@@ -414,7 +414,7 @@ fn balancers_do_not_synchronise() {
                     .any(|parameter| parameter.name == *name)
             })
         }) {
-            for (what, prepare) in situations {
+            for (what, prepare) in scenarios {
                 for (turn, picked) in turns_of_thirty(policy, given, prepare).iter().enumerate() {
                     let max = (1..=10)
                         .map(|instance| picked.iter().filter(|picked| **picked == instance).count())

@@ -172,9 +172,9 @@ impl StateBins {
 
 /// The learner of one balancer. Balancers share no information.
 ///
-/// A request is in `flights` from its pick until it completes, and then in `pending` until the next
-/// pick supplies the action a′. The update applies to the cell that the instance had when it was
-/// picked. If the instance was removed meanwhile, only a shared table is updated.
+/// A request is in `in_flight` from its pick until it completes, and then in `pending` until the
+/// next pick supplies the action a′. The update applies to the cell that the instance had when it
+/// was picked. If the instance was removed meanwhile, only a shared table is updated.
 #[derive(Debug)]
 struct DecSarsa {
     instances: Roster<InstanceState>,
@@ -182,10 +182,10 @@ struct DecSarsa {
     values: Vec<f64>,
     shared: bool,
     /// The estimate of the average reward (R̄).
-    average: f64,
+    average_reward: f64,
     /// Instance and action-value index of each in-flight request. The instance's index may change
     /// before the request ends.
-    flights: Flights<(Ticket, usize)>,
+    in_flight: Flights<(Ticket, usize)>,
     /// Updates from completed requests, applied at the next decision.
     pending: Vec<PendingUpdate>,
     bins: StateBins,
@@ -222,8 +222,8 @@ impl DecSarsa {
                 Vec::new()
             },
             shared,
-            average: parameters.number(AVERAGE.name),
-            flights: Flights::default(),
+            average_reward: parameters.number(AVERAGE.name),
+            in_flight: Flights::default(),
             pending: Vec::new(),
             bins,
             rates,
@@ -296,9 +296,9 @@ impl DecSarsa {
                 Some(index) => &mut self.instances.kept_mut()[index].values[cell],
                 None => continue,
             };
-            let td_error = reward - self.average + next - *value;
+            let td_error = reward - self.average_reward + next - *value;
             *value += self.rates.alpha * td_error;
-            self.average += self.rates.beta * td_error;
+            self.average_reward += self.rates.beta * td_error;
         }
         self.pending.clear();
     }
@@ -338,12 +338,12 @@ impl Balancer for DecSarsa {
         self.learn(index);
         let cell = self.instances.kept()[index].cell;
         let ticket = self.instances.ticket(index);
-        self.flights.leave(request, (ticket, cell));
+        self.in_flight.leave(request, (ticket, cell));
         Some(self.instances.id(index))
     }
 
     fn complete(&mut self, _now: Moment, completion: &Completion) {
-        let Some((ticket, cell)) = self.flights.end(completion.request) else {
+        let Some((ticket, cell)) = self.in_flight.end(completion.request) else {
             return;
         };
         let good = completion.is_good(&self.qos);
@@ -404,39 +404,42 @@ mod tests {
     /// Computed by hand with α = 0.5, β = 0.1, no exploration and one instance, so that a′ = a.
     #[test]
     fn update_follows_sarsa_formula() {
-        let mut driven = learner(&[("alpha", "0.5"), ("beta", "0.1"), ("epsilon", "0")]);
-        driven.add(1, Some(15.0));
-        let distance_bin = driven.balancer.bins.cell(0.0, Some(rtt(15.0)));
+        let mut balancer = learner(&[("alpha", "0.5"), ("beta", "0.1"), ("epsilon", "0")]);
+        balancer.add(1, Some(15.0));
+        let distance_bin = balancer.balancer.bins.cell(0.0, Some(rtt(15.0)));
         assert_eq!(distance_bin, 1);
-        driven.picks(2);
-        driven.end(0, 50.0, Outcome::Answered);
-        let waiting = driven.balancer.pending.len();
+        balancer.picks(2);
+        balancer.end(0, 50.0, Outcome::Answered);
+        let waiting = balancer.balancer.pending.len();
         assert_eq!(waiting, 1, "a lesson waits for the next decision");
-        driven.picks(1);
+        balancer.picks(1);
         // δ = 1 − 0 + 0 − 0, because the value of the next state (the 35 ms bin) is still 0.
-        let values = driven.balancer.values.clone();
-        let average = driven.balancer.average;
+        let values = balancer.balancer.values.clone();
+        let average = balancer.balancer.average_reward;
         assert!(
             close(values[distance_bin], 0.5) && close(average, 0.1),
             "{average}"
         );
         // The second request was picked in the initial state and fails: δ = 0 − 0.1 + 0 − 0.5.
-        driven.end(0, 50.0, Outcome::Failed);
-        driven.picks(1);
+        balancer.end(0, 50.0, Outcome::Failed);
+        balancer.picks(1);
         assert!(
-            close(driven.balancer.values[distance_bin], 0.2)
-                && close(driven.balancer.average, 0.04)
+            close(balancer.balancer.values[distance_bin], 0.2)
+                && close(balancer.balancer.average_reward, 0.04)
         );
         // The first sample is 35 ms. The failure counts as a latency of τ, so the second is 65 ms.
         // The average is 35 + 0.2 · 30 = 41 ms.
-        assert!(close(driven.balancer.instances.kept()[0].processing, 41e6));
-        assert_eq!(driven.balancer.instances.kept()[0].cell, 4 * 17 + 1);
+        assert!(close(
+            balancer.balancer.instances.kept()[0].processing,
+            41e6
+        ));
+        assert_eq!(balancer.balancer.instances.kept()[0].cell, 4 * 17 + 1);
     }
 
     #[test]
     fn bins_handle_overflow_and_unknown_rtt() {
-        let driven = learner(&[]);
-        let bins = driven.balancer.bins;
+        let balancer = learner(&[]);
+        let bins = balancer.balancer.bins;
         let rtt = |ms| Some(Rtt::from_millis(ms));
         assert_eq!(bins.cells(), 16 * 17);
         for (processing, rtt, cell) in [
@@ -460,24 +463,24 @@ mod tests {
     #[test]
     fn learns_to_avoid_late_instance() {
         for table in ["shared", "own"] {
-            let mut driven = learner(&[("table", table)]);
-            driven.add(1, Some(5.0));
-            driven.add(2, Some(5.0));
-            (0..500).for_each(|_| _ = driven.served_in(first_is_late));
+            let mut balancer = learner(&[("table", table)]);
+            balancer.add(1, Some(5.0));
+            balancer.add(2, Some(5.0));
+            (0..500).for_each(|_| _ = balancer.served_in(first_is_late));
             let good = (0..1000)
-                .filter(|_| driven.served_in(first_is_late) == 2)
+                .filter(|_| balancer.served_in(first_is_late) == 2)
                 .count();
             assert!(good > 900, "{table}: {good}");
-            driven.assert_shares(&[0.025, 0.975], 1e-12);
+            balancer.assert_shares(&[0.025, 0.975], 1e-12);
         }
     }
 
     /// The fast and the slow instance swap roles.
     #[test]
     fn adapts_when_instances_change() {
-        let mut driven = learner(&[]);
-        driven.add(1, Some(5.0));
-        driven.add(2, Some(5.0));
+        let mut balancer = learner(&[]);
+        balancer.add(1, Some(5.0));
+        balancer.add(2, Some(5.0));
         for turn in 0..4 {
             let late = |instance| {
                 if (instance == 1) == (turn % 2 == 0) {
@@ -486,9 +489,9 @@ mod tests {
                     20.0
                 }
             };
-            (0..2000).for_each(|_| _ = driven.served_in(late));
+            (0..2000).for_each(|_| _ = balancer.served_in(late));
             let good = (0..500)
-                .filter(|_| (driven.served_in(late) == 2) == (turn % 2 == 0))
+                .filter(|_| (balancer.served_in(late) == 2) == (turn % 2 == 0))
                 .count();
             assert!(good > 400, "turn {turn}: {good}");
         }
@@ -499,17 +502,17 @@ mod tests {
     }
 
     fn run_with_shifted_values(shift: f64) -> (Vec<u32>, f64) {
-        let mut driven = learner(&[]);
-        for value in &mut driven.balancer.values {
+        let mut balancer = learner(&[]);
+        for value in &mut balancer.balancer.values {
             *value += shift;
         }
         for (instance, rtt) in [(1, 3.0), (2, 15.0), (3, 42.0)] {
-            driven.add(instance, Some(rtt));
+            balancer.add(instance, Some(rtt));
         }
         let picks: Vec<u32> = (0..300)
-            .map(|_| driven.served_in(later_is_faster))
+            .map(|_| balancer.served_in(later_is_faster))
             .collect();
-        (picks, driven.balancer.average)
+        (picks, balancer.balancer.average_reward)
     }
 
     /// Shifting all values by a constant changes neither the decisions nor the average reward, so
@@ -525,14 +528,14 @@ mod tests {
 
     #[test]
     fn ignores_rewards_of_removed_instances() {
-        let mut driven = learner(&[("table", "own"), ("epsilon", "0")]);
-        driven.add(1, None);
-        driven.picks(2);
-        driven.remove(1);
-        driven.end(0, 5.0, Outcome::Answered);
-        driven.add(1, None);
-        driven.picks(1);
-        let values = &driven.balancer.instances.kept()[0].values;
+        let mut balancer = learner(&[("table", "own"), ("epsilon", "0")]);
+        balancer.add(1, None);
+        balancer.picks(2);
+        balancer.remove(1);
+        balancer.end(0, 5.0, Outcome::Answered);
+        balancer.add(1, None);
+        balancer.picks(1);
+        let values = &balancer.balancer.instances.kept()[0].values;
         assert!(values.iter().all(|value| close(*value, 0.0)));
     }
 }

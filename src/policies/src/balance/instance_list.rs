@@ -135,23 +135,23 @@ mod tests {
 
     #[test]
     fn stays_sorted_and_invalidates_handles_on_removal() {
-        let mut roster = Roster::default();
+        let mut list = Roster::default();
         assert_eq!(
-            [7, 3, 5].map(|id| roster.insert(InstanceId(id), id * 10)),
+            [7, 3, 5].map(|id| list.insert(InstanceId(id), id * 10)),
             [Some(0), Some(0), Some(1)]
         );
-        assert_eq!(roster.insert(InstanceId(5), 0), None);
-        assert_eq!((roster.ids().len(), roster.kept()), (3, &[30, 50, 70][..]));
-        let ticket = roster.ticket(1);
-        assert_eq!(roster.find(ticket), Some(1));
-        assert_eq!(roster.remove(InstanceId(3)), Some(0));
-        assert_eq!(roster.find(ticket), Some(0));
+        assert_eq!(list.insert(InstanceId(5), 0), None);
+        assert_eq!((list.ids().len(), list.kept()), (3, &[30, 50, 70][..]));
+        let ticket = list.ticket(1);
+        assert_eq!(list.find(ticket), Some(1));
+        assert_eq!(list.remove(InstanceId(3)), Some(0));
+        assert_eq!(list.find(ticket), Some(0));
         assert_eq!(
-            [roster.remove(InstanceId(5)), roster.remove(InstanceId(5))],
+            [list.remove(InstanceId(5)), list.remove(InstanceId(5))],
             [Some(0), None]
         );
-        roster.insert(InstanceId(5), 51);
-        assert_eq!(roster.find(ticket), None);
-        assert_eq!(roster.get_mut(InstanceId(5)), Some(&mut 51));
+        list.insert(InstanceId(5), 51);
+        assert_eq!(list.find(ticket), None);
+        assert_eq!(list.get_mut(InstanceId(5)), Some(&mut 51));
     }
 }

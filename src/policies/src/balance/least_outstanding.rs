@@ -178,13 +178,13 @@ mod tests {
 
     #[test]
     fn readded_instance_starts_without_load() {
-        let mut driven = TestBalancer::new(balancer("least-outstanding", &[]), &[1]);
-        driven.picks(3);
-        driven.remove(1);
-        driven.add(1, None);
-        driven.add(2, None);
-        driven.finish_all(1);
-        let mut picks = driven.picks(4);
+        let mut balancer = TestBalancer::new(balancer("least-outstanding", &[]), &[1]);
+        balancer.picks(3);
+        balancer.remove(1);
+        balancer.add(1, None);
+        balancer.add(2, None);
+        balancer.finish_all(1);
+        let mut picks = balancer.picks(4);
         picks.sort_unstable();
         assert_eq!(picks, [1, 1, 2, 2]);
     }

@@ -90,18 +90,18 @@ impl InstanceLoad {
     }
 }
 
-/// An instance's `outstanding` equals the number of its tickets in `flights`. Requests to an
+/// An instance's `outstanding` equals the number of its tickets in `in_flight`. Requests to an
 /// instance that has been removed complete without changing any estimate.
 #[derive(Debug)]
 struct P2cEwma {
     instances: Roster<InstanceLoad>,
-    flights: Flights<Ticket>,
+    in_flight: Flights<Ticket>,
     rng: ChaCha8Rng,
     decay: Span,
-    first: Span,
+    initial_latency: Span,
     /// Minimum latency recorded for a failure, so that an instance that fails quickly does not look
     /// fast.
-    within: Span,
+    min_failure_latency: Span,
     /// Time of the latest event, used by `weights`.
     now: Moment,
 }
@@ -110,11 +110,11 @@ impl P2cEwma {
     fn new(setting: Setting) -> Self {
         Self {
             instances: Roster::default(),
-            flights: Flights::default(),
+            in_flight: Flights::default(),
             rng: setting.stream,
             decay: setting.parameters.time(DECAY.name),
-            first: setting.parameters.time(FIRST.name),
-            within: setting.qos.within,
+            initial_latency: setting.parameters.time(FIRST.name),
+            min_failure_latency: setting.qos.within,
             now: Moment::START,
         }
     }
@@ -137,7 +137,7 @@ impl P2cEwma {
 
 impl Balancer for P2cEwma {
     fn add(&mut self, now: Moment, instance: InstanceId, rtt: Option<Rtt>) {
-        let load = InstanceLoad::new(now, rtt.map_or(self.first, Span::from));
+        let load = InstanceLoad::new(now, rtt.map_or(self.initial_latency, Span::from));
         self.instances.insert(instance, load);
     }
 
@@ -157,17 +157,17 @@ impl Balancer for P2cEwma {
         self.now = now;
         let index = self.choose(now)?;
         self.instances.kept_mut()[index].outstanding += 1;
-        self.flights.leave(request, self.instances.ticket(index));
+        self.in_flight.leave(request, self.instances.ticket(index));
         Some(self.instances.id(index))
     }
 
     fn complete(&mut self, now: Moment, completion: &Completion) {
         self.now = now;
-        let ticket = self.flights.end(completion.request);
+        let ticket = self.in_flight.end(completion.request);
         let Some(index) = ticket.and_then(|ticket| self.instances.find(ticket)) else {
             return;
         };
-        let latency = completion.latency_or(self.within);
+        let latency = completion.latency_or(self.min_failure_latency);
         let load = &mut self.instances.kept_mut()[index];
         load.outstanding -= 1;
         load.observe(now, latency, self.decay);
@@ -231,15 +231,16 @@ mod tests {
     /// Compares observed pick frequencies with the reported weights.
     #[test]
     fn weights_match_pick_frequencies() {
-        let mut driven = TestBalancer::new(balancer("p2c-ewma", &[]), &[]);
+        let mut balancer = TestBalancer::new(balancer("p2c-ewma", &[]), &[]);
         for (instance, rtt) in [(1, 5.0), (2, 9.0), (3, 9.0), (4, 40.0)] {
-            driven.add(instance, Some(rtt));
+            balancer.add(instance, Some(rtt));
         }
-        let claimed = driven.shares();
+        let claimed = balancer.shares();
         let mut observed = [0.0; 4];
         for _ in 0..40_000 {
             // Answer immediately with the expected latency, so that costs do not change.
-            let picked = driven.served_in(|instance| [5.0, 9.0, 9.0, 40.0][instance as usize - 1]);
+            let picked =
+                balancer.served_in(|instance| [5.0, 9.0, 9.0, 40.0][instance as usize - 1]);
             observed[picked as usize - 1] += 1.0 / 40_000.0;
         }
         for (claimed, observed) in claimed.iter().zip(observed) {
@@ -256,10 +257,10 @@ mod tests {
 
     #[test]
     fn fast_failures_are_penalised() {
-        let mut driven = TestBalancer::new(balancer("p2c-ewma", &[]), &[]);
-        driven.add(1, Some(1.0));
-        driven.add(2, Some(30.0));
-        assert_eq!(driven.failed_in(1.0), 1);
-        assert_eq!(driven.picks(1), [2]);
+        let mut balancer = TestBalancer::new(balancer("p2c-ewma", &[]), &[]);
+        balancer.add(1, Some(1.0));
+        balancer.add(2, Some(30.0));
+        assert_eq!(balancer.failed_in(1.0), 1);
+        assert_eq!(balancer.picks(1), [2]);
     }
 }

@@ -204,16 +204,16 @@ mod tests {
     use super::*;
     use crate::balance::contract_tests::{TestBalancer, balancer};
 
-    fn assert_close(driven: &TestBalancer, expected: &[f64]) {
-        driven.assert_shares(expected, 1e-6);
+    fn assert_close(balancer: &TestBalancer, expected: &[f64]) {
+        balancer.assert_shares(expected, 1e-6);
     }
 
     fn driven(given: &[(&str, &str)], rtts: &[Option<f64>]) -> TestBalancer {
-        let mut driven = TestBalancer::new(balancer("proximity", given), &[]);
+        let mut balancer = TestBalancer::new(balancer("proximity", given), &[]);
         for (instance, rtt) in (1..).zip(rtts) {
-            driven.add(instance, *rtt);
+            balancer.add(instance, *rtt);
         }
-        driven
+        balancer
     }
 
     #[test]
@@ -234,46 +234,46 @@ mod tests {
 
     #[test]
     fn equally_near_instances_get_equal_shares() {
-        let mut driven = driven(
+        let mut balancer = driven(
             &[("alpha", "1"), ("nearest", "true")],
             &[None, Some(9.0), Some(4.0), Some(4.0)],
         );
-        assert_close(&driven, &[0.0, 0.0, 0.5, 0.5]);
-        driven.remove(3);
-        assert_eq!(driven.picks(50), [4; 50]);
+        assert_close(&balancer, &[0.0, 0.0, 0.5, 0.5]);
+        balancer.remove(3);
+        assert_eq!(balancer.picks(50), [4; 50]);
     }
 
     #[test]
     fn unknown_rtt_gets_uniform_share() {
         assert_close(&driven(&[], &[None, None]), &[0.5, 0.5]);
-        let mut driven = driven(&[], &[Some(3.0), None]);
-        assert_close(&driven, &[0.9, 0.1]);
+        let mut balancer = driven(&[], &[Some(3.0), None]);
+        assert_close(&balancer, &[0.9, 0.1]);
         // The first measurement applies at once. Later ones do not, because the shares are fixed.
-        driven.measured(2, 3.0);
-        assert_close(&driven, &[0.5, 0.5]);
-        driven.measured(2, 90.0);
-        driven.maintain();
-        assert_close(&driven, &[0.5, 0.5]);
+        balancer.measured(2, 3.0);
+        assert_close(&balancer, &[0.5, 0.5]);
+        balancer.measured(2, 90.0);
+        balancer.maintain();
+        assert_close(&balancer, &[0.5, 0.5]);
     }
 
     #[test]
     fn dynamic_shares_update_at_interval() {
-        let mut driven = driven(
+        let mut balancer = driven(
             &[("weights", "followed"), ("alpha", "1")],
             &[Some(3.0), Some(3.0)],
         );
-        assert_eq!(driven.balancer.interval(), Some(Span::from_secs(120)));
-        driven.measured(2, 5.0);
-        assert_close(&driven, &[0.5, 0.5]);
-        driven.maintain();
-        assert_close(&driven, &[0.731_059, 0.268_941]);
+        assert_eq!(balancer.balancer.interval(), Some(Span::from_secs(120)));
+        balancer.measured(2, 5.0);
+        assert_close(&balancer, &[0.5, 0.5]);
+        balancer.maintain();
+        assert_close(&balancer, &[0.731_059, 0.268_941]);
     }
 
     #[test]
     fn pick_frequencies_match_shares() {
-        let mut driven = driven(&[], &[2.0, 5.0, 9.0, 40.0].map(Some));
-        let picks = driven.picks(40_000);
-        for (instance, share) in (1..).zip(driven.shares()) {
+        let mut balancer = driven(&[], &[2.0, 5.0, 9.0, 40.0].map(Some));
+        let picks = balancer.picks(40_000);
+        for (instance, share) in (1..).zip(balancer.shares()) {
             let observed =
                 picks.iter().filter(|picked| **picked == instance).count() as f64 / 40_000.0;
             assert!(

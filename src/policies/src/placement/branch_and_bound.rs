@@ -85,8 +85,8 @@ fn explore(
             && problem.objective().overload == Overload::Forbidden,
         steps_left: steps,
         checkpoints,
-        done: 0.0,
-        done_before: 0.0,
+        explored: 0.0,
+        explored_at_checkpoint: 0.0,
         time_up,
     };
     tree.bounds = (0..tree.order.len())
@@ -164,9 +164,9 @@ struct SearchState<'a> {
     steps_left: u64,
     checkpoints: Option<[u64; 2]>,
     /// Fraction of the tree that is explored or pruned, weighting sibling branches equally.
-    done: f64,
+    explored: f64,
     /// Fraction of the tree that was explored at the first progress check.
-    done_before: f64,
+    explored_at_checkpoint: f64,
     time_up: TimeUp<'a>,
 }
 
@@ -180,7 +180,7 @@ impl SearchState<'_> {
                 self.best_rank = rank;
                 self.best = Placement::new(self.nodes.clone());
             }
-            self.done += fraction;
+            self.explored += fraction;
             return true;
         };
         let rest: f64 = self.order[depth + 1..]
@@ -214,7 +214,7 @@ impl SearchState<'_> {
                     }
                 }
             } else {
-                self.done += fraction;
+                self.explored += fraction;
             }
             self.loads.remove(node, demand);
             if !complete {
@@ -223,7 +223,7 @@ impl SearchState<'_> {
         }
         self.branches.truncate(first);
         if pruned > 0 {
-            self.done += fraction * pruned as f64;
+            self.explored += fraction * pruned as f64;
         }
         true
     }
@@ -252,9 +252,10 @@ impl SearchState<'_> {
         let mut stalled = false;
         if let Some([first, second]) = self.checkpoints {
             if self.steps_left == first {
-                self.done_before = self.done;
+                self.explored_at_checkpoint = self.explored;
             }
-            stalled = self.steps_left == second && self.done < self.done_before * MIN_PROGRESS;
+            stalled = self.steps_left == second
+                && self.explored < self.explored_at_checkpoint * MIN_PROGRESS;
         }
         let last = self.steps_left == 0
             || stalled

@@ -86,11 +86,11 @@ fn check_quantities(draft: &Draft) -> Result<(), ProblemError> {
     let hosts = draft.hosts.iter().flat_map(|host| {
         [&host.capacity, &host.used].map(|quantities| (host.name.as_str(), quantities.len()))
     });
-    let services = draft
+    let ports = draft
         .services
         .iter()
         .map(|service| (service.name.as_str(), service.demand.len()));
-    for (name, found) in hosts.chain(services) {
+    for (name, found) in hosts.chain(ports) {
         if found != wanted {
             return Err(ProblemError::Quantities {
                 name: name.to_owned(),

@@ -53,12 +53,12 @@ impl Scorer for TrafficScorer {
     ) -> Vec<f64> {
         let mut bytes = vec![0.0; cluster.problem().hosts().len()];
         for edge in cluster.problem().edges() {
-            let peer = match edge {
+            let endpoint = match edge {
                 Edge { from, to, .. } if *from == service => *to,
                 Edge { from, to, .. } if *to == service => *from,
                 _ => continue,
             };
-            if let Some(node) = cluster.node(peer) {
+            if let Some(node) = cluster.node(endpoint) {
                 bytes[node] += edge.request as f64 + edge.response as f64;
             }
         }

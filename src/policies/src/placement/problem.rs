@@ -27,7 +27,7 @@ pub struct Problem {
     /// input of its parent or, if it has only some of the nodes, has an input without services.
     draft: Arc<Draft>,
     /// Services and edges of a subproblem created by the search, which replace those of the input.
-    derived: Option<SubproblemInput>,
+    input: Option<SubproblemInput>,
     nodes: usize,
     resource_count: usize,
     /// The links of all services. Those of service u are `links[starts[u]..starts[u + 1]]`, sorted
@@ -127,10 +127,10 @@ impl Problem {
         let draft = Arc::clone(&self.draft);
         let free = Some(Arc::clone(&self.free));
         let delays = Arc::clone(&self.delays);
-        let derived = Some(SubproblemInput { services, edges });
+        let input = Some(SubproblemInput { services, edges });
         Self {
             pulls,
-            ..Self::build(draft, derived, demands, free, delays)
+            ..Self::build(draft, input, demands, free, delays)
         }
     }
 
@@ -154,22 +154,22 @@ impl Problem {
             ..Draft::default()
         });
         let delays = Arc::new(self.delays.between(self.nodes, nodes));
-        let derived = Some(SubproblemInput { services, edges });
+        let input = Some(SubproblemInput { services, edges });
         Self {
             pulls,
-            ..Self::build(draft, derived, demands, None, delays)
+            ..Self::build(draft, input, demands, None, delays)
         }
     }
 
     fn build(
         draft: Arc<Draft>,
-        derived: Option<SubproblemInput>,
+        input: Option<SubproblemInput>,
         demands: Vec<u64>,
         free: Option<Arc<[u64]>>,
         delays: Arc<Delays>,
     ) -> Self {
-        let (services, edges) = match &derived {
-            Some(derived) => (&derived.services, &derived.edges),
+        let (services, edges) = match &input {
+            Some(input) => (&input.services, &input.edges),
             None => (&draft.services, &draft.edges),
         };
         let (links, starts) = links(services.len(), edges, draft.weights);
@@ -186,7 +186,7 @@ impl Problem {
             nodes: draft.hosts.len(),
             resource_count: draft.resources.len(),
             draft,
-            derived,
+            input,
             links,
             starts,
             delays,
@@ -222,16 +222,16 @@ impl Problem {
     }
 
     pub fn services(&self) -> &[Service] {
-        match &self.derived {
-            Some(derived) => &derived.services,
+        match &self.input {
+            Some(input) => &input.services,
             None => &self.draft.services,
         }
     }
 
     /// Returns the edges as given in the input, without merging or weighting.
     pub fn edges(&self) -> &[Edge] {
-        match &self.derived {
-            Some(derived) => &derived.edges,
+        match &self.input {
+            Some(input) => &input.edges,
             None => &self.draft.edges,
         }
     }

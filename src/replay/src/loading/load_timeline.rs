@@ -40,15 +40,15 @@ pub struct TimelineOptions {
 }
 
 impl TimelineOptions {
-    /// Reads all files of the timeline. If `members` is given, matrices may specify delays between
+    /// Reads all files of the timeline. If `nodes` is given, matrices may specify delays between
     /// the members' regions.
     pub fn load(
         &self,
         reader: &dyn TimelineReader,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<LoadedTimeline, TimelineLoadError> {
-        let (source, pace) = match (self.every, self.files.as_slice()) {
-            (None, [base]) if !self.rate_trace.is_empty() => self.rates(reader, base, members)?,
+        let (source, schedule) = match (self.every, self.files.as_slice()) {
+            (None, [base]) if !self.rate_trace.is_empty() => self.rates(reader, base, nodes)?,
             (Some(every), files) => {
                 let names: Vec<String> = files
                     .iter()
@@ -56,23 +56,23 @@ impl TimelineOptions {
                     .collect();
                 let schedule = Schedule::every(every, &names, RepeatCount::default(), None)?;
                 (
-                    Self::matrices(reader, &schedule, Path::new(""), members)?,
+                    Self::matrices(reader, &schedule, Path::new(""), nodes)?,
                     schedule.pace,
                 )
             }
-            (None, [file]) => self.file(reader, file, members)?,
+            (None, [file]) => self.file(reader, file, nodes)?,
             (None, _) => return Err(TimelineLoadError::MissingInterval),
         };
         reader.check_used()?;
         if self.describes_trace() && !matches!(source, TimelineSource::Trace(..)) {
             return Err(TimelineLoadError::UnusedTraceOptions);
         }
-        let pace = ReplaySchedule {
-            length: self.length.or(pace.length),
-            repeat: self.repeat.unwrap_or(pace.repeat),
-            until: self.until.or(pace.until),
+        let schedule = ReplaySchedule {
+            length: self.length.or(schedule.length),
+            repeat: self.repeat.unwrap_or(schedule.repeat),
+            until: self.until.or(schedule.until),
         };
-        Ok(LoadedTimeline { source, pace })
+        Ok(LoadedTimeline { source, schedule })
     }
 
     fn describes_trace(&self) -> bool {
@@ -83,7 +83,7 @@ impl TimelineOptions {
         &self,
         reader: &dyn TimelineReader,
         file: &Path,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
         let name = file.display().to_string();
         let bytes = reader.read_table(file)?;
@@ -101,7 +101,7 @@ impl TimelineOptions {
                 (schedule, _) => schedule?,
             };
             return Ok((
-                Self::matrices(reader, &schedule, folder, members)?,
+                Self::matrices(reader, &schedule, folder, nodes)?,
                 schedule.pace,
             ));
         }
@@ -111,7 +111,7 @@ impl TimelineOptions {
             }
             return from_topology_schedule(reader, &name, schedule, &links);
         }
-        let (trace, base) = self.trace(reader, file, &text, members)?;
+        let (trace, base) = self.trace(reader, file, &text, nodes)?;
         Ok((
             TimelineSource::Trace(trace, base),
             ReplaySchedule::default(),
@@ -124,7 +124,7 @@ impl TimelineOptions {
         reader: &dyn TimelineReader,
         file: &Path,
         text: &str,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<(Trace, Option<TraceBaseFile>), TimelineLoadError> {
         let name = file.display().to_string();
         let folder = file.parent().unwrap_or(Path::new(""));
@@ -169,10 +169,10 @@ impl TimelineOptions {
             }
             return Ok((trace, None));
         };
-        let intended = match split.read_network(&path, members) {
+        let intended = match split.read_network(&path, nodes) {
             // The base may say that it has round trips too.
             Err(error) if trace.has_round_trips() => {
-                reader.read_network(&path, members).or(Err(error))
+                reader.read_network(&path, nodes).or(Err(error))
             }
             result => result,
         }
@@ -187,10 +187,10 @@ impl TimelineOptions {
         &self,
         reader: &dyn TimelineReader,
         file: &Path,
-        members: Option<&[LookupNode]>,
+        lookup_nodes: Option<&[LookupNode]>,
     ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
         // Only a regular file can be read twice.
-        let is_stream = !file.is_file() && members.is_none();
+        let is_stream = !file.is_file() && lookup_nodes.is_none();
         let bytes = if is_stream {
             reader.read_file(file)?
         } else if file.is_file() {
@@ -200,14 +200,14 @@ impl TimelineOptions {
         };
         let (mut trace, base) = match decode(&bytes) {
             Ok(text) if self.describes_trace() || !is_impairment_file(file) && is_trace(&text) => {
-                self.trace(reader, file, &text, members)?
+                self.trace(reader, file, &text, lookup_nodes)?
             }
             _ => {
                 let name = base_name(&file.display().to_string());
                 let intended = if is_stream {
                     reader.parse_network(file, &bytes)?
                 } else {
-                    reader.read_network(file, members)?
+                    reader.read_network(file, lookup_nodes)?
                 };
                 (
                     Trace::empty("--rate-trace"),
@@ -224,7 +224,7 @@ impl TimelineOptions {
                 .flat_map(|base| base.1.regions().iter().map(|(name, _)| name)),
         );
         rate_trace::check(&self.rate_trace, file, &names)?;
-        let pace = ReplaySchedule {
+        let schedule = ReplaySchedule {
             length: Some(rate_trace::add(
                 &self.rate_trace,
                 &mut trace,
@@ -233,14 +233,14 @@ impl TimelineOptions {
             )?),
             ..ReplaySchedule::default()
         };
-        Ok((TimelineSource::Trace(trace, base), pace))
+        Ok((TimelineSource::Trace(trace, base), schedule))
     }
 
     fn matrices(
         reader: &dyn TimelineReader,
         schedule: &Schedule,
         folder: &Path,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<TimelineSource, TimelineLoadError> {
         let mut indices = HashMap::new();
         let mut files = Vec::new();
@@ -249,7 +249,7 @@ impl TimelineOptions {
             let index = if let Some(index) = indices.get(&step.matrix) {
                 *index
             } else {
-                let intended = reader.read_network(&folder.join(&step.matrix), members)?;
+                let intended = reader.read_network(&folder.join(&step.matrix), nodes)?;
                 files.push((base_name(&step.matrix), intended));
                 indices.insert(&step.matrix, files.len() - 1);
                 files.len() - 1
@@ -286,13 +286,13 @@ fn from_topology_schedule(
             reader.note(remark);
         }
     }
-    let pace = ReplaySchedule {
+    let schedule = ReplaySchedule {
         until: schedule.until,
         ..ReplaySchedule::default()
     };
     Ok((
         TimelineSource::Matrices(MatrixSchedule { steps, files }),
-        pace,
+        schedule,
     ))
 }
 

@@ -14,7 +14,7 @@ use longhaul_testbed::port::in_order;
 /// A timeline whose files have been read, but that is not yet bound to the nodes of a testbed.
 pub struct LoadedTimeline {
     pub(super) source: TimelineSource,
-    pub(super) pace: ReplaySchedule,
+    pub(super) schedule: ReplaySchedule,
 }
 
 pub(super) enum TimelineSource {
@@ -120,7 +120,7 @@ impl LoadedTimeline {
     ) -> Result<TableTimeline, TimelineLoadError> {
         let (trace, base) = match self.source {
             TimelineSource::Matrices(MatrixSchedule { steps, files }) => {
-                return Ok(TableTimeline::from_files(steps, files, self.pace)?);
+                return Ok(TableTimeline::from_files(steps, files, self.schedule)?);
             }
             TimelineSource::Trace(trace, Some(own)) => (trace, own.1),
             TimelineSource::Trace(trace, None) => (trace, base.clone()),
@@ -131,7 +131,7 @@ impl LoadedTimeline {
         Ok(TableTimeline::from_changes(
             base,
             name.to_owned(),
-            timeline.paced(self.pace)?,
+            timeline.paced(self.schedule)?,
         ))
     }
 
@@ -155,6 +155,6 @@ impl LoadedTimeline {
                 builder.finish()?
             }
         };
-        Ok(timeline.paced(self.pace)?)
+        Ok(timeline.paced(self.schedule)?)
     }
 }

@@ -25,12 +25,12 @@ pub trait TimelineReader {
     /// Reads a file of delays, or standard input for `-`.
     fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError>;
 
-    /// Reads a matrix or an impairment file. If `members` is given, the file may specify delays
+    /// Reads a matrix or an impairment file. If `nodes` is given, the file may specify delays
     /// between the members' regions.
     fn read_network(
         &self,
         path: &Path,
-        members: Option<&[LookupNode]>,
+        nodes: Option<&[LookupNode]>,
     ) -> Result<IntendedNetwork, ReaderError>;
 
     /// Parses a matrix or an impairment file whose `bytes` have been read already.

@@ -44,11 +44,11 @@ pub fn load(
             file: file.to_owned(),
         });
         let mut trace = Trace::empty(&name);
-        let pace = ReplaySchedule {
+        let schedule = ReplaySchedule {
             length: Some(rate_trace::add(&options, &mut trace, None, on_note)?),
             ..ReplaySchedule::default()
         };
-        return Ok(Timeline::from_trace(names.to_vec(), &trace)?.paced(pace)?);
+        return Ok(Timeline::from_trace(names.to_vec(), &trace)?.paced(schedule)?);
     }
     let split = Some(RttSplit::Halves);
     let nameless = TraceTarget::Path(client, server);

@@ -25,14 +25,14 @@ pub struct SectionFigure {
 }
 
 /// Renders `page` as HTML, with further pictures.
-pub fn html_with(page: &Page, attachments: &[SectionFigure]) -> String {
+pub fn html_with(page: &Page, figures: &[SectionFigure]) -> String {
     let mut writer = HtmlWriter {
         text: String::new(),
         figures: 0,
         numbered: 0,
         is_folded: false,
     };
-    writer.page(page, attachments);
+    writer.page(page, figures);
     writer.text
 }
 
@@ -53,7 +53,7 @@ impl HtmlWriter {
         let _ = writeln!(self.text, "{markup}");
     }
 
-    fn page(&mut self, page: &Page, attachments: &[SectionFigure]) {
+    fn page(&mut self, page: &Page, figures: &[SectionFigure]) {
         let title = EscapedXml(&page.title);
         self.put("<!DOCTYPE html>");
         self.put("<html lang=\"en\" xmlns=\"http://www.w3.org/1999/xhtml\">\n<head>\n<meta charset=\"utf-8\"/>");
@@ -80,7 +80,7 @@ impl HtmlWriter {
             for block in &section.blocks {
                 self.block(block);
             }
-            for attachment in attachments {
+            for attachment in figures {
                 if attachment.section == section.title {
                     self.figure(&attachment.name, &attachment.caption, &attachment.svg);
                 }
@@ -207,8 +207,8 @@ fn prose(text: &str) -> String {
     EscapedXml(text).to_string().replace(" %", "\u{a0}%")
 }
 
-fn class(tone: CellStyle) -> &'static str {
-    match tone {
+fn class(style: CellStyle) -> &'static str {
+    match style {
         CellStyle::Plain => "",
         CellStyle::Short => " class=\"short\"",
         CellStyle::Number => " class=\"number\"",

@@ -75,11 +75,11 @@ pub enum CellStyle {
 }
 
 impl Cell {
-    pub fn new(text: impl Into<String>, tone: CellStyle) -> Self {
+    pub fn new(text: impl Into<String>, style: CellStyle) -> Self {
         Self {
             text: text.into(),
             note: String::new(),
-            tone,
+            tone: style,
         }
     }
 

@@ -56,32 +56,32 @@ pub fn bars(picture: &BarChart) -> String {
 }
 
 impl BarChart {
-    pub(super) fn draw(&self, paper: PageFormat) -> String {
-        let height = paper.height(PLOT_HEIGHT);
+    pub(super) fn draw(&self, format: PageFormat) -> String {
+        let height = format.height(PLOT_HEIGHT);
         let names = CategoryLabels::new(
             self.groups.iter().map(|group| (group.name.as_str(), "")),
-            sides(&self.y, height, paper),
+            sides(&self.y, height, format),
         );
-        let (mut svg, frame) = ChartFrame {
-            paper,
+        let (mut svg, area) = ChartFrame {
+            format,
             title: &self.title,
             subtitle: &self.subtitle,
             x: &self.y,
             y: &self.y,
-            keys: areas(&self.categories).collect(),
-            bounds: &self.bounds,
+            symbols: areas(&self.categories).collect(),
+            thresholds: &self.bounds,
             gap: 26.0,
             height,
             below: names.height(&self.x),
         }
         .draw();
         for (index, group) in self.groups.iter().enumerate() {
-            draw_group(&mut svg, &frame, group, (names.middle(index), names.slot));
+            draw_group(&mut svg, &area, group, (names.middle(index), names.slot));
         }
-        let bottom = frame.bottom;
+        let bottom = area.bottom;
         svg.line(
-            (frame.left, bottom),
-            (frame.right, bottom),
+            (area.left, bottom),
+            (area.right, bottom),
             INK,
             "stroke-width=\"1\"",
         );
@@ -90,7 +90,7 @@ impl BarChart {
     }
 }
 
-fn draw_group(svg: &mut SvgWriter, frame: &PlotArea, group: &BarGroup, (middle, slot): (f64, f64)) {
+fn draw_group(svg: &mut SvgWriter, area: &PlotArea, group: &BarGroup, (middle, slot): (f64, f64)) {
     let count = group.bars.len().max(1) as f64;
     let bar_width = (slot * 0.82 / count).min(MAX_BAR);
     // All labels of a group have the same direction. A single bar has space for two lines.
@@ -105,11 +105,11 @@ fn draw_group(svg: &mut SvgWriter, frame: &PlotArea, group: &BarGroup, (middle, 
     });
     let mut x = middle - bar_width * count / 2.0;
     for bar in &group.bars {
-        draw_bar(svg, frame, bar, (x, bar_width));
+        draw_bar(svg, area, bar, (x, bar_width));
         let ends = [bar.value, bar.interval.map(|(_, high)| high)];
         let marks = ends.into_iter().flatten().chain(bar.dots.iter().copied());
         let middle = x + bar_width / 2.0;
-        let mut y = frame.y(marks.fold(0.0, f64::max)) - LABEL_GAP;
+        let mut y = area.y(marks.fold(0.0, f64::max)) - LABEL_GAP;
         let has_label = !bar.text.is_empty() && (labels_fit || bar_width >= TICK_SIZE);
         if has_label && labels_fit {
             for line in wrap(&bar.text, TICK_SIZE, available).iter().rev() {
@@ -117,13 +117,9 @@ fn draw_group(svg: &mut SvgWriter, frame: &PlotArea, group: &BarGroup, (middle, 
                 y -= TICK_SIZE * 1.2;
             }
         } else if has_label {
-            draw_vertical_label(svg, frame, (middle, y), &bar.text);
+            draw_vertical_label(svg, area, (middle, y), &bar.text);
         } else if !bar.value.is_some_and(f64::is_finite) {
-            svg.text(
-                (middle, frame.bottom - 6.0),
-                TICK.middle().colour(GREY),
-                "–",
-            );
+            svg.text((middle, area.bottom - 6.0), TICK.middle().colour(GREY), "–");
         }
         x += bar_width;
     }
@@ -131,27 +127,27 @@ fn draw_group(svg: &mut SvgWriter, frame: &PlotArea, group: &BarGroup, (middle, 
 
 /// Draws a label that reads upwards from `y`, or from the foot of the bar if it would leave the
 /// plot.
-fn draw_vertical_label(svg: &mut SvgWriter, frame: &PlotArea, (middle, y): Point, text: &str) {
-    let fits_above = y - width(text, TICK_SIZE) >= frame.top;
+fn draw_vertical_label(svg: &mut SvgWriter, area: &PlotArea, (middle, y): Point, text: &str) {
+    let fits_above = y - width(text, TICK_SIZE) >= area.top;
     let start = if fits_above {
         y
     } else {
-        frame.bottom - LABEL_GAP
+        area.bottom - LABEL_GAP
     };
-    let text = cut(text, TICK_SIZE, start - frame.top);
+    let text = cut(text, TICK_SIZE, start - area.top);
     let baseline = middle + TICK_SIZE * 0.36;
     svg.text_with_halo((baseline, start), TICK.rotated(-90.0), &text);
 }
 
-fn draw_bar(svg: &mut SvgWriter, frame: &PlotArea, bar: &Bar, (x, bar_width): Point) {
+fn draw_bar(svg: &mut SvgWriter, area: &PlotArea, bar: &Bar, (x, bar_width): Point) {
     let middle = x + bar_width / 2.0;
     let Some(value) = bar.value.filter(|value| value.is_finite()) else {
         return;
     };
-    let top = frame.y(value);
+    let top = area.y(value);
     let gap = (bar_width * 0.06).min(2.0);
     let colour = category(bar.category);
-    let size = (bar_width - 2.0 * gap, frame.bottom - top);
+    let size = (bar_width - 2.0 * gap, area.bottom - top);
     svg.rect(
         (x + gap, top),
         size,
@@ -163,7 +159,7 @@ fn draw_bar(svg: &mut SvgWriter, frame: &PlotArea, bar: &Bar, (x, bar_width): Po
     let dots = bar.dots.iter().enumerate();
     for (index, dot) in dots.filter(|(_, dot)| dot.is_finite()) {
         let cx = SvgNumber(middle + step * (index as f64 + 0.5) - bar_width * 0.35);
-        let cy = SvgNumber(frame.y(*dot));
+        let cy = SvgNumber(area.y(*dot));
         svg.raw(format_args!(
             "<circle class=\"dot\" cx=\"{cx}\" cy=\"{cy}\" r=\"{radius}\" fill=\"#ffffff\" fill-opacity=\"0.75\" \
              stroke=\"{INK}\" stroke-width=\"0.7\"/>"
@@ -171,7 +167,7 @@ fn draw_bar(svg: &mut SvgWriter, frame: &PlotArea, bar: &Bar, (x, bar_width): Po
     }
     if let Some((low, high)) = bar.interval {
         let cap = (bar_width * 0.16).clamp(1.5, 6.0);
-        let ends = [frame.y(low), frame.y(high)];
+        let ends = [area.y(low), area.y(high)];
         let extra = "stroke-width=\"1.4\"";
         svg.line((middle, ends[0]), (middle, ends[1]), INK, extra);
         for end in ends {

@@ -44,34 +44,34 @@ pub fn boxes(picture: &BoxPlot) -> String {
 }
 
 impl BoxPlot {
-    pub(super) fn draw(&self, paper: PageFormat) -> String {
-        let height = paper.height(PLOT_HEIGHT);
+    pub(super) fn draw(&self, format: PageFormat) -> String {
+        let height = format.height(PLOT_HEIGHT);
         let names = self
             .boxes
             .iter()
-            .map(|spread| (spread.name.as_str(), spread.note.as_str()));
-        let names = CategoryLabels::new(names, sides(&self.y, height, paper));
+            .map(|series| (series.name.as_str(), series.note.as_str()));
+        let names = CategoryLabels::new(names, sides(&self.y, height, format));
         let x = Axis::steps("", Vec::new());
-        let (mut svg, frame) = ChartFrame {
-            paper,
+        let (mut svg, area) = ChartFrame {
+            format,
             title: &self.title,
             subtitle: &self.subtitle,
             x: &x,
             y: &self.y,
-            keys: Vec::new(),
-            bounds: &self.bounds,
+            symbols: Vec::new(),
+            thresholds: &self.bounds,
             gap: 10.0,
             height,
             below: names.height(""),
         }
         .draw();
-        for (index, spread) in self.boxes.iter().enumerate() {
+        for (index, series) in self.boxes.iter().enumerate() {
             let middle = names.middle(index);
-            draw_dots(&mut svg, &frame, spread, (middle, names.slot * 0.42));
-            draw_box(&mut svg, &frame, spread, middle);
+            draw_dots(&mut svg, &area, series, (middle, names.slot * 0.42));
+            draw_box(&mut svg, &area, series, middle);
         }
-        frame.draw_ticks(&mut svg);
-        names.draw(&mut svg, frame.bottom, "");
+        area.draw_ticks(&mut svg);
+        names.draw(&mut svg, area.bottom, "");
         svg.finish(&self.title)
     }
 }
@@ -80,12 +80,12 @@ impl BoxPlot {
 /// `middle`, closer together if space is short.
 fn draw_dots(
     svg: &mut SvgWriter,
-    frame: &PlotArea,
-    spread: &BoxSeries,
+    area: &PlotArea,
+    series: &BoxSeries,
     (middle, reach): (f64, f64),
 ) {
-    let values = spread.values.iter().filter(|value| value.is_finite());
-    let mut heights: Vec<f64> = values.map(|value| frame.y(*value)).collect();
+    let values = series.values.iter().filter(|value| value.is_finite());
+    let mut heights: Vec<f64> = values.map(|value| area.y(*value)).collect();
     heights.sort_by(f64::total_cmp);
     let mut data = String::new();
     for run in heights.chunk_by(|a, b| ((a / DOT).round() - (b / DOT).round()).abs() < 0.5) {
@@ -97,15 +97,15 @@ fn draw_dots(
             x += distance;
         }
     }
-    let colour = category(spread.category);
+    let colour = category(series.category);
     svg.raw(format_args!(
         "<path class=\"values\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"3\" stroke-opacity=\"0.75\" \
          stroke-linecap=\"round\"/>"
     ));
 }
 
-fn draw_box(svg: &mut SvgWriter, frame: &PlotArea, spread: &BoxSeries, middle: f64) {
-    let Some(summary) = FiveNumberSummary::from_samples(&spread.values) else {
+fn draw_box(svg: &mut SvgWriter, area: &PlotArea, series: &BoxSeries, middle: f64) {
+    let Some(summary) = FiveNumberSummary::from_samples(&series.values) else {
         return;
     };
     let [low, lower, median, upper, high] = [
@@ -115,10 +115,10 @@ fn draw_box(svg: &mut SvgWriter, frame: &PlotArea, spread: &BoxSeries, middle: f
         summary.upper,
         summary.high,
     ]
-    .map(|value| frame.y(value));
+    .map(|value| area.y(value));
     let left = middle - 17.0;
     let right = middle + 17.0;
-    if spread.values.len() < MIN_BOX_VALUES {
+    if series.values.len() < MIN_BOX_VALUES {
         return svg.line((left, median), (right, median), INK, "stroke-width=\"1.3\"");
     }
     svg.line((middle, low), (middle, lower), INK, "stroke-width=\"1.2\"");

@@ -49,7 +49,7 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
     );
     heading.draw(&mut svg);
     for panel in panels {
-        let frame = PlotArea {
+        let area = PlotArea {
             left: MARGIN + names.min(MAX_NAME_WIDTH) + 8.0,
             right: PAGE_WIDTH - MARGIN - VERDICT_WIDTH,
             top: top + TITLE,
@@ -57,45 +57,40 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
             x: &panel.x,
             y: &panel.x,
         };
-        svg.text((frame.left, frame.top - 6.0), AXIS, &panel.title);
+        svg.text((area.left, area.top - 6.0), AXIS, &panel.title);
         svg.line(
-            (frame.x(0.0), frame.top),
-            (frame.x(0.0), frame.bottom),
+            (area.x(0.0), area.top),
+            (area.x(0.0), area.bottom),
             GREY,
             "",
         );
         for (index, row) in panel.rows.iter().enumerate() {
-            draw_row(
-                &mut svg,
-                &frame,
-                frame.top + ROW * (index as f64 + 0.5),
-                row,
-            );
+            draw_row(&mut svg, &area, area.top + ROW * (index as f64 + 0.5), row);
         }
-        frame.draw_ticks(&mut svg);
-        frame.draw_x_labels(&mut svg);
+        area.draw_ticks(&mut svg);
+        area.draw_x_labels(&mut svg);
         top += height(panel);
     }
     svg.finish(title)
 }
 
-fn draw_row(svg: &mut SvgWriter, frame: &PlotArea, y: f64, row: &ForestRow) {
+fn draw_row(svg: &mut SvgWriter, area: &PlotArea, y: f64, row: &ForestRow) {
     let colour = if row.is_alarm { ALARM } else { INK };
-    svg.line((frame.left, y), (frame.right, y), FAINT, "");
+    svg.line((area.left, y), (area.right, y), FAINT, "");
     svg.label(
-        (frame.left - 8.0, y),
+        (area.left - 8.0, y),
         TICK.end(),
         &cut(&row.name, TICK_SIZE, MAX_NAME_WIDTH),
     );
-    svg.label((frame.right + 8.0, y), TICK.colour(colour), row.verdict);
+    svg.label((area.right + 8.0, y), TICK.colour(colour), row.verdict);
     if let Some(tolerance) = row.tolerance {
-        let x = frame.x(tolerance);
+        let x = area.x(tolerance);
         svg.line((x, y - ROW / 2.0), (x, y + ROW / 2.0), ALARM, BOUND);
     }
     if let Some((low, high)) = row.interval {
         svg.line(
-            (frame.x(low), y),
-            (frame.x(high), y),
+            (area.x(low), y),
+            (area.x(high), y),
             colour,
             "stroke-width=\"2\"",
         );
@@ -103,7 +98,7 @@ fn draw_row(svg: &mut SvgWriter, frame: &PlotArea, y: f64, row: &ForestRow) {
     if let Some(value) = row.value {
         svg.raw(format_args!(
             "<circle cx=\"{}\" cy=\"{}\" r=\"3.5\" fill=\"{colour}\"/>",
-            SvgNumber(frame.x(value)),
+            SvgNumber(area.x(value)),
             SvgNumber(y)
         ));
     }

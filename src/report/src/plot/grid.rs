@@ -72,7 +72,7 @@ impl GridLayout {
         self.panel.0.min(self.page - left)
     }
 
-    fn new(picture: &GridChart, paper: PageFormat) -> Self {
+    fn new(picture: &GridChart, format: PageFormat) -> Self {
         let names = picture
             .y
             .1
@@ -87,10 +87,10 @@ impl GridLayout {
             names + grid_width,
             HEAD + grid_height + 16.0 + TICK_SIZE + AXIS_SIZE,
         );
-        let widest = if paper == PageFormat::default() {
+        let widest = if format == PageFormat::default() {
             MAX_WIDTH
         } else {
-            paper.width
+            format.width
         };
         let available = widest - 2.0 * MARGIN + PANEL_GAP;
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // a few panels
@@ -102,7 +102,7 @@ impl GridLayout {
             names,
             cells: (grid_width, grid_height),
             panel,
-            page: total_width.max(MIN_WIDTH.min(paper.width)).ceil(),
+            page: total_width.max(MIN_WIDTH.min(format.width)).ceil(),
         }
     }
 }
@@ -113,9 +113,9 @@ pub fn grid(picture: &GridChart) -> String {
 }
 
 impl GridChart {
-    pub(super) fn draw(&self, paper: PageFormat) -> String {
-        let layout = GridLayout::new(self, paper);
-        let heading = Heading::on(paper.with_width(layout.page), &self.title, &self.subtitle);
+    pub(super) fn draw(&self, format: PageFormat) -> String {
+        let layout = GridLayout::new(self, format);
+        let heading = Heading::on(format.with_width(layout.page), &self.title, &self.subtitle);
         let mut keys: Vec<_> = areas(&self.categories).collect();
         for (_, name) in &mut keys {
             name.insert_str(0, "best: ");

@@ -31,12 +31,12 @@ impl Heading {
         }
     }
 
-    /// Creates the heading for `paper`. It is empty if `paper` has headings turned off.
-    pub(super) fn on(paper: PageFormat, title: &str, parts: &[String]) -> Self {
-        if paper.has_heading {
-            return Self::new(title, parts, paper.width);
+    /// Creates the heading for `format`. It is empty if `format` has headings turned off.
+    pub(super) fn on(format: PageFormat, title: &str, parts: &[String]) -> Self {
+        if format.has_heading {
+            return Self::new(title, parts, format.width);
         }
-        Self::new("", &[], paper.width)
+        Self::new("", &[], format.width)
     }
 
     /// Returns the y coordinate of the heading's bottom edge.

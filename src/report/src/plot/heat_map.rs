@@ -25,7 +25,7 @@ pub fn heat_map(map: &HeatMap) -> String {
     draw(map, PageFormat::default())
 }
 
-pub(super) fn draw(map: &HeatMap, paper: PageFormat) -> String {
+pub(super) fn draw(map: &HeatMap, format: PageFormat) -> String {
     let scale = map.scale();
     let is_merged = map.names.len() > MAX_ELEMENTS;
     let fill = if is_merged { quantized_fill } else { fill };
@@ -42,7 +42,7 @@ pub(super) fn draw(map: &HeatMap, paper: PageFormat) -> String {
             "not measured".to_owned(),
         ));
     }
-    let layout = HeatMapLayout::new(map, scale, legend, paper);
+    let layout = HeatMapLayout::new(map, scale, legend, format);
     let mut svg = SvgWriter::new(layout.page.0, layout.page.1);
     svg.raw(PATTERNS);
     layout.heading.draw(&mut svg);
@@ -184,16 +184,16 @@ fn draw_names(svg: &mut SvgWriter, layout: &HeatMapLayout) {
     let top = layout.top;
     let side = layout.side;
     let bottom = top + side;
-    let font_size = layout.names.size;
+    let font_size = layout.labels.size;
     let style = TextStyle::new(font_size, INK);
     svg.raw("<g class=\"names\">");
-    for (name, middle) in &layout.names.printed {
+    for (name, middle) in &layout.labels.printed {
         let x = left + middle;
         let y = top + middle;
         svg.tick((left - 4.0, y), (left, y));
         svg.label((left - 7.0, y), style.end(), name);
         svg.tick((x, bottom), (x, bottom + 4.0));
-        let (at, style) = match layout.names.turn {
+        let (at, style) = match layout.labels.turn {
             0.0 => ((x, bottom + 7.0 + font_size * 0.8), style.middle()),
             -45.0 => (
                 (x + font_size * 0.3, bottom + 7.0 + font_size * 0.5),
@@ -201,13 +201,13 @@ fn draw_names(svg: &mut SvgWriter, layout: &HeatMapLayout) {
             ),
             _ => ((x + font_size * 0.36, bottom + 7.0), style.end()),
         };
-        svg.text(at, style.rotated(layout.names.turn), name);
+        svg.text(at, style.rotated(layout.labels.turn), name);
     }
     svg.raw("</g>");
     svg.frame((left, top), (side, side), "none");
-    let below = bottom + 18.0 + layout.names.height + AXIS_SIZE * 0.8;
+    let below = bottom + 18.0 + layout.labels.height + AXIS_SIZE * 0.8;
     svg.text((left + side / 2.0, below), AXIS.middle(), "to");
-    let beside = (left - 20.0 - layout.names.width, top + side / 2.0);
+    let beside = (left - 20.0 - layout.labels.width, top + side / 2.0);
     svg.text(beside, AXIS.middle().rotated(-90.0), "from");
 }
 

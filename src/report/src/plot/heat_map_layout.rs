@@ -39,7 +39,7 @@ pub(super) struct HeatMapLayout {
     /// The side length of a cell; `side` is that of the whole plot.
     pub(super) cell: f64,
     pub(super) side: f64,
-    pub(super) names: NodeLabelLayout,
+    pub(super) labels: NodeLabelLayout,
     pub(super) heading: Heading,
     pub(super) legend: Legend,
     /// The x coordinate of the plot's left edge.
@@ -71,39 +71,41 @@ impl HeatMapLayout {
         map: &HeatMap,
         scale: ColourScale,
         legend: Vec<(LegendSymbol, String)>,
-        paper: PageFormat,
+        format: PageFormat,
     ) -> Self {
         let n = map.names.len();
         let block = block_of(n);
         let cells = n.div_ceil(block);
-        let plot = if paper == PageFormat::default() {
+        let plot = if format == PageFormat::default() {
             SIDE
         } else {
-            (paper.width - AROUND).max(MIN_SIDE)
+            (format.width - AROUND).max(MIN_SIDE)
         };
         let cell = (plot / cells as f64).round().clamp(2.0, MAX_CELL);
         let side = cell * cells as f64;
-        let names = NodeLabelLayout::new(map, cell / block as f64);
+        let labels = NodeLabelLayout::new(map, cell / block as f64);
         let marks = bar_marks(map, scale);
         let widths = marks.iter().map(|(_, text)| width(text, TICK_SIZE));
         let mark_width = widths.fold(0.0, f64::max);
-        let left = (MARGIN + AXIS_SIZE + 20.0 + names.width).ceil();
+        let left = (MARGIN + AXIS_SIZE + 20.0 + labels.width).ceil();
         let right = BAR_GAP + BAR + 18.0 + mark_width + AXIS_SIZE + MARGIN;
-        let page_width = (left + side + right).max(MIN_WIDTH.min(paper.width)).ceil();
+        let page_width = (left + side + right)
+            .max(MIN_WIDTH.min(format.width))
+            .ceil();
         let heading = Heading::on(
-            paper.with_width(page_width),
+            format.with_width(page_width),
             &map.title,
             &subtitle(map, block),
         );
         let legend = Legend::new(legend, page_width - left);
         let top = (heading.bottom() + 12.0).ceil();
-        let below = 18.0 + names.height + AXIS_SIZE + 7.0 + legend.height() + MARGIN;
+        let below = 18.0 + labels.height + AXIS_SIZE + 7.0 + legend.height() + MARGIN;
         Self {
             block,
             cells,
             cell,
             side,
-            names,
+            labels,
             heading,
             legend,
             left,

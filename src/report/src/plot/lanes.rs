@@ -166,7 +166,7 @@ fn x(axis: &Axis, seconds: f64) -> f64 {
 /// Stacks the bars of one lane in rows from `top` on, and returns the lane's lower edge.
 fn stack(bars: &mut [PositionedBar], top: f64) -> f64 {
     bars.sort_by(|a, b| {
-        let [first, second] = [a, b].map(|placed| placed.bar.kind.row().0);
+        let [first, second] = [a, b].map(|bars| bars.bar.kind.row().0);
         first
             .cmp(&second)
             .then(a.extent().start.total_cmp(&b.extent().start))
@@ -175,13 +175,13 @@ fn stack(bars: &mut [PositionedBar], top: f64) -> f64 {
     for group in bars.chunk_by_mut(|a, b| a.bar.kind.row().0 == b.bar.kind.row().0) {
         let height = group[0].bar.kind.row().1;
         let mut ends: Vec<f64> = Vec::new();
-        for placed in group {
-            let extent = placed.extent();
+        for bars in group {
+            let extent = bars.extent();
             let free = ends.iter().position(|end| *end <= extent.start);
             let row = free.unwrap_or(ends.len().min(MAX_ROWS - 1));
             ends.resize(ends.len().max(row + 1), 0.0);
             ends[row] = ends[row].max(extent.end);
-            placed.top = y + height * row as f64;
+            bars.top = y + height * row as f64;
         }
         y += height * ends.len() as f64;
     }
@@ -218,20 +218,20 @@ pub fn lanes(picture: &SwimlaneChart) -> String {
     let mut counts = [0; BarKind::ALL.len()];
     let mut drawn = std::collections::BTreeSet::new();
     for bar in labelled.chain(plain.step_by(step)) {
-        let mut placed = PositionedBar::new(bar, &axis);
+        let mut bars = PositionedBar::new(bar, &axis);
         counts[bar.kind as usize] += 1;
         if matches!(bar.kind, BarKind::Contradicted | BarKind::Offending)
             && counts[bar.kind as usize] > MAX_LABELS
         {
-            placed.label.clear();
+            bars.label.clear();
             // Further marks on the same pixels would only add to the size of the file.
-            let pixels = [placed.xs.start, placed.xs.end].map(|x| x.round().to_bits());
+            let pixels = [bars.xs.start, bars.xs.end].map(|x| x.round().to_bits());
             if !drawn.insert((bar.lane, bar.kind as usize, pixels)) {
                 continue;
             }
         }
         if let Some(lane) = lanes.get_mut(bar.lane) {
-            lane.push(placed);
+            lane.push(bars);
         }
     }
     let top = heading.bottom() + 34.0;
@@ -259,8 +259,8 @@ pub fn lanes(picture: &SwimlaneChart) -> String {
         let at = (MARGIN, f64::midpoint(edges[0], edges[1]));
         svg.label(at, AXIS, &cut(name, 13.0, NAME_WIDTH - 6.0));
     }
-    for placed in lanes.iter().flatten() {
-        placed.draw(&mut svg);
+    for bars in lanes.iter().flatten() {
+        bars.draw(&mut svg);
     }
     svg.finish(&picture.title)
 }
@@ -283,12 +283,12 @@ mod tests {
         let axis = Axis::over("", [0.0, 10.0]);
         let bars = [0.0..2.0, 1.0..3.0, 2.0..2.001, 2.001..4.0];
         let bars = bars.map(|seconds| bar(seconds, BarKind::Succeeded));
-        let mut placed: Vec<PositionedBar> = bars
+        let mut bars: Vec<PositionedBar> = bars
             .iter()
             .map(|bar| PositionedBar::new(bar, &axis))
             .collect();
-        stack(&mut placed, -PADDING);
-        let tops: Vec<f64> = placed.iter().map(|placed| placed.top).collect();
+        stack(&mut bars, -PADDING);
+        let tops: Vec<f64> = bars.iter().map(|bars| bars.top).collect();
         assert_eq!(tops, [0.0, OPERATION_ROW, 0.0, 0.0]);
     }
 

@@ -65,8 +65,8 @@ impl Legend {
         for (index, row) in self.rows.iter().enumerate() {
             let y = top + ROW * (index as f64 + 0.5);
             let mut x = left;
-            for (key, name) in row {
-                draw_key(svg, key, (x, y));
+            for (symbol, name) in row {
+                draw_key(svg, symbol, (x, y));
                 svg.label((x + KEY - 6.0, y), TICK, name);
                 x += KEY + width(name, TICK_SIZE) + GAP;
             }
@@ -84,8 +84,8 @@ pub(super) fn areas(names: &[String]) -> impl Iterator<Item = (LegendSymbol, Str
     })
 }
 
-fn draw_key(svg: &mut SvgWriter, key: &LegendSymbol, (x, y): Point) {
-    match key {
+fn draw_key(svg: &mut SvgWriter, symbol: &LegendSymbol, (x, y): Point) {
+    match symbol {
         LegendSymbol::Line(number, marker) => {
             let extra = format!("stroke-width=\"2\" {}", dash(*number));
             svg.line((x, y), (x + 24.0, y), category(*number), &extra);

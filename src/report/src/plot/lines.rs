@@ -81,11 +81,11 @@ impl LineChart {
         self.title.split_once('\n').unwrap_or((&self.title, ""))
     }
 
-    pub(super) fn draw(&self, paper: PageFormat) -> String {
-        let height = paper.height(PLOT_HEIGHT);
+    pub(super) fn draw(&self, format: PageFormat) -> String {
+        let height = format.height(PLOT_HEIGHT);
         let draws_events = self.events.len() <= MAX_EVENTS;
         let events = if draws_events { &self.events[..] } else { &[] };
-        let names = place_events(events, &self.x, sides(&self.y, height, paper));
+        let names = place_events(events, &self.x, sides(&self.y, height, format));
         let shown = names.iter().flatten().count();
         let mut subtitle = self.subtitle.clone();
         if !draws_events {
@@ -96,13 +96,13 @@ impl LineChart {
         let rows = names.iter().flatten().map(|(_, row, _)| row + 1).max();
         let (title, panel) = self.titles();
         let events_height = rows.unwrap_or(0) as f64 * EVENT_ROW;
-        let (mut svg, frame) = ChartFrame {
-            paper,
+        let (mut svg, area) = ChartFrame {
+            format,
             title,
             subtitle: &subtitle,
             x: &self.x,
             y: &self.y,
-            keys: self
+            symbols: self
                 .lines
                 .iter()
                 .filter(|line| !line.name.is_empty())
@@ -113,7 +113,7 @@ impl LineChart {
                     )
                 })
                 .collect(),
-            bounds: &self.bounds,
+            thresholds: &self.bounds,
             gap: 8.0 + events_height + if panel.is_empty() { 0.0 } else { EVENT_ROW },
             height,
             below: PlotArea::below(&self.x),
@@ -121,28 +121,28 @@ impl LineChart {
         .draw();
         if !panel.is_empty() {
             let at = (
-                f64::midpoint(frame.left, frame.right),
-                frame.top - events_height - 6.0,
+                f64::midpoint(area.left, area.right),
+                area.top - events_height - 6.0,
             );
             svg.text(
                 at,
                 AXIS.middle(),
-                &cut(panel, AXIS_SIZE, frame.right - frame.left),
+                &cut(panel, AXIS_SIZE, area.right - area.left),
             );
         }
-        draw_events(&mut svg, &frame, events, &names);
+        draw_events(&mut svg, &area, events, &names);
         for line in &self.lines {
             if self.signs {
-                draw_error_bars(&mut svg, &frame, line);
+                draw_error_bars(&mut svg, &area, line);
             } else {
-                draw_band(&mut svg, &frame, line);
+                draw_band(&mut svg, &area, line);
             }
         }
         for line in &self.lines {
-            draw_line(&mut svg, &frame, line, self.signs);
+            draw_line(&mut svg, &area, line, self.signs);
         }
-        frame.draw_ticks(&mut svg);
-        frame.draw_x_labels(&mut svg);
+        area.draw_ticks(&mut svg);
+        area.draw_x_labels(&mut svg);
         svg.finish(&self.title.replace('\n', ", "))
     }
 }
@@ -173,34 +173,29 @@ fn place_events(
 
 fn draw_events(
     svg: &mut SvgWriter,
-    frame: &PlotArea,
+    area: &PlotArea,
     events: &[(f64, String)],
     names: &[Option<EventLabel>],
 ) {
     for ((at, _), name) in events.iter().zip(names) {
-        let x = frame.x(*at);
+        let x = area.x(*at);
         let top = name
             .as_ref()
-            .map_or(frame.top, |(_, row, _)| event_baseline(frame, *row) + 2.0);
-        svg.line(
-            (x, top),
-            (x, frame.bottom),
-            GREY,
-            "stroke-dasharray=\"6 3\"",
-        );
+            .map_or(area.top, |(_, row, _)| event_baseline(area, *row) + 2.0);
+        svg.line((x, top), (x, area.bottom), GREY, "stroke-dasharray=\"6 3\"");
     }
     // Draw the labels last, so that other events' lines pass behind them.
     for (start, row, name) in names.iter().flatten() {
         svg.text_with_halo(
-            (*start, event_baseline(frame, *row)),
+            (*start, event_baseline(area, *row)),
             TICK.colour(GREY),
             name,
         );
     }
 }
 
-fn event_baseline(frame: &PlotArea, row: usize) -> f64 {
-    frame.top - 5.0 - EVENT_ROW * row as f64
+fn event_baseline(area: &PlotArea, row: usize) -> f64 {
+    area.top - 5.0 - EVENT_ROW * row as f64
 }
 
 /// Splits a line into segments at its non-finite points.
@@ -210,13 +205,13 @@ fn runs(line: &Line) -> impl Iterator<Item = &[LinePoint]> {
         .filter(|run| !run.is_empty())
 }
 
-fn draw_band(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
+fn draw_band(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
     for run in runs(line).filter(|run| run.iter().any(|point| point.edges.0 != point.edges.1)) {
         let outline = run
             .iter()
             .map(|point| point.edges.0)
             .chain(run.iter().rev().map(|point| point.edges.1));
-        let data = path(outline.map(|(x, y)| (frame.x(x), frame.y(y))));
+        let data = path(outline.map(|(x, y)| (area.x(x), area.y(y))));
         let colour = category(line.category);
         svg.raw(format_args!(
             "<path class=\"band\" d=\"{data}z\" fill=\"{colour}\" fill-opacity=\"0.17\"/>"
@@ -224,14 +219,14 @@ fn draw_band(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
     }
 }
 
-fn draw_error_bars(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
+fn draw_error_bars(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
     const CAP: f64 = 3.0;
     let colour = category(line.category);
     for point in runs(line)
         .flatten()
         .filter(|point| point.edges.0 != point.edges.1)
     {
-        let ends = [point.edges.0, point.edges.1].map(|(x, y)| (frame.x(x), frame.y(y)));
+        let ends = [point.edges.0, point.edges.1].map(|(x, y)| (area.x(x), area.y(y)));
         let is_vertical = (ends[0].0 - ends[1].0).abs() <= (ends[0].1 - ends[1].1).abs();
         let (across, along) = if is_vertical { (CAP, 0.0) } else { (0.0, CAP) };
         let caps = ends.map(|(x, y)| path([(x - across, y - along), (x + across, y + along)]));
@@ -240,13 +235,13 @@ fn draw_error_bars(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
     }
 }
 
-fn draw_line(svg: &mut SvgWriter, frame: &PlotArea, line: &Line, signs: bool) {
+fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool) {
     let colour = category(line.category);
     let dash = dash(line.category);
     for run in runs(line) {
         let points = run
             .iter()
-            .map(|point| (frame.x(point.at.0), frame.y(point.at.1)));
+            .map(|point| (area.x(point.at.0), area.y(point.at.1)));
         let data = path(points.clone());
         svg.raw(format_args!(
             "<path class=\"line\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" \

@@ -9,14 +9,14 @@ use super::{LineChart, PageFormat};
 const TWO_COLUMNS: f64 = 600.0;
 
 /// Draws `charts` under the first one's heading. In a single column, they also share its legend.
-pub fn panels(charts: &[LineChart], paper: PageFormat) -> String {
-    let columns = if paper.width < TWO_COLUMNS { 1 } else { 2 };
+pub fn panels(charts: &[LineChart], format: PageFormat) -> String {
+    let columns = if format.width < TWO_COLUMNS { 1 } else { 2 };
     let (title, subtitle) = charts
         .first()
         .map_or(("", &[][..]), |first| (first.titles().0, &first.subtitle));
-    let heading = Heading::on(paper, title, subtitle);
+    let heading = Heading::on(format, title, subtitle);
     let cell = PageFormat {
-        width: paper.width / columns as f64,
+        width: format.width / columns as f64,
         has_heading: false,
     };
     let mut top = heading.bottom() - MARGIN;
@@ -39,7 +39,7 @@ pub fn panels(charts: &[LineChart], paper: PageFormat) -> String {
         }
         top += height - MARGIN;
     }
-    let mut svg = SvgWriter::new(paper.width, top + MARGIN);
+    let mut svg = SvgWriter::new(format.width, top + MARGIN);
     heading.draw(&mut svg);
     for group in groups {
         svg.raw(format_args!("{group}"));

@@ -14,21 +14,21 @@ pub enum Picture {
 }
 
 impl Picture {
-    /// Renders the picture as SVG. Unless `paper` is the default page, the picture is scaled down
+    /// Renders the picture as SVG. Unless `format` is the default page, the picture is scaled down
     /// to its width if necessary.
-    pub fn svg(&self, paper: PageFormat) -> String {
+    pub fn svg(&self, format: PageFormat) -> String {
         let svg = match self {
-            Self::Bars(picture) => picture.draw(paper),
-            Self::Boxes(picture) => picture.draw(paper),
-            Self::Grid(picture) => picture.draw(paper),
-            Self::HeatMap(picture) => heat_map::draw(picture, paper),
-            Self::Lines(picture) => picture.draw(paper),
-            Self::Stacks(picture) => picture.draw(paper),
+            Self::Bars(picture) => picture.draw(format),
+            Self::Boxes(picture) => picture.draw(format),
+            Self::Grid(picture) => picture.draw(format),
+            Self::HeatMap(picture) => heat_map::draw(picture, format),
+            Self::Lines(picture) => picture.draw(format),
+            Self::Stacks(picture) => picture.draw(format),
         };
-        if paper == PageFormat::default() {
+        if format == PageFormat::default() {
             svg
         } else {
-            fitted(svg, paper.width)
+            fitted(svg, format.width)
         }
     }
 }

@@ -49,19 +49,19 @@ pub fn stacks(picture: &StackedBarChart) -> String {
 }
 
 impl StackedBarChart {
-    pub(super) fn draw(&self, paper: PageFormat) -> String {
+    pub(super) fn draw(&self, format: PageFormat) -> String {
         let bars = self.panels.iter().flat_map(|panel| &panel.bars);
         let names = bars.clone().map(|(name, _)| width(name, TICK_SIZE));
         let name_width = names.fold(0.0, f64::max).min(MAX_NAME_WIDTH);
         let left = (MARGIN + name_width + 10.0).ceil();
-        let right = paper.width - MARGIN - 20.0;
-        let heading = Heading::on(paper, &self.title, &self.subtitle);
+        let right = format.width - MARGIN - 20.0;
+        let heading = Heading::on(format, &self.title, &self.subtitle);
         let scale_top = heading.bottom() + 12.0;
         let top = (scale_top + SCALE_HEIGHT).ceil();
         let heads = self.panels.len() as f64 * PANEL_HEAD;
         let bottom = top + heads + bars.clone().count() as f64 * (BAR + BAR_GAP);
         let x = Axis::percent("share of requests");
-        let mut svg = SvgWriter::new(paper.width, bottom + PlotArea::below(&x));
+        let mut svg = SvgWriter::new(format.width, bottom + PlotArea::below(&x));
         heading.draw(&mut svg);
         let shades = bars.flat_map(|(_, parts)| parts).map(|part| part.shade);
         let max_shade = shades
@@ -79,14 +79,14 @@ impl StackedBarChart {
             let title = cut(&panel.title, AXIS_SIZE, right - MARGIN);
             svg.text((MARGIN, y + 19.0), AXIS, &title);
             y += PANEL_HEAD;
-            for (name, parts) in &panel.bars {
+            for (name, segments) in &panel.bars {
                 let name = cut(name, TICK_SIZE, MAX_NAME_WIDTH);
                 svg.label((left - 8.0, y + BAR / 2.0), TICK.end(), &name);
-                draw_parts(&mut svg, parts, max_shade, (left, right), y);
+                draw_parts(&mut svg, segments, max_shade, (left, right), y);
                 y += BAR + BAR_GAP;
             }
         }
-        let frame = PlotArea {
+        let area = PlotArea {
             left,
             right,
             top: bottom,
@@ -94,8 +94,8 @@ impl StackedBarChart {
             x: &x,
             y: &x,
         };
-        frame.draw_ticks(&mut svg);
-        frame.draw_x_labels(&mut svg);
+        area.draw_ticks(&mut svg);
+        area.draw_x_labels(&mut svg);
         svg.finish(&self.title)
     }
 }
@@ -103,13 +103,13 @@ impl StackedBarChart {
 /// Draws a bar's segments, labelling those that are wide enough.
 fn draw_parts(
     svg: &mut SvgWriter,
-    parts: &[StackSegment],
+    segments: &[StackSegment],
     max_shade: f64,
     (left, right): Point,
     y: f64,
 ) {
     let mut x = left;
-    for part in parts.iter().filter(|part| part.share > 0.0) {
+    for part in segments.iter().filter(|part| part.share > 0.0) {
         let part_width = (right - left) * part.share.min(1.0);
         let colour = sequential(part.shade / max_shade);
         let percent = part.share * 100.0;

@@ -51,15 +51,15 @@ pub struct DelayTimeSeries {
 
 /// Renders intended delays as lines and probes as dots. Probes that overlapped a delay change are
 /// pale, and lost ones are crosses.
-pub fn course(course: &DelayTimeSeries) -> String {
-    let firsts = course.paths.iter().filter_map(|path| path.points.first());
+pub fn course(series: &DelayTimeSeries) -> String {
+    let firsts = series.paths.iter().filter_map(|path| path.points.first());
     let start = firsts.map(|point| point.at).fold(0.0, f64::min);
     let x = Axis {
         title: "time since the start of the replay (s)".to_owned(),
-        ends: (start, course.end.max(start + 1e-3)),
+        ends: (start, series.end.max(start + 1e-3)),
         spacing: AxisScale::Even,
     };
-    let axes: Vec<Axis> = course.paths.iter().map(y_axis).collect();
+    let axes: Vec<Axis> = series.paths.iter().map(y_axis).collect();
     let lefts = axes
         .iter()
         .map(|y| sides(y, PANEL, PageFormat::default()).0);
@@ -75,16 +75,16 @@ pub fn course(course: &DelayTimeSeries) -> String {
         (LegendSymbol::Lost, "lost"),
     ];
     let legend = Legend::new(keys.map(|(key, name)| (key, name.to_owned())), right - left);
-    let heading = Heading::new(&course.title, &course.subtitle, PAGE_WIDTH);
+    let heading = Heading::new(&series.title, &series.subtitle, PAGE_WIDTH);
     let mut bottom = heading.bottom() + 8.0 + legend.height();
     let panels = axes.len() as f64 * (PANEL + NAME_HEIGHT);
     let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + panels + PlotArea::below(&x));
     heading.draw(&mut svg);
     legend.draw(&mut svg, (left, heading.bottom() + 8.0));
-    for (index, (path, y)) in course.paths.iter().zip(&axes).enumerate() {
+    for (index, (path, y)) in series.paths.iter().zip(&axes).enumerate() {
         let top = bottom + NAME_HEIGHT;
         bottom = top + PANEL;
-        let frame = PlotArea {
+        let area = PlotArea {
             left,
             right,
             top,
@@ -93,15 +93,15 @@ pub fn course(course: &DelayTimeSeries) -> String {
             y,
         };
         svg.text((left, top - 7.0), AXIS, &path.name);
-        frame.draw_y_axis(&mut svg);
-        draw_intended(&mut svg, &frame, path);
-        draw_points(&mut svg, &frame, path);
-        frame.draw_ticks(&mut svg);
+        area.draw_y_axis(&mut svg);
+        draw_intended(&mut svg, &area, path);
+        draw_points(&mut svg, &area, path);
+        area.draw_ticks(&mut svg);
         if index + 1 == axes.len() {
-            frame.draw_x_labels(&mut svg);
+            area.draw_x_labels(&mut svg);
         }
     }
-    svg.finish(&course.title)
+    svg.finish(&series.title)
 }
 
 /// Returns a panel's y axis, which ends slightly above both the intended delays and the 99th
@@ -120,16 +120,16 @@ fn y_axis(path: &PathSeries) -> Axis {
 }
 
 /// Draws the intended delay as a step line.
-fn draw_intended(svg: &mut SvgWriter, frame: &PlotArea, course: &PathSeries) {
-    let changes = course.intended.iter().skip(1).map(|(at, _)| *at);
-    let ends = changes.chain([frame.x.ends.1]);
-    let levels = course
+fn draw_intended(svg: &mut SvgWriter, area: &PlotArea, series: &PathSeries) {
+    let changes = series.intended.iter().skip(1).map(|(at, _)| *at);
+    let ends = changes.chain([area.x.ends.1]);
+    let levels = series
         .intended
         .iter()
         .zip(ends)
         .flat_map(|((at, delay), end)| {
-            let y = frame.y(*delay);
-            [(frame.x(*at), y), (frame.x(end), y)]
+            let y = area.y(*delay);
+            [(area.x(*at), y), (area.x(end), y)]
         });
     let data = path(levels);
     svg.raw(format_args!(
@@ -142,13 +142,13 @@ fn round_to_half(value: f64) -> SvgNumber {
 }
 
 /// Draws the probes, with one SVG path per dot style, which keeps the file small for many probes.
-fn draw_points(svg: &mut SvgWriter, frame: &PlotArea, path: &PathSeries) {
+fn draw_points(svg: &mut SvgWriter, area: &PlotArea, path: &PathSeries) {
     for (class, colour, marked) in [("straddling", MARKED, true), ("measured", MEASURED, false)] {
         let points = path.points.iter().filter(|point| point.straddles == marked);
         let mut dots: Vec<String> = points
             .filter_map(|point| {
-                let y = round_to_half(frame.y(point.delay?));
-                Some(format!("M{} {y}h0", round_to_half(frame.x(point.at))))
+                let y = round_to_half(area.y(point.delay?));
+                Some(format!("M{} {y}h0", round_to_half(area.x(point.at))))
             })
             .collect();
         // Skip dots that coincide with the previous one.
@@ -159,7 +159,7 @@ fn draw_points(svg: &mut SvgWriter, frame: &PlotArea, path: &PathSeries) {
         ));
     }
     let gone = path.points.iter().filter(|point| point.delay.is_none());
-    let crosses = gone.map(|point| lost((frame.x(point.at), frame.top + 6.0)));
+    let crosses = gone.map(|point| lost((area.x(point.at), area.top + 6.0)));
     draw_lost(svg, &crosses.collect::<String>());
 }
 

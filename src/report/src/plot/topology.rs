@@ -79,12 +79,12 @@ pub fn topology(picture: &PlacementDiagram) -> String {
         let text = cut(text, size, PAGE_WIDTH - 40.0);
         svg.text((20.0, y), TextStyle::new(size, colour), &text);
     }
-    for link in &picture.links {
+    for traffic in &picture.links {
         draw_link(
             &mut svg,
-            link,
-            positions[link.from],
-            positions[link.to],
+            traffic,
+            positions[traffic.from],
+            positions[traffic.to],
             centre,
         );
     }

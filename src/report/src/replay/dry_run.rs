@@ -66,8 +66,8 @@ fn describe(names: &[NodeName], update: &StepUpdate) -> Vec<String> {
             ""
         };
         lines.push(format!("{ends}  {}{outage}", after.all));
-        for (service, impairment) in &after.services {
-            lines.push(format!("{ends}  {service}: {impairment}"));
+        for (ports, impairment) in &after.ports {
+            lines.push(format!("{ends}  {ports}: {impairment}"));
         }
         for service in &after.except {
             lines.push(format!("{ends}  {service}: not impaired"));
@@ -126,7 +126,7 @@ fn path_json(names: &[NodeName], path: &PathUpdate) -> Value {
     value["to"] = json!(names[path.to]);
     value["uplink"] = intent.all.uplink.map(link_json).into();
     value["services"] = intent
-        .services
+        .ports
         .iter()
         .map(|(service, impairment)| (service.to_string(), impairment_json(impairment)))
         .collect();

@@ -102,7 +102,7 @@ pub fn label(
     samples: &[ProbeSample],
 ) -> Vec<LabelledProbe> {
     let delays = PathDelays::new(timeline, before);
-    let forces: Vec<SwitchHistory> = stamps
+    let switches: Vec<SwitchHistory> = stamps
         .iter()
         .enumerate()
         .map(|(node, stamps)| force(clocks, node, stamps))
@@ -118,7 +118,7 @@ pub fn label(
         let earliest = answered_ns.saturating_sub(bound);
         let latest = answered_ns.saturating_add(bound);
         [earliest, answered_ns, latest].into_iter().any(|at_ns| {
-            let active = forces[to].at(at_ns, |number| delays.at(to, from, number));
+            let active = switches[to].at(at_ns, |number| delays.at(to, from, number));
             active.straddles || delays.at(to, from, active.number) != delays.at(to, from, number)
         })
     };
@@ -126,9 +126,9 @@ pub fn label(
     let steps = timeline.steps().len() as u64;
     let mut labelled: Vec<LabelledProbe> = samples
         .iter()
-        .filter(|sample| sample.from < forces.len() && sample.to < forces.len())
+        .filter(|sample| sample.from < switches.len() && sample.to < switches.len())
         .map(|sample| {
-            let active = forces[sample.from].at(sample.sent_ns, |number| {
+            let active = switches[sample.from].at(sample.sent_ns, |number| {
                 delays.at(sample.from, sample.to, number)
             });
             let step = active
@@ -212,7 +212,7 @@ impl StepResult {
 /// paths of missing nodes. Uses one-way delays, or round trips if the nodes have separate clocks.
 pub fn judge(
     timeline: &Timeline,
-    circumstances: &MeasurementConditions<'_>,
+    conditions: &MeasurementConditions<'_>,
     labelled: &[LabelledProbe],
 ) -> Result<Vec<StepResult>, MatrixError> {
     let MeasurementConditions {
@@ -223,10 +223,10 @@ pub fn judge(
         latest,
         ipv6,
         ..
-    } = *circumstances;
+    } = *conditions;
     let mut networks = timeline.intents().enumerate();
     // Each late packet explains at most one late probe, across all switches.
-    let mut late = circumstances.late.to_vec();
+    let mut late = conditions.late.to_vec();
     let steps = timeline.steps().len().max(1) as u64;
     let mut matrices: BTreeMap<usize, DelayMatrix> = BTreeMap::new();
     let mut results = Vec::new();
@@ -423,10 +423,10 @@ mod tests {
         missing: &MissingNodes,
         labelled: &[LabelledProbe],
     ) -> Vec<StepResult> {
-        judge(timeline, &circumstances(clocks, missing), labelled).unwrap()
+        judge(timeline, &conditions(clocks, missing), labelled).unwrap()
     }
 
-    fn circumstances<'a>(
+    fn conditions<'a>(
         clocks: &'a NodeClocks,
         missing: &'a MissingNodes,
     ) -> MeasurementConditions<'a> {
@@ -567,12 +567,12 @@ mod tests {
         let labelled = labelled(&timeline, &stamps, &samples);
         let missing = MissingNodes::default();
         let found = |late: u64, latest: u64, labelled: &[LabelledProbe]| {
-            let circumstances = MeasurementConditions {
+            let conditions = MeasurementConditions {
                 late: &[late, 0],
                 latest: Span::from_millis(latest),
-                ..circumstances(&NodeClocks::One, &missing)
+                ..conditions(&NodeClocks::One, &missing)
             };
-            let results = judge(&timeline, &circumstances, labelled).unwrap();
+            let results = judge(&timeline, &conditions, labelled).unwrap();
             let (lines, verdict) = results_lines(&results, labelled);
             (lines[0].clone(), verdict)
         };

@@ -89,9 +89,9 @@ pub struct ReplayRecord {
 /// Summarizes one switch to a new step, or returns `None` if no node has a timestamp for it.
 /// Timestamps are taken relative to each node's own planned time, so clock offsets do not appear as
 /// skew.
-pub fn switch_summary(switch: StepSwitch, replayed: &ReplayRecord) -> Option<SwitchSummary> {
+pub fn switch_summary(switch: StepSwitch, record: &ReplayRecord) -> Option<SwitchSummary> {
     let stamps: Vec<(NodeIndex, &SwitchRecord)> = (0..)
-        .zip(&replayed.stamps)
+        .zip(&record.stamps)
         .filter_map(|(node, stamps)| {
             Some((
                 node,
@@ -120,7 +120,7 @@ pub fn switch_summary(switch: StepSwitch, replayed: &ReplayRecord) -> Option<Swi
     let failed = stamps
         .iter()
         .filter_map(|(node, stamp)| Some((*node, stamp.error.clone()?)));
-    let mut lost: Vec<NodeIndex> = replayed.lost.keys().copied().collect();
+    let mut lost: Vec<NodeIndex> = record.lost.keys().copied().collect();
     lost.retain(|node| stamps.iter().all(|(stamped, _)| stamped != node));
     Some(SwitchSummary {
         number: switch.number,
@@ -186,8 +186,8 @@ pub(super) fn millis(span: Span) -> String {
 }
 
 /// Summarizes all step switches of a replay, with notes on failures, suspensions and lost nodes.
-pub fn replay_lines(names: &[NodeName], replayed: &ReplayRecord) -> Vec<String> {
-    let summaries = &replayed.switches;
+pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
+    let summaries = &record.switches;
     let failed = summaries
         .iter()
         .filter(|summary| !summary.failed.is_empty());
@@ -230,7 +230,7 @@ pub fn replay_lines(names: &[NodeName], replayed: &ReplayRecord) -> Vec<String> 
         ));
     }
     let gaps = (0..)
-        .zip(&replayed.gaps)
+        .zip(&record.gaps)
         .flat_map(|(node, gaps)| gaps.iter().map(move |gap| (node, gap)));
     for (node, gap) in gaps.take(5) {
         lines.push(format!(
@@ -239,7 +239,7 @@ pub fn replay_lines(names: &[NodeName], replayed: &ReplayRecord) -> Vec<String> 
             gap_text(gap)
         ));
     }
-    for (node, LostNode { at, why }) in &replayed.lost {
+    for (node, LostNode { at, why }) in &record.lost {
         let name = name_of(names, *node);
         lines.push(format!(
             "note: node `{name}` was lost at +{}, so it is unknown whether it applied later steps: {}",
@@ -279,22 +279,18 @@ pub fn rfc3339(ns: u64) -> String {
 
 /// Formats a replay as JSON: steps, switches, each node's timestamps and gaps, lost nodes, and any
 /// early end.
-pub fn replay_json(
-    timeline: &Timeline,
-    replayed: &ReplayRecord,
-    results: Option<&Value>,
-) -> String {
+pub fn replay_json(timeline: &Timeline, record: &ReplayRecord, results: Option<&Value>) -> String {
     let names = timeline.names();
     let steps = timeline
         .steps()
         .iter()
         .map(|step| json!({ "at_ms": step.at.as_millis_f64(), "name": step.name }));
     let mut lost = BTreeMap::new();
-    for (node, LostNode { at, why }) in &replayed.lost {
+    for (node, LostNode { at, why }) in &record.lost {
         let entry = json!({ "at_ms": at.as_millis_f64(), "why": OneLine(why).to_string() });
         lost.insert(name_of(names, *node), entry);
     }
-    let switches = replayed.switches.iter().map(|summary| {
+    let switches = record.switches.iter().map(|summary| {
         let failed = summary
             .failed
             .iter()
@@ -314,14 +310,14 @@ pub fn replay_json(
     json(&json!({
         "format": longhaul_core::formats::REPLAY,
         "nodes": names,
-        "start_unix_ns": replayed.start_ns,
-        "starts_unix_ns": replayed.starts_ns,
+        "start_unix_ns": record.start_ns,
+        "starts_unix_ns": record.starts_ns,
         "steps": steps.collect::<Vec<_>>(),
         "switches": switches.collect::<Vec<_>>(),
-        "stamps": replayed.stamps,
-        "gaps": replayed.gaps,
+        "stamps": record.stamps,
+        "gaps": record.gaps,
         "lost": lost,
-        "cut_short_ms": replayed.cut_short.map(Span::as_millis_f64),
+        "cut_short_ms": record.cut_short.map(Span::as_millis_f64),
         "results": results,
     }))
 }

@@ -108,11 +108,11 @@ impl IntervalMethod {
         }
     }
 
-    pub fn mean(self, cells: &TrialValues) -> Option<ConfidenceInterval> {
+    pub fn mean(self, values: &TrialValues) -> Option<ConfidenceInterval> {
         self.interval(
-            &cells.independent(),
-            self.range_of(&[cells]),
-            resolution(cells),
+            &values.independent(),
+            self.range_of(&[values]),
+            resolution(values),
             1.0,
         )
     }
@@ -275,9 +275,9 @@ fn lean(first: &[f64], second: &[f64], slope: f64) -> f64 {
 }
 
 /// Returns the size of rounding errors in computations with these values.
-fn resolution(cells: &TrialValues) -> f64 {
+fn resolution(values: &TrialValues) -> f64 {
     ROUNDING
-        * cells
+        * values
             .iter()
             .map(|(_, value)| value.abs())
             .fold(0.0, f64::max)

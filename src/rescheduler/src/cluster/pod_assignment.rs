@@ -27,7 +27,7 @@ impl<'a> PodAssignment<'a> {
             .map(|node| node.metadata.name.as_str())
             .zip(0..)
             .collect();
-        let mut layout = Self {
+        let mut assignment = Self {
             snapshot,
             positions: Vec::with_capacity(snapshot.pods.len()),
             loads: vec![ResourceAmounts::default(); snapshot.nodes.len()],
@@ -38,15 +38,15 @@ impl<'a> PodAssignment<'a> {
                 .node()
                 .and_then(|name| nodes.get(name).copied())
                 .filter(|_| !pod.has_finished());
-            layout.positions.push(node);
+            assignment.positions.push(node);
             let Some(node) = node else { continue };
-            layout.loads[node].add(&snapshot.demand(pod));
+            assignment.loads[node].add(&snapshot.demand(pod));
             let affinity = &pod.spec.affinity;
             if !affinity.near.required.is_empty() || !affinity.apart.required.is_empty() {
-                layout.constrained.push(index);
+                assignment.constrained.push(index);
             }
         }
-        layout
+        assignment
     }
 
     pub(crate) fn position(&self, pod: usize) -> Option<usize> {

@@ -28,7 +28,7 @@ impl EntryProbes {
         entry: &EntryPoint,
         api: &dyn ApiClient,
         snapshot: &ClusterSnapshot,
-        observer: &dyn TrafficAndDelaySource,
+        source: &dyn TrafficAndDelaySource,
     ) -> Result<bool, PeriodicCheckError> {
         let mut requests = Vec::<ProbeRequest>::new();
         for probe in entry.all_probes() {
@@ -51,7 +51,7 @@ impl EntryProbes {
         }
         self.0 = requests
             .into_iter()
-            .map(|request| (request.clone(), observer.probe(request)))
+            .map(|request| (request.clone(), source.probe(request)))
             .collect();
         Ok(true)
     }

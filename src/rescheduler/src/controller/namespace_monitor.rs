@@ -99,10 +99,10 @@ impl TrafficAndDelaySource for DataSources<'_> {
 pub(super) struct NamespaceMonitor<'a> {
     api: &'a dyn ApiClient,
     namespace: &'a str,
-    observer: &'a dyn TrafficAndDelaySource,
+    source: &'a dyn TrafficAndDelaySource,
     /// The start of the observation, or the last change of the probes. A window is full only if it
     /// begins no earlier.
-    since: Timestamp,
+    observed_since: Timestamp,
     probes: EntryProbes,
     /// The time of the last query of a mesh, and the responses that it reported.
     reported: Option<(Timestamp, Option<ResponseStats>)>,
@@ -113,14 +113,14 @@ impl<'a> NamespaceMonitor<'a> {
     pub(super) fn new(
         api: &'a dyn ApiClient,
         namespace: &'a str,
-        observer: &'a dyn TrafficAndDelaySource,
+        source: &'a dyn TrafficAndDelaySource,
         now: Timestamp,
     ) -> Self {
         Self {
             api,
             namespace,
-            observer,
-            since: now,
+            source,
+            observed_since: now,
             probes: EntryProbes::default(),
             reported: None,
             delays: RecentDelays::default(),
@@ -248,7 +248,7 @@ impl<'a> NamespaceMonitor<'a> {
         self.update_probe(spec, &snapshot, now)?;
         if !self.is_probing() {
             let window = RECENT.min(spec.trigger.window.0);
-            let traffic = self.observer.traffic(self.api, &snapshot, window, None)?;
+            let traffic = self.source.traffic(self.api, &snapshot, window, None)?;
             self.reported = Some((
                 now,
                 ResponseStats::from_edge(&traffic.arriving_at(&entries(spec, &snapshot)?)),
@@ -260,7 +260,7 @@ impl<'a> NamespaceMonitor<'a> {
     pub(super) fn observe(&mut self, rounds: &mut RoundPlanner<'_>) -> NamespaceObservation {
         let now = rounds.now;
         let mut length = rounds.spec.trigger.window.0;
-        let observed = now.since(self.since);
+        let observed = now.since(self.observed_since);
         if let Some(ended) = rounds
             .status
             .last_round_ended
@@ -272,33 +272,33 @@ impl<'a> NamespaceMonitor<'a> {
         // Probes can show harm even if the traffic is unknown, as after a move that broke the
         // application.
         let evidence = Evidence::from_probes(&self.probes.series(), now - length);
-        let mut measured = NamespaceMeasurements {
+        let mut measurements = NamespaceMeasurements {
             window: evidence.responses().map(MeasurementWindow::from_responses),
             evidence,
             ..NamespaceMeasurements::default()
         };
-        let recommendation = self.recommend(rounds, length, &mut measured);
+        let recommendation = self.recommend(rounds, length, &mut measurements);
         if let Err(error) = &recommendation
-            && !measured.has_traffic
+            && !measurements.has_traffic
         {
-            measured.evidence.gap = Some(format!("the users' traffic was unknown: {error}"));
+            measurements.evidence.gap = Some(format!("the users' traffic was unknown: {error}"));
         }
         if rounds.status.round.is_none() {
-            self.reported = Some((now, measured.window.map(|window| window.responses)));
+            self.reported = Some((now, measurements.window.map(|window| window.responses)));
         }
         NamespaceObservation {
             recommendation,
-            measured,
-            is_full: now.since(self.since) >= length,
+            measurements,
+            is_full: now.since(self.observed_since) >= length,
         }
     }
 
-    /// Recommends moves, and stores the measurements in `measured` as they become available.
+    /// Recommends moves, and stores the measurements in `measurements` as they become available.
     fn recommend(
         &mut self,
         rounds: &mut RoundPlanner<'_>,
         window: Duration,
-        measured: &mut NamespaceMeasurements,
+        measurements: &mut NamespaceMeasurements,
     ) -> Result<Recommendation, PeriodicCheckError> {
         let RoundPlanner { spec, now, .. } = *rounds;
         if !WINDOWS.contains(&window) {
@@ -312,7 +312,7 @@ impl<'a> NamespaceMonitor<'a> {
         let probes = self
             .is_probing()
             .then(|| self.probes_since(now - window).len());
-        let mut traffic = self.observer.traffic(self.api, &snapshot, window, probes)?;
+        let mut traffic = self.source.traffic(self.api, &snapshot, window, probes)?;
         traffic.resolve(&snapshot);
         // An inferred entry must be the same in both windows of a round.
         let judged = rounds
@@ -321,33 +321,35 @@ impl<'a> NamespaceMonitor<'a> {
             .as_ref()
             .filter(|_| entries.is_empty())
             .map_or(&entries[..], |round| round.before.entries());
-        measured.evidence.add_traffic(&snapshot, &traffic, judged);
-        measured.has_traffic = true;
-        traffic.probed_response_ms = measured.evidence.representative_probe_ms();
-        let latest = self.observer.delays()?;
+        measurements
+            .evidence
+            .add_traffic(&snapshot, &traffic, judged);
+        measurements.has_traffic = true;
+        traffic.probed_response_ms = measurements.evidence.representative_probe_ms();
+        let latest = self.source.delays()?;
         // Calls between the workloads include retries, so they do not measure the load.
         let arriving = traffic.arriving_at(&entries);
         let responses = if self.is_probing() {
-            measured.evidence.responses()
+            measurements.evidence.responses()
         } else {
             ResponseStats::from_edge(&arriving)
         };
-        measured.is_incomplete = traffic.is_incomplete || traffic.window < window / 2;
-        measured.window = responses.map(|responses| MeasurementWindow {
+        measurements.is_incomplete = traffic.is_incomplete || traffic.window < window / 2;
+        measurements.window = responses.map(|responses| MeasurementWindow {
             responses,
             load: arriving.calls.or(arriving.bytes()).unwrap_or_default()
                 / traffic.window.as_secs_f64().max(1.0),
             delay_ms: latest.as_ref().map_or(0.0, mean_delay_ms),
         });
-        measured.delays = latest.map(|latest| self.delays.add(latest, window, now));
-        if let Some(why) = measured.evidence.overlong_probe() {
+        measurements.delays = latest.map(|latest| self.delays.add(latest, window, now));
+        if let Some(why) = measurements.evidence.overlong_probe() {
             return Err(PeriodicCheckError::SlowProbe(why));
         }
         let request = RecommendationRequest {
             snapshot: &snapshot,
             traffic: &traffic,
-            delays: measured.delays.as_ref(),
-            by: spec.by,
+            delays: measurements.delays.as_ref(),
+            objective: spec.by,
             entries: &entries,
             restrictions: &rounds.restrictions(&entries),
         };
@@ -359,7 +361,7 @@ impl<'a> NamespaceMonitor<'a> {
                 ..request
             };
             let deadline = Instant::now() + SEARCH_TIME;
-            measured.unlimited = possible(
+            measurements.unlimited = possible(
                 unlimited,
                 &found,
                 request.restrictions,
@@ -368,7 +370,7 @@ impl<'a> NamespaceMonitor<'a> {
             )?;
         }
         found.notes.extend(traffic.notes);
-        measured.checkpoints = checkpoints(&found, &snapshot);
+        measurements.checkpoints = checkpoints(&found, &snapshot);
         Ok(found)
     }
 
@@ -379,11 +381,9 @@ impl<'a> NamespaceMonitor<'a> {
         now: Timestamp,
     ) -> Result<(), PeriodicCheckError> {
         if let Some(entry) = &spec.entry
-            && self
-                .probes
-                .update(entry, self.api, snapshot, self.observer)?
+            && self.probes.update(entry, self.api, snapshot, self.source)?
         {
-            self.since = now;
+            self.observed_since = now;
         }
         Ok(())
     }

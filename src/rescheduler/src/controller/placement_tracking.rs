@@ -86,7 +86,7 @@ impl Status {
     pub(super) fn is_kept_in_doubt(
         &self,
         latest: ResponseStats,
-        limits: RollbackThresholds,
+        thresholds: RollbackThresholds,
     ) -> bool {
         let Some(before) = self.kept_baseline.filter(|_| self.round.is_none()) else {
             return false;
@@ -95,8 +95,12 @@ impl Status {
             failed: 0.0,
             ..latest
         });
-        let (verdict, _) = judge(MeasurementWindow::from_responses(before), successes, limits);
-        verdict.is_harmful() || latest.is_burst(before, limits) || latest.is_outage()
+        let (verdict, _) = judge(
+            MeasurementWindow::from_responses(before),
+            successes,
+            thresholds,
+        );
+        verdict.is_harmful() || latest.is_burst(before, thresholds) || latest.is_outage()
     }
 
     pub(super) fn end_steering(&mut self) {

@@ -44,7 +44,7 @@ const MAX_UNREADY: Duration = Duration::from_secs(10);
 pub struct Controller<'a> {
     api: &'a dyn ApiClient,
     namespace: &'a str,
-    observer: &'a dyn TrafficAndDelaySource,
+    source: &'a dyn TrafficAndDelaySource,
     webhook: &'a SharedWebhookState,
     metrics: &'a Metrics,
     reconciler: Option<Reconciler<'a>>,
@@ -56,14 +56,14 @@ impl<'a> Controller<'a> {
     pub fn new(
         api: &'a dyn ApiClient,
         namespace: &'a str,
-        observer: &'a dyn TrafficAndDelaySource,
+        source: &'a dyn TrafficAndDelaySource,
         webhook: &'a SharedWebhookState,
         metrics: &'a Metrics,
     ) -> Self {
         Self {
             api,
             namespace,
-            observer,
+            source,
             webhook,
             metrics,
             reconciler: None,
@@ -156,10 +156,10 @@ impl<'a> Controller<'a> {
             namespace: self.namespace,
             metrics: self.metrics,
             object: object.clone(),
-            monitor: NamespaceMonitor::new(self.api, self.namespace, self.observer, now),
+            monitor: NamespaceMonitor::new(self.api, self.namespace, self.source, now),
             next_check: now,
             unready_since: None,
-            doubt_since: None,
+            degraded_since: None,
         })
     }
 }
@@ -175,7 +175,7 @@ struct Reconciler<'a> {
     /// The time since which a pod that the round has moved is unready.
     unready_since: Option<Timestamp>,
     /// The time since which responses have been worse than before the last kept round.
-    doubt_since: Option<Timestamp>,
+    degraded_since: Option<Timestamp>,
 }
 
 impl Reconciler<'_> {
@@ -213,8 +213,8 @@ impl Reconciler<'_> {
         let is_in_doubt = (is_failing && status.round.is_none())
             || latest.is_some_and(|latest| status.is_kept_in_doubt(latest, spec.rollback));
         if status.kept.is_empty() || !is_in_doubt {
-            self.doubt_since = None;
-        } else if now.since(*self.doubt_since.get_or_insert(now)) >= MAX_DOUBT {
+            self.degraded_since = None;
+        } else if now.since(*self.degraded_since.get_or_insert(now)) >= MAX_DOUBT {
             status.end_steering();
             rounds.events.push(KubernetesEvent {
                 reason: "SteeringEnded",
@@ -256,7 +256,10 @@ impl Reconciler<'_> {
                 readings.gain_ratio = Some((found.before - found.after) / found.before.max(1e-12));
                 readings.unassigned_ratio = Some(found.unassigned);
             }
-            observation.measured.window.map(|window| window.responses)
+            observation
+                .measurements
+                .window
+                .map(|window| window.responses)
         };
         readings.response_seconds = responses
             .filter(|responses| responses.good > 0.0)

@@ -34,15 +34,15 @@ impl RoundPlanner<'_> {
         let Some(round) = &self.status.round else {
             return;
         };
-        let measured = &observation.measured;
-        let windows = round.baseline.zip(measured.window);
+        let measurements = &observation.measurements;
+        let windows = round.baseline.zip(measurements.window);
         let comparison = RoundComparison {
             moves: round.completed(),
             before: &round.before,
-            after: &measured.evidence,
+            after: &measurements.evidence,
             windows,
-            delays: measured.delays.as_ref(),
-            limits: self.spec.rollback,
+            delays: measurements.delays.as_ref(),
+            thresholds: self.spec.rollback,
         };
         let (verdict, mut note) = comparison.judge();
         if verdict == RollbackVerdict::Inconclusive && round.baseline.is_some() {
@@ -50,7 +50,7 @@ impl RoundPlanner<'_> {
                 .now
                 .since(self.status.last_round_ended.unwrap_or(self.now));
             let is_early = waited < self.spec.trigger.window.0 + RECOVERY_TIMEOUT;
-            if !measured.has_traffic && (windows.is_none() || is_early) {
+            if !measurements.has_traffic && (windows.is_none() || is_early) {
                 let message =
                     "the last round of moves cannot be evaluated yet; see the Ready condition";
                 return self.hold(&("CannotObserve", message.to_owned()));
@@ -88,7 +88,7 @@ impl RoundPlanner<'_> {
         };
         self.status.rollbacks = 0;
         if verdict == RollbackVerdict::Kept {
-            self.status.keep(&round, &measured.evidence);
+            self.status.keep(&round, &measurements.evidence);
             self.end_round(true, "Kept", note);
         } else {
             self.end_round(true, "Inconclusive", note);

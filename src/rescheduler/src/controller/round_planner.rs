@@ -36,7 +36,7 @@ const MIN_GAIN_MS: f64 = 1.0;
 #[derive(Debug)]
 pub(super) struct NamespaceObservation {
     pub(super) recommendation: Result<Recommendation, PeriodicCheckError>,
-    pub(super) measured: NamespaceMeasurements,
+    pub(super) measurements: NamespaceMeasurements,
     /// True if data was collected for the full length of the observation window.
     pub(super) is_full: bool,
 }
@@ -208,7 +208,12 @@ impl<'a> RoundPlanner<'a> {
     }
 
     fn publish(&mut self, observation: &NamespaceObservation) {
-        self.publish_responses(observation.measured.window.map(|window| window.responses));
+        self.publish_responses(
+            observation
+                .measurements
+                .window
+                .map(|window| window.responses),
+        );
         let status = &mut *self.status;
         match &observation.recommendation {
             Ok(recommendation) => {
@@ -244,7 +249,7 @@ impl<'a> RoundPlanner<'a> {
         };
         if !self.is_worth(recommendation) {
             let unlimited = observation
-                .measured
+                .measurements
                 .unlimited
                 .as_ref()
                 .filter(|found| self.is_worth(found));
@@ -272,7 +277,7 @@ impl<'a> RoundPlanner<'a> {
                 allow moves again";
             return Err(("Suspended", message.to_owned()));
         }
-        if observation.measured.is_incomplete || recommendation.is_unreliable() {
+        if observation.measurements.is_incomplete || recommendation.is_unreliable() {
             let percent = 100.0 * recommendation.unassigned;
             let message = format!(
                 "the traffic data is incomplete, or too much traffic ({percent:.0} %) cannot be \
@@ -323,7 +328,10 @@ impl<'a> RoundPlanner<'a> {
     ) -> Result<(), WaitReason> {
         let settings = self.spec.trigger;
         let mut trigger = self.trigger();
-        let responses = observation.measured.window.map(|window| window.responses);
+        let responses = observation
+            .measurements
+            .window
+            .map(|window| window.responses);
         // A probe that always fails is more likely a wrong path than a slow network.
         let is_probed = self
             .spec
@@ -375,12 +383,12 @@ impl<'a> RoundPlanner<'a> {
         }
         self.status.round = Some(MoveRound {
             pending: moves,
-            baseline: observation.measured.window,
-            checkpoints: observation.measured.checkpoints.clone(),
+            baseline: observation.measurements.window,
+            checkpoints: observation.measurements.checkpoints.clone(),
             before: observation
-                .measured
+                .measurements
                 .evidence
-                .compact(&observation.measured.checkpoints),
+                .compact(&observation.measurements.checkpoints),
             started: Some(self.now),
             ..MoveRound::default()
         });

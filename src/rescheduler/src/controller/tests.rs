@@ -77,7 +77,7 @@ impl Simulation {
             snapshot: &self.snapshot,
             traffic: &traffic,
             delays: Some(&self.delays),
-            by: self.spec.by,
+            objective: self.spec.by,
             entries: &entries,
             restrictions: &rounds.restrictions(&entries),
         };
@@ -88,7 +88,7 @@ impl Simulation {
         }
         let mut evidence = Evidence::default();
         evidence.add_traffic(&self.snapshot, &traffic, &entries);
-        let measured = NamespaceMeasurements {
+        let measurements = NamespaceMeasurements {
             checkpoints: found
                 .iter()
                 .flat_map(|found| checkpoints(found, &self.snapshot))
@@ -99,7 +99,7 @@ impl Simulation {
             ..NamespaceMeasurements::default()
         };
         rounds.check(&NamespaceObservation {
-            measured,
+            measurements,
             recommendation: found.map_err(Into::into),
             is_full: self.second >= 300,
         });

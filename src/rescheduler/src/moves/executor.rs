@@ -92,7 +92,7 @@ impl<'a> PodMoveExecutor<'a> {
                     .iter()
                     .any(|other| other.spec.rollback && other.spec.workload == spec.workload);
             result = result.and(match &status.subject {
-                Some(subject) => self.advance(current, subject, is_preempted, now),
+                Some(pod) => self.advance(current, pod, is_preempted, now),
                 None if is_queued => self.store(
                     current,
                     &status.enter(Phase::Pending, "waiting for earlier moves to finish", now),
@@ -135,7 +135,7 @@ impl<'a> PodMoveExecutor<'a> {
             !open
                 .iter()
                 .filter_map(|pod_move| pod_move.status.subject.as_ref())
-                .any(|subject| subject.pod_uid == pod.metadata.uid)
+                .any(|moved_pod| moved_pod.pod_uid == pod.metadata.uid)
         });
         for pod in &abandoned {
             if let Err(error) = restore_once_serving(self.api, pod) {
@@ -176,12 +176,12 @@ impl<'a> PodMoveExecutor<'a> {
             Phase::Refused
         };
         let next = match admit(spec, &ClusterSnapshot::read(self.api, &metadata.namespace)?) {
-            Ok(subject) if self.is_webhook_reachable(pod_move) => {
-                let message = format!("detaching {} from its ReplicaSet", subject.pod);
+            Ok(pod) if self.is_webhook_reachable(pod_move) => {
+                let message = format!("detaching {} from its ReplicaSet", pod.pod);
                 MoveStatus {
                     subject: Some(MovedPod {
                         move_uid: metadata.uid.clone(),
-                        ..subject
+                        ..pod
                     }),
                     ..status.enter(Phase::Starting, message, now)
                 }
@@ -217,17 +217,17 @@ impl<'a> PodMoveExecutor<'a> {
     fn advance(
         &self,
         pod_move: &PodMove,
-        subject: &MovedPod,
+        moved_pod: &MovedPod,
         is_preempted: bool,
         now: Timestamp,
     ) -> Result<(), ApiError> {
         let PodMove { spec, status, .. } = pod_move;
         let namespace = Some(pod_move.metadata.namespace.as_str());
-        let view = MoveObjects {
+        let objects = MoveObjects {
             deployment: find(self.api, api::DEPLOYMENTS.named(namespace, &spec.workload))?,
             replica_set: find(
                 self.api,
-                api::REPLICA_SETS.named(namespace, &subject.replica_set),
+                api::REPLICA_SETS.named(namespace, &moved_pod.replica_set),
             )?,
             pods: list(self.api, &api::PODS.path(namespace))?,
             slices: list(self.api, &api::SLICES.path(namespace))?,
@@ -235,8 +235,8 @@ impl<'a> PodMoveExecutor<'a> {
         let step = MoveStateMachine {
             spec,
             status,
-            subject,
-            view: &view,
+            pod: moved_pod,
+            objects: &objects,
             is_preempted,
             now,
         };
@@ -245,9 +245,9 @@ impl<'a> PodMoveExecutor<'a> {
         if next.phase == Phase::Starting && next.replacement.is_none() {
             let target = MoveTarget {
                 namespace: namespace.clone(),
-                replica_set_uid: subject.replica_set_uid.clone(),
+                replica_set_uid: moved_pod.replica_set_uid.clone(),
                 node: spec.to.clone(),
-                steering: spec.steering,
+                affinity: spec.steering,
             };
             self.webhook.add_target(uid, target);
         } else {
@@ -256,7 +256,7 @@ impl<'a> PodMoveExecutor<'a> {
         self.store(pod_move, &next)?;
         let recount = || {
             step.replacement()
-                .map_or(Ok(()), |pod| recount_budget(self.api, pod, subject))
+                .map_or(Ok(()), |pod| recount_budget(self.api, pod, moved_pod))
         };
         if next.phase == Phase::Evicting && step.is_draining() {
             // The step that began the drain may have been interrupted.
@@ -266,8 +266,8 @@ impl<'a> PodMoveExecutor<'a> {
             return Ok(());
         };
         let result = match action {
-            OldPodAction::Release => release(self.api, pod, &spec.workload, subject),
-            OldPodAction::Drain => drain(self.api, pod, subject).and_then(|()| recount()),
+            OldPodAction::Release => release(self.api, pod, &spec.workload, moved_pod),
+            OldPodAction::Drain => drain(self.api, pod, moved_pod).and_then(|()| recount()),
             OldPodAction::Evict => evict(self.api, pod),
             OldPodAction::Restore => restore_once_serving(self.api, pod),
         };

@@ -104,9 +104,9 @@ pub(crate) fn admit(
     if let Some(reason) = blocker(spec, snapshot, pod, replicas) {
         return Err(reason.into());
     }
-    let layout = PodAssignment::new(snapshot);
-    layout.constraints(index).check(&snapshot.nodes[to])?;
-    layout.check_room(index, to, 100)?;
+    let assignment = PodAssignment::new(snapshot);
+    assignment.constraints(index).check(&snapshot.nodes[to])?;
+    assignment.check_room(index, to, 100)?;
 
     let (Some(deployment), Some(replica_set), Some(newest_pod)) = (
         snapshot.deployment(&spec.workload),

@@ -30,25 +30,25 @@ pub(super) fn release(
     api: &dyn ApiClient,
     pod: &Pod,
     workload: &str,
-    subject: &MovedPod,
+    moved_pod: &MovedPod,
 ) -> Result<(), ApiError> {
     let patch = json!({"metadata": {
         "resourceVersion": pod.metadata.resource_version,
         "labels": {TEMPLATE_HASH: null, LEAVING: pod.metadata.label(TEMPLATE_HASH)},
         "annotations": {
-            NEWEST_POD: subject.newest_pod,
-            RELEASED_FOR: subject.move_uid,
-            SERVICE_LABELS: subject.drain.as_ref().map(|drain| json!(drain.labels).to_string()),
+            NEWEST_POD: moved_pod.newest_pod,
+            RELEASED_FOR: moved_pod.move_uid,
+            SERVICE_LABELS: moved_pod.drain.as_ref().map(|drain| json!(drain.labels).to_string()),
         },
         // Without a controller, GitOps tools would prune the pod, `kubectl drain` would refuse it,
         // and the garbage collector would not remove it with its Deployment.
         "ownerReferences": [
-            {"$patch": "delete", "uid": subject.replica_set_uid},
+            {"$patch": "delete", "uid": moved_pod.replica_set_uid},
             {
                 "apiVersion": "apps/v1",
                 "kind": "Deployment",
                 "name": workload,
-                "uid": subject.deployment_uid,
+                "uid": moved_pod.deployment_uid,
                 "controller": true,
             },
         ],
@@ -58,9 +58,9 @@ pub(super) fn release(
 
 /// Takes a released pod out of its Services. That may also hide it from its disruption budget, so
 /// the budget must first allow a dry run of the eviction.
-pub(super) fn drain(api: &dyn ApiClient, pod: &Pod, subject: &MovedPod) -> Result<(), ApiError> {
+pub(super) fn drain(api: &dyn ApiClient, pod: &Pod, moved_pod: &MovedPod) -> Result<(), ApiError> {
     request_eviction(api, pod, &["All"])?;
-    let labels: Value = (subject.drain.iter())
+    let labels: Value = (moved_pod.drain.iter())
         .flat_map(|drain| drain.labels.keys())
         .map(|key| (key, Value::Null))
         .collect();
@@ -74,12 +74,12 @@ pub(super) fn drain(api: &dyn ApiClient, pod: &Pod, subject: &MovedPod) -> Resul
 pub(super) fn recount_budget(
     api: &dyn ApiClient,
     replacement: &Pod,
-    subject: &MovedPod,
+    pod: &MovedPod,
 ) -> Result<(), ApiError> {
-    if replacement.metadata.annotation(REPLACES) == Some(&subject.pod) {
+    if replacement.metadata.annotation(REPLACES) == Some(&pod.pod) {
         return Ok(());
     }
-    let patch = json!({"metadata": {"annotations": {REPLACES: subject.pod}}});
+    let patch = json!({"metadata": {"annotations": {REPLACES: pod.pod}}});
     api.patch(
         api::PODS.at(&replacement.metadata),
         PatchKind::Strategic,

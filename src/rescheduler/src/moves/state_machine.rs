@@ -46,8 +46,8 @@ pub(super) type StepOutcome = (MoveStatus, Option<OldPodAction>);
 pub(super) struct MoveStateMachine<'a> {
     pub(super) spec: &'a MoveSpec,
     pub(super) status: &'a MoveStatus,
-    pub(super) subject: &'a MovedPod,
-    pub(super) view: &'a MoveObjects,
+    pub(super) pod: &'a MovedPod,
+    pub(super) objects: &'a MoveObjects,
     /// True if a rollback of the same workload is waiting.
     pub(super) is_preempted: bool,
     pub(super) now: Timestamp,
@@ -63,10 +63,10 @@ impl<'a> MoveStateMachine<'a> {
     }
 
     pub(super) fn old_pod(&self) -> Option<&'a Pod> {
-        self.view
+        self.objects
             .pods
             .iter()
-            .find(|pod| pod.metadata.uid == self.subject.pod_uid)
+            .find(|pod| pod.metadata.uid == self.pod.pod_uid)
     }
 
     fn active_old_pod(&self) -> Option<&'a Pod> {
@@ -74,20 +74,20 @@ impl<'a> MoveStateMachine<'a> {
     }
 
     fn replicas(&self) -> impl Iterator<Item = &'a Pod> {
-        let uid = &self.subject.replica_set_uid;
-        self.view
+        let uid = &self.pod.replica_set_uid;
+        self.objects
             .pods
             .iter()
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
     pub(super) fn replacement(&self) -> Option<&'a Pod> {
-        let subject = self.subject;
+        let pod = self.pod;
         find_replacement(
-            &self.view.pods,
-            &subject.replica_set_uid,
-            &subject.move_uid,
-            subject.newest_pod,
+            &self.objects.pods,
+            &pod.replica_set_uid,
+            &pod.move_uid,
+            pod.newest_pod,
         )
     }
 
@@ -136,12 +136,12 @@ impl<'a> MoveStateMachine<'a> {
         }
         let since = *status.serving_since.get_or_insert(self.now);
         let deployment = self
-            .view
+            .objects
             .deployment
             .as_ref()
             .filter(|_| !self.spec.rollback);
         let min_ready = deployment.map_or(0, |deployment| deployment.spec.min_ready_seconds);
-        let left = (since + serving_time(self.subject.is_brief, min_ready)).since(self.now);
+        let left = (since + serving_time(self.pod.is_brief, min_ready)).since(self.now);
         if !left.is_zero() {
             // This wait is progress. The changing message shows that to the clients.
             status.message = match left.as_secs() / 60 {
@@ -156,20 +156,20 @@ impl<'a> MoveStateMachine<'a> {
             && status
                 .since
                 .is_some_and(|since| self.now.since(since) > BRIEF_EVICTION_TIMEOUT);
-        if is_overdue && self.subject.is_brief && !self.spec.rollback {
+        if is_overdue && self.pod.is_brief && !self.spec.rollback {
             return self.abandon(format!(
                 "two copies of the only replica may not run longer without {OVERLAP}: {}",
                 status.message
             ));
         }
-        if self.subject.is_abrupt && !is_overdue {
+        if self.pod.is_abrupt && !is_overdue {
             status.handover_end = Some(self.now + HANDOVER_TIME);
         }
         self.retire(status)
     }
 
     pub(super) fn is_draining(&self) -> bool {
-        (self.subject.drain.as_ref().zip(self.active_old_pod()))
+        (self.pod.drain.as_ref().zip(self.active_old_pod()))
             .is_some_and(|(drain, pod)| drain.has_begun(pod))
     }
 
@@ -180,7 +180,7 @@ impl<'a> MoveStateMachine<'a> {
             pod_uid,
             drain,
             ..
-        } = self.subject;
+        } = self.pod;
         let (verb, first) = match drain {
             Some(_) => ("draining", OldPodAction::Drain),
             None => ("evicting", OldPodAction::Evict),
@@ -195,7 +195,7 @@ impl<'a> MoveStateMachine<'a> {
             return self.wait_or_abandon(status, Some(first));
         };
         if self
-            .view
+            .objects
             .slices
             .iter()
             .any(|slice| slice.routes_to(pod_uid))
@@ -216,10 +216,10 @@ impl<'a> MoveStateMachine<'a> {
     /// Returns the reason why the move can no longer succeed, if any.
     fn obstruction(&self) -> Option<String> {
         let Some(deployment) = self
-            .view
+            .objects
             .deployment
             .as_ref()
-            .filter(|deployment| deployment.metadata.uid == self.subject.deployment_uid)
+            .filter(|deployment| deployment.metadata.uid == self.pod.deployment_uid)
         else {
             return Some("the Deployment was deleted".to_owned());
         };
@@ -228,18 +228,18 @@ impl<'a> MoveStateMachine<'a> {
         }
         // An autoscaler must not be able to delay a rollback for ever.
         let is_sensitive = !self.spec.rollback || self.replacement().is_none();
-        if is_sensitive && deployment.spec.replicas != self.subject.replicas {
+        if is_sensitive && deployment.spec.replicas != self.pod.replicas {
             return Some("the Deployment was scaled".to_owned());
         }
-        if is_sensitive && deployment.metadata.generation != self.subject.generation {
+        if is_sensitive && deployment.metadata.generation != self.pod.generation {
             return Some("the Deployment was changed, for example by a rollout".to_owned());
         }
         let Some(replacement) = self.replacement() else {
-            let replica_set = self.view.replica_set.as_ref()?;
+            let replica_set = self.objects.replica_set.as_ref()?;
             // A rollout that was under way may have scaled the ReplicaSet down.
             let others = self
                 .replicas()
-                .filter(|pod| pod.is_active() && pod.metadata.uid != self.subject.pod_uid);
+                .filter(|pod| pod.is_active() && pod.metadata.uid != self.pod.pod_uid);
             if others.count() >= replica_set.spec.replicas {
                 return Some(
                     "the ReplicaSet already has enough pods, so it creates no replacement"
@@ -279,14 +279,14 @@ impl<'a> MoveStateMachine<'a> {
             ));
         }
         if !self.spec.rollback
-            && self.replicas().filter(|pod| pod.is_ready()).count() < self.subject.replicas
+            && self.replicas().filter(|pod| pod.is_ready()).count() < self.pod.replicas
         {
             return Some("waiting for the other replicas to be ready".to_owned());
         }
-        let slices = &self.view.slices;
+        let slices = &self.objects.slices;
         slices
             .iter()
-            .filter(|slice| slice.routes_to(&self.subject.pod_uid))
+            .filter(|slice| slice.routes_to(&self.pod.pod_uid))
             .filter_map(EndpointSlice::service)
             .find(|service| {
                 !slices.iter().any(|slice| {
@@ -307,7 +307,7 @@ impl<'a> MoveStateMachine<'a> {
     /// Ends a move whose old pod has been evicted.
     fn finish(&self) -> MoveStatus {
         if self.old_pod().is_some() && !self.has_timed_out() {
-            let message = format!("waiting for {} to terminate", self.subject.pod);
+            let message = format!("waiting for {} to terminate", self.pod.pod);
             return self.enter(Phase::Evicting, message);
         }
         match self
@@ -316,14 +316,14 @@ impl<'a> MoveStateMachine<'a> {
         {
             Some(pod) => {
                 let loss = self
-                    .subject
+                    .pod
                     .discards
                     .as_ref()
                     .map(|data| format!(", discarding {data}"));
                 let message = format!(
                     "{} replaced {}{}",
                     pod.metadata.name,
-                    self.subject.pod,
+                    self.pod.pod,
                     loss.unwrap_or_default()
                 );
                 self.enter(Phase::Done, message)
@@ -355,7 +355,7 @@ impl<'a> MoveStateMachine<'a> {
             .replacement()
             .filter(|pod| pod.node() == Some(&self.spec.to));
         let mut parts = vec![self.status.message.clone()];
-        parts.extend(is_gone.then(|| format!("{} has since been deleted", self.subject.pod)));
+        parts.extend(is_gone.then(|| format!("{} has since been deleted", self.pod.pod)));
         parts
             .extend(survivor.map(|pod| format!("{} stays on {}", pod.metadata.name, self.spec.to)));
         let phase = if is_gone && survivor.is_some() {
@@ -368,7 +368,11 @@ impl<'a> MoveStateMachine<'a> {
 
     fn continue_undo(&self) -> StepOutcome {
         let old = self.active_old_pod();
-        let wanted = self.view.replica_set.as_ref().map(|set| set.spec.replicas);
+        let wanted = self
+            .objects
+            .replica_set
+            .as_ref()
+            .map(|set| set.spec.replicas);
         let is_adopted =
             old.is_none_or(|pod| !pod.is_released() && pod.metadata.controller().is_some());
         let is_settled =
@@ -384,10 +388,7 @@ impl<'a> MoveStateMachine<'a> {
         } else if self.has_timed_out() {
             // The executor keeps trying to restore the pod, as it does for every released pod
             // without a move.
-            let message = format!(
-                "{message}; {} is not back in its ReplicaSet",
-                self.subject.pod
-            );
+            let message = format!("{message}; {} is not back in its ReplicaSet", self.pod.pod);
             (self.enter(Phase::Failed, message), action)
         } else {
             (self.status.clone(), action)

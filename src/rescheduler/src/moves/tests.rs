@@ -20,7 +20,7 @@ fn spec(workload: &str, from: &str, to: &str) -> MoveSpec {
 /// A move of `cart` from n2 to n1 that is in progress and started at t = 100 s.
 struct Running {
     status: MoveStatus,
-    view: MoveObjects,
+    objects: MoveObjects,
 }
 
 impl Running {
@@ -34,22 +34,22 @@ impl Running {
             subject: admit(&spec("cart", "n2", "n1"), &snapshot).ok(),
             ..MoveStatus::default().enter(Phase::Starting, "", at(100))
         };
-        let view = MoveObjects {
+        let objects = MoveObjects {
             deployment: snapshot.deployment("cart").cloned(),
             replica_set: Some(object(json!({"spec": {"replicas": 1}}), &json!({}))),
             pods: snapshot.pods,
             slices: Vec::new(),
         };
-        Self { status, view }
+        Self { status, objects }
     }
 
     /// Returns a move whose old pod is detached from its `ReplicaSet` and whose replacement is
     /// ready on `node`.
     fn replaced_on(node: &str) -> Self {
         let mut running = Self::new();
-        running.view.pods[1] = object(pod("cart", 0, "n2"), &released());
+        running.objects.pods[1] = object(pod("cart", 0, "n2"), &released());
         running
-            .view
+            .objects
             .pods
             .push(object(pod("cart", 101, node), &json!({})));
         running
@@ -62,15 +62,15 @@ impl Running {
             .collect();
         let labels = json!({"kubernetes.io/service-name": "cart"});
         let slice = json!({"metadata": {"labels": labels}, "endpoints": endpoints});
-        self.view.slices = vec![object(slice, &json!({}))];
+        self.objects.slices = vec![object(slice, &json!({}))];
     }
 
     fn step(&mut self, second: u64) -> (Phase, Option<OldPodAction>) {
         let (status, action) = MoveStateMachine {
             spec: &spec("cart", "n2", "n1"),
             status: &self.status,
-            subject: self.status.subject.as_ref().unwrap(),
-            view: &self.view,
+            pod: self.status.subject.as_ref().unwrap(),
+            objects: &self.objects,
             is_preempted: false,
             now: at(second),
         }
@@ -106,9 +106,9 @@ fn eviction_waits_for_serving_replacement() {
         running.step(126),
         (Phase::Evicting, Some(OldPodAction::Evict))
     );
-    running.view.pods[1].metadata.deletion_timestamp = Some(at(126));
+    running.objects.pods[1].metadata.deletion_timestamp = Some(at(126));
     assert_eq!(running.step(127), (Phase::Evicting, None));
-    running.view.pods.remove(1);
+    running.objects.pods.remove(1);
     assert_eq!(running.step(128), (Phase::Done, None));
 }
 
@@ -120,7 +120,7 @@ fn eviction_pauses_when_replacement_fails() {
         running.step(107),
         (Phase::Evicting, Some(OldPodAction::Evict))
     );
-    running.view.pods[3] = object(
+    running.objects.pods[3] = object(
         pod("cart", 101, "n1"),
         &json!({"status": {"conditions": []}}),
     );
@@ -138,7 +138,7 @@ fn undone_move_reports_deleted_old_pod() {
         running.step(102),
         (Phase::Undoing, Some(OldPodAction::Restore))
     );
-    let old = running.view.pods.remove(1).metadata.name.clone();
+    let old = running.objects.pods.remove(1).metadata.name.clone();
     assert_eq!(running.step(103), (Phase::Undone, None));
     assert_eq!(
         running.status.message,
@@ -156,9 +156,9 @@ fn replacement_on_wrong_node_undoes_move() {
         running.step(102),
         (Phase::Undoing, Some(OldPodAction::Restore))
     );
-    running.view.pods[1] = object(pod("cart", 0, "n2"), &json!({}));
+    running.objects.pods[1] = object(pod("cart", 0, "n2"), &json!({}));
     assert_eq!(running.step(103), (Phase::Undoing, None));
-    running.view.pods.pop();
+    running.objects.pods.pop();
     assert_eq!(running.step(104), (Phase::Undone, None));
     assert_eq!(
         running.status.message,
@@ -173,7 +173,7 @@ fn deployment_change_undoes_move() {
         json!({"metadata": {"generation": 2}}),
     ] {
         let mut running = Running::replaced_on("n1");
-        running.view.deployment = Some(object(deployment("cart", 1), &patch));
+        running.objects.deployment = Some(object(deployment("cart", 1), &patch));
         assert_eq!(
             running.step(102),
             (Phase::Undoing, Some(OldPodAction::Restore))
@@ -184,7 +184,7 @@ fn deployment_change_undoes_move() {
 #[test]
 fn no_undo_when_old_pod_is_gone() {
     let mut running = Running::replaced_on("n3");
-    running.view.pods.remove(1);
+    running.objects.pods.remove(1);
     assert_eq!(running.step(102), (Phase::Failed, None));
 }
 

@@ -31,7 +31,7 @@ pub(super) struct MoveTarget {
     pub(super) namespace: String,
     pub(super) replica_set_uid: String,
     pub(super) node: String,
-    pub(super) steering: AffinityMode,
+    pub(super) affinity: AffinityMode,
 }
 
 #[derive(Debug)]
@@ -121,7 +121,7 @@ impl SharedWebhookState {
             return Some(patch(
                 object,
                 &target.node,
-                target.steering,
+                target.affinity,
                 (CREATED_FOR, &uid),
             ));
         }
@@ -201,11 +201,16 @@ impl SharedWebhookState {
 
 /// Returns the JSON patch that adds an affinity for `node` to a pod's own affinities, and an
 /// annotation that says why.
-fn patch(pod: &Value, node: &str, steering: AffinityMode, (key, value): (&str, &str)) -> Value {
+fn patch(
+    pod: &Value,
+    node: &str,
+    affinity_mode: AffinityMode,
+    (key, value): (&str, &str),
+) -> Value {
     let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let mut affinity = pod["spec"]["affinity"].clone();
     let nodes = &mut affinity["nodeAffinity"];
-    match steering {
+    match affinity_mode {
         AffinityMode::Preferred => push(
             &mut nodes["preferredDuringSchedulingIgnoredDuringExecution"],
             json!({"weight": 100, "preference": {"matchFields": [requirement]}}),
@@ -224,7 +229,7 @@ fn patch(pod: &Value, node: &str, steering: AffinityMode, (key, value): (&str, &
     }
     let mut annotations = pod["metadata"]["annotations"].clone();
     annotations[STEERED_TO] = json!(node);
-    annotations[STEERING] = json!(steering);
+    annotations[STEERING] = json!(affinity_mode);
     annotations[key] = json!(value);
     json!([
         {"op": "add", "path": "/spec/affinity", "value": affinity},

@@ -155,7 +155,7 @@ pub(super) fn next_move(
     else {
         return Ok(None);
     };
-    let layout = PodAssignment::new(snapshot);
+    let assignment = PodAssignment::new(snapshot);
     let mut nodes: Vec<_> = snapshot.nodes.iter().enumerate().collect();
     nodes.retain(|(_, node)| node.zone() == Some(zone));
     nodes.sort_by_cached_key(|(index, node)| {
@@ -163,12 +163,12 @@ pub(super) fn next_move(
             .iter()
             .filter(|pod| pod.node() == Some(&node.metadata.name))
             .count();
-        let free = layout
+        let free = assignment
             .capacity(*index, "cpu", 100)
-            .saturating_sub(layout.load(*index, "cpu"));
+            .saturating_sub(assignment.load(*index, "cpu"));
         (own, std::cmp::Reverse(free))
     });
-    let mut refusal = AdmissionError::EmptyZone(zone.to_owned());
+    let mut error = AdmissionError::EmptyZone(zone.to_owned());
     for (_, node) in nodes {
         let spec = MoveSpec {
             workload: workload.to_owned(),
@@ -179,8 +179,8 @@ pub(super) fn next_move(
         };
         match admit(&spec, snapshot) {
             Ok(_) => return Ok(Some(spec)),
-            Err(why) => refusal = why,
+            Err(why) => error = why,
         }
     }
-    Err(refusal)
+    Err(error)
 }

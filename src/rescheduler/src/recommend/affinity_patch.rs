@@ -42,9 +42,12 @@ impl AffinityPatch {
         }
         let mut patch = Self::default();
         let workloads = snapshot.workloads();
-        for (peer, name) in peers.keys().filter_map(|peer| Some((*peer, peer.local()?))) {
+        for (endpoint, name) in peers
+            .keys()
+            .filter_map(|endpoint| Some((*endpoint, endpoint.local()?)))
+        {
             let nodes: Vec<String> = locations
-                .nodes(peer)
+                .nodes(endpoint)
                 .into_keys()
                 .map(str::to_owned)
                 .collect();
@@ -78,8 +81,8 @@ impl AffinityPatch {
             };
             // The scheduler applies these terms in both directions, so they hold unpatched peers.
             let pod_terms: Vec<Value> = peers[&TrafficEndpoint::Workload(name.clone())].iter()
-                .filter(|peer| locations.nodes(peer).into_iter().map(|(node, count)| (node, count == 1)).eq(nodes.iter().map(|node| (node.as_str(), true))))
-                .filter_map(|peer| served.get(peer.local().filter(|name| !patch.nodes.contains_key(*name))?))
+                .filter(|endpoint| locations.nodes(endpoint).into_iter().map(|(node, count)| (node, count == 1)).eq(nodes.iter().map(|node| (node.as_str(), true))))
+                .filter_map(|endpoint| served.get(endpoint.local().filter(|name| !patch.nodes.contains_key(*name))?))
                 .map(|service| {
                     let selector = json!({"matchLabels": service.spec.selector});
                     json!({"weight": 50, "podAffinityTerm": {"topologyKey": HOSTNAME, "labelSelector": selector}})

@@ -114,7 +114,7 @@ impl TrafficWeight {
 /// [`CostUnit`].
 #[derive(Debug, Clone)]
 pub(crate) struct CostScale {
-    by: CostObjective,
+    objective: CostObjective,
     call_bytes: f64,
     pub(super) unit: CostUnit,
     /// Conversion factor from the problem's cost in KB·ms to the unit.
@@ -129,7 +129,7 @@ pub(crate) struct CostScale {
 impl CostScale {
     /// Infers an entry if `entries` is empty, preferably one for which `is_preferred` holds.
     pub(crate) fn new(
-        by: CostObjective,
+        objective: CostObjective,
         snapshot: &ClusterSnapshot,
         traffic: &TrafficGraph,
         entries: &[String],
@@ -142,7 +142,7 @@ impl CostScale {
                 (total.0 + edge.0, total.1 + edge.1)
             });
         let mut scale = Self {
-            by,
+            objective,
             call_bytes: if bytes > 0.0 && calls > 0.0 {
                 bytes / calls
             } else {
@@ -172,7 +172,7 @@ impl CostScale {
             (true, _) => f64::INFINITY,
         };
         scale.requests = scale.count_requests(traffic, least_generated);
-        match by {
+        match objective {
             CostObjective::Calls => {
                 scale.unit = CostUnit::PerRequest(scale.entries.join(", "));
                 let requests = scale.requests;
@@ -222,7 +222,7 @@ impl CostScale {
 
     /// Returns `true` if the cost depends on calls, and the edge has no count of them.
     pub(super) fn lacks_calls(&self, edge: &TrafficEdge) -> bool {
-        self.by == CostObjective::Calls && edge.calls.is_none()
+        self.objective == CostObjective::Calls && edge.calls.is_none()
     }
 
     /// Counts the requests that enter the application. An entry that receives hardly any, but makes
@@ -255,7 +255,7 @@ impl CostScale {
     }
 
     pub(super) fn weight(&self, edge: &TrafficEdge) -> TrafficWeight {
-        if self.by == CostObjective::Calls {
+        if self.objective == CostObjective::Calls {
             let handshakes = RangeEstimate::exact(edge.connections.unwrap_or_default());
             return TrafficWeight {
                 kilobytes: self
@@ -266,7 +266,7 @@ impl CostScale {
             };
         }
         let bytes = edge.bytes().unwrap_or_default();
-        let weight = if self.by == CostObjective::Zones {
+        let weight = if self.objective == CostObjective::Zones {
             1.0
         } else {
             0.5

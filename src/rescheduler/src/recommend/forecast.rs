@@ -68,7 +68,7 @@ struct PlacementChange<'a> {
 
 pub(super) fn forecast(
     problem: &Problem,
-    links: &[WorkloadTraffic<'_>],
+    traffic: &[WorkloadTraffic<'_>],
     after: &Placement,
 ) -> GainForecast {
     let mut change = PlacementChange {
@@ -77,18 +77,20 @@ pub(super) fn forecast(
         after,
         unloaded: vec![false; after.len()],
     };
-    while change.spread_load(links) {}
+    while change.spread_load(traffic) {}
     let mut forecast = GainForecast::default();
-    for (index, link) in links.iter().enumerate() {
-        let mut services = link.callers.keys().chain(link.targets.keys());
+    for (index, traffic) in traffic.iter().enumerate() {
+        let mut services = traffic.callers.keys().chain(traffic.targets.keys());
         if !services.any(|service| change.moves(*service) || change.unloaded[*service]) {
             continue;
         }
-        let gain = change.gain(link);
+        let gain = change.gain(traffic);
         forecast.gain = forecast.gain.plus(gain);
         if gain.low < 0.0 {
             forecast.lengthened.push((index, -gain.low));
-            forecast.unbounded.extend(link.lacks_calls.then_some(index));
+            forecast
+                .unbounded
+                .extend(traffic.lacks_calls.then_some(index));
         }
     }
     forecast
@@ -97,11 +99,11 @@ pub(super) fn forecast(
 /// Returns the cost of the current placement in KB·ms.
 pub(super) fn current_cost<'a>(
     problem: &Problem,
-    links: impl IntoIterator<Item = &'a WorkloadTraffic<'a>>,
+    traffic: impl IntoIterator<Item = &'a WorkloadTraffic<'a>>,
 ) -> RangeEstimate {
     let current = start(problem);
-    let costs = links.into_iter().map(|link| {
-        link.total(|flow| {
+    let costs = traffic.into_iter().map(|traffic| {
+        traffic.total(|flow| {
             RangeEstimate::exact(delay(problem, &current, flow.from, flow.to, flow.weight))
         })
     });
@@ -143,23 +145,23 @@ impl PlacementChange<'_> {
         self.before.node(service) != self.after.node(service)
     }
 
-    fn may_change_caller(&self, link: &WorkloadTraffic<'_>, flow: &ServiceFlow) -> bool {
-        link.callers.len() > 1
-            && (self.unloaded[flow.from] || link.has_outside_load && self.moves(flow.from))
+    fn may_change_caller(&self, traffic: &WorkloadTraffic<'_>, flow: &ServiceFlow) -> bool {
+        traffic.callers.len() > 1
+            && (self.unloaded[flow.from] || traffic.has_outside_load && self.moves(flow.from))
     }
 
-    fn may_change_callee(&self, link: &WorkloadTraffic<'_>, flow: &ServiceFlow) -> bool {
-        link.routing != ReplicaRouting::Balanced
-            && link.target_pods > 1
+    fn may_change_callee(&self, traffic: &WorkloadTraffic<'_>, flow: &ServiceFlow) -> bool {
+        traffic.routing != ReplicaRouting::Balanced
+            && traffic.target_pods > 1
             && (self.unloaded[flow.from] || self.moves(flow.from) || self.moves(flow.to))
     }
 
     /// Marks the callees that may lose load. Returns `true` if it found a new one.
-    fn spread_load(&mut self, links: &[WorkloadTraffic<'_>]) -> bool {
+    fn spread_load(&mut self, traffic: &[WorkloadTraffic<'_>]) -> bool {
         let mut has_spread = false;
-        for link in links.iter().filter(|link| link.carries_load) {
-            for flow in &link.flows {
-                if !self.unloaded[flow.to] && self.may_change_callee(link, flow) {
+        for traffic in traffic.iter().filter(|traffic| traffic.carries_load) {
+            for flow in &traffic.flows {
+                if !self.unloaded[flow.to] && self.may_change_callee(traffic, flow) {
                     self.unloaded[flow.to] = true;
                     has_spread = true;
                 }
@@ -168,23 +170,25 @@ impl PlacementChange<'_> {
         has_spread
     }
 
-    fn gain(&self, link: &WorkloadTraffic<'_>) -> RangeEstimate {
+    fn gain(&self, traffic: &WorkloadTraffic<'_>) -> RangeEstimate {
         let mut known = BTreeMap::new();
-        link.total(|flow| {
-            let from = (!self.may_change_caller(link, flow)).then_some(flow.from);
-            let to = (!self.may_change_callee(link, flow)).then_some(flow.to);
+        traffic.total(|flow| {
+            let from = (!self.may_change_caller(traffic, flow)).then_some(flow.from);
+            let to = (!self.may_change_callee(traffic, flow)).then_some(flow.to);
             if from.is_some() && to.is_some() && !self.moves(flow.from) && !self.moves(flow.to) {
                 return RangeEstimate::default();
             }
             let after = known
                 .entry((from, to, flow.weight.request_share.to_bits()))
                 .or_insert_with(|| {
-                    RangeEstimate::one_of(choices(from, &link.callers).flat_map(|(from, share)| {
-                        choices(to, &link.targets).map(move |(to, other)| {
-                            let delay = delay(self.problem, self.after, from, to, flow.weight);
-                            (RangeEstimate::exact(delay), share * other)
-                        })
-                    }))
+                    RangeEstimate::one_of(choices(from, &traffic.callers).flat_map(
+                        |(from, share)| {
+                            choices(to, &traffic.targets).map(move |(to, other)| {
+                                let delay = delay(self.problem, self.after, from, to, flow.weight);
+                                (RangeEstimate::exact(delay), share * other)
+                            })
+                        },
+                    ))
                 });
             let before = delay(self.problem, &self.before, flow.from, flow.to, flow.weight);
             RangeEstimate::exact(before).minus(*after)

@@ -17,7 +17,7 @@ pub(super) type CallerCalleeTraffic<'a> =
 
 /// Builds a link for each route. `services` holds the service of each replica.
 pub(super) fn links<'a>(
-    routes: &[CallerCalleeTraffic<'a>],
+    calls: &[CallerCalleeTraffic<'a>],
     services: &BTreeMap<&TrafficEndpoint, Vec<ServiceIndex>>,
     traffic: &TrafficGraph,
     scale: &CostScale,
@@ -27,12 +27,12 @@ pub(super) fn links<'a>(
         *load.entry(to).or_default() += scale.calls(edge).expected;
     }
     let mut explained = BTreeMap::<&TrafficEndpoint, f64>::new();
-    for (_, to, split) in routes {
+    for (_, to, split) in calls {
         *explained.entry(to).or_default() += scale.calls(&split.total).expected;
     }
     let mut links = Vec::new();
-    for (from, to, split) in routes {
-        let mut link = WorkloadTraffic {
+    for (from, to, split) in calls {
+        let mut traffic = WorkloadTraffic {
             from,
             to,
             routing: split.routing,
@@ -48,14 +48,15 @@ pub(super) fn links<'a>(
         };
         if split.routing == ReplicaRouting::Unknown {
             // Callers may use another Service than the expected one, or none.
-            link.target_pods = services[to].len();
+            traffic.target_pods = services[to].len();
             for service in &services[to] {
-                link.targets.entry(*service).or_default();
+                traffic.targets.entry(*service).or_default();
             }
             let weight = scale.weight(&split.total);
-            for (from, share) in &link.callers {
-                link.flows
-                    .extend(link.targets.iter().map(|(to, other)| ServiceFlow {
+            for (from, share) in &traffic.callers {
+                traffic
+                    .flows
+                    .extend(traffic.targets.iter().map(|(to, other)| ServiceFlow {
                         from: *from,
                         to: *to,
                         weight,
@@ -67,7 +68,8 @@ pub(super) fn links<'a>(
                 |replica| services[from][replica],
                 |replica| services[to][replica],
             );
-            link.flows
+            traffic
+                .flows
                 .extend(groups.into_iter().map(|((from, to), edge)| ServiceFlow {
                     from,
                     to,
@@ -75,14 +77,14 @@ pub(super) fn links<'a>(
                     probability: 1.0,
                 }));
         }
-        links.push(link);
+        links.push(traffic);
     }
     links
 }
 
 /// Returns the edges of the placement problem.
-pub(super) fn edges(links: &[WorkloadTraffic<'_>]) -> Vec<Edge> {
-    let flows = links.iter().flat_map(|link| &link.flows);
+pub(super) fn edges(traffic: &[WorkloadTraffic<'_>]) -> Vec<Edge> {
+    let flows = traffic.iter().flat_map(|traffic| &traffic.flows);
     flows
         .filter(|flow| flow.from != flow.to && flow.probability > 0.0)
         .map(|flow| {

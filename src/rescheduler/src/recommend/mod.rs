@@ -50,7 +50,7 @@ pub struct RecommendationRequest<'a> {
     /// The observed traffic, after [`TrafficGraph::resolve`] has been applied.
     pub traffic: &'a TrafficGraph,
     pub delays: Option<&'a DelayMatrix>,
-    pub by: CostObjective,
+    pub objective: CostObjective,
     /// The workloads at which requests enter. If there are none, one is inferred.
     pub entries: &'a [String],
     pub restrictions: &'a MoveRestrictions,
@@ -130,7 +130,7 @@ pub struct Recommendation {
     pub details: Vec<MoveDetails>,
     /// The callers and callees of the edges that the moves may lengthen.
     pub lengthened: Vec<[String; 2]>,
-    pub stays: Vec<UnmovedWorkload>,
+    pub unmoved: Vec<UnmovedWorkload>,
     /// The workloads at which requests enter.
     pub entries: Vec<String>,
     /// The observed response time, if it is known. No cost or gain then exceeds it.

@@ -21,7 +21,7 @@ pub(super) const EPSILON: f64 = 1e-9;
 
 /// The state of the cluster after simulating some of the moves.
 struct SimulatedCluster<'a> {
-    layout: PodAssignment<'a>,
+    assignment: PodAssignment<'a>,
     evaluator: Evaluator<'a>,
     moves: Vec<(ServiceIndex, NodeIndex)>,
 }
@@ -49,7 +49,7 @@ impl PlacementModel<'_> {
         let current = start(&self.problem);
         let before = cost(&Evaluator::new(&self.problem, current.clone()));
         // Dropping a move can make others pointless, so repeat until all remaining ones are kept.
-        let mut replay = loop {
+        let mut cluster = loop {
             let useful = self.without_useless_moves(wanted, &current, before);
             let safe = self.without_risky_moves(useful.clone(), &current, before * EPSILON);
             risky.extend(
@@ -57,21 +57,23 @@ impl PlacementModel<'_> {
                     .iter()
                     .filter(|(service, host)| safe.node(*service) != *host),
             );
-            let replay = self.replay(&safe, &current);
-            if *replay.evaluator.placement() == useful {
-                break replay;
+            let cluster = self.replay(&safe, &current);
+            if *cluster.evaluator.placement() == useful {
+                break cluster;
             }
-            wanted = replay.evaluator.into_placement();
+            wanted = cluster.evaluator.into_placement();
         };
-        let mut outlook = self.forecast(replay.evaluator.placement());
+        let mut outlook = self.forecast(cluster.evaluator.placement());
         if outlook.gain.expected <= before * EPSILON {
             outlook = GainForecast::default();
-            replay = self.replay(&current, &current);
+            cluster = self.replay(&current, &current);
         }
         let traffic = self.request.traffic;
-        let cost = self.scale.convert(current_cost(&self.problem, &self.links));
+        let cost = self
+            .scale
+            .convert(current_cost(&self.problem, &self.traffic));
         let gain = self.in_unit(outlook.gain, before);
-        let (moves, details) = self.steps(&replay, before);
+        let (moves, details) = self.steps(&cluster, before);
         Recommendation {
             unit: self.scale.unit.clone(),
             before: cost.expected,
@@ -81,17 +83,17 @@ impl PlacementModel<'_> {
             moves,
             details,
             lengthened: self.lengthened(&outlook),
-            stays: self.stays(&replay, &outlook),
+            unmoved: self.stays(&cluster, &outlook),
             entries: self.scale.entries.clone(),
             response_ms: self.response_ms,
             unknown_delays: self
-                .free
+                .movable
                 .iter()
-                .filter_map(|(service, free)| {
+                .filter_map(|(service, movable)| {
                     Some(format!(
                         "{} stays, because it calls {}",
-                        free.workload,
-                        self.unknown_delay(&replay, *service)?
+                        movable.workload,
+                        self.unknown_delay(&cluster, *service)?
                     ))
                 })
                 .collect(),
@@ -119,7 +121,7 @@ impl PlacementModel<'_> {
 
     fn steps(
         &self,
-        replay: &SimulatedCluster<'_>,
+        cluster: &SimulatedCluster<'_>,
         before: f64,
     ) -> (Vec<RecommendedMove>, Vec<MoveDetails>) {
         let snapshot = self.request.snapshot;
@@ -127,14 +129,14 @@ impl PlacementModel<'_> {
         let mut gained = 0.0;
         let mut moves = Vec::new();
         let mut details = Vec::new();
-        for (service, to) in replay.moves.iter().copied() {
-            let free = &self.free[&service];
-            let pod = &snapshot.pods[free.pod];
+        for (service, to) in cluster.moves.iter().copied() {
+            let movable = &self.movable[&service];
+            let pod = &snapshot.pods[movable.pod];
             let from = evaluator.node(service);
             evaluator.apply(service, to);
             let total_gain = self.in_unit(self.forecast(evaluator.placement()).gain, before);
             moves.push(RecommendedMove {
-                workload: free.workload.clone(),
+                workload: movable.workload.clone(),
                 pod: Some(pod.metadata.name.clone()),
                 from: self.name(from).to_owned(),
                 to: self.name(to).to_owned(),
@@ -144,7 +146,9 @@ impl PlacementModel<'_> {
                 total_gain,
                 local_data: snapshot.local_data(pod).map(|data| data.to_string()),
                 impact: MoveImpact::new(snapshot, pod, self.name(to), Some(self.request.traffic)),
-                blockers: self.request.blockers(pod, &self.workloads[&free.workload]),
+                blockers: self
+                    .request
+                    .blockers(pod, &self.workloads[&movable.workload]),
             });
             gained = total_gain.expected;
         }
@@ -173,8 +177,8 @@ impl PlacementModel<'_> {
 
     /// Applies the feasible moves towards the placement `wanted`, highest gain first.
     fn replay(&self, wanted: &Placement, current: &Placement) -> SimulatedCluster<'_> {
-        let mut replay = SimulatedCluster {
-            layout: self.layout.clone(),
+        let mut cluster = SimulatedCluster {
+            assignment: self.assignment.clone(),
             evaluator: Evaluator::new(&self.problem, current.clone()),
             moves: Vec::new(),
         };
@@ -184,60 +188,66 @@ impl PlacementModel<'_> {
         loop {
             let count = pending.len();
             pending
-                .retain(|candidate| !self.try_move(&mut replay, candidate.service, candidate.to));
+                .retain(|candidate| !self.try_move(&mut cluster, candidate.service, candidate.to));
             if pending.len() == count {
-                return replay;
+                return cluster;
             }
         }
     }
 
     fn try_move(
         &self,
-        replay: &mut SimulatedCluster<'_>,
+        cluster: &mut SimulatedCluster<'_>,
         service: ServiceIndex,
         to: NodeIndex,
     ) -> bool {
-        let Some(free) = self.free.get(&service) else {
+        let Some(movable) = self.movable.get(&service) else {
             return false;
         };
-        if !self.problem.allows(service, to) || self.check(&replay.layout, free, to).is_err() {
+        if !self.problem.allows(service, to)
+            || self.check(&cluster.assignment, movable, to).is_err()
+        {
             return false;
         }
-        replay.evaluator.apply(service, to);
-        replay.layout.apply(free.pod, self.nodes[to]);
-        replay.moves.push((service, to));
+        cluster.evaluator.apply(service, to);
+        cluster.assignment.apply(movable.pod, self.nodes[to]);
+        cluster.moves.push((service, to));
         true
     }
 
     fn check(
         &self,
-        layout: &PodAssignment<'_>,
-        free: &MovableReplica,
+        assignment: &PodAssignment<'_>,
+        movable: &MovableReplica,
         to: NodeIndex,
     ) -> Result<(), SchedulingObstacle> {
         let node = self.nodes[to];
-        layout
-            .constraints(free.pod)
-            .check(&layout.snapshot.nodes[node])?;
-        layout.check_diversity(free.pod, &self.workloads[&free.workload], node)?;
-        layout.check_room(free.pod, node, FILL_PERCENT)
+        assignment
+            .constraints(movable.pod)
+            .check(&assignment.snapshot.nodes[node])?;
+        assignment.check_diversity(movable.pod, &self.workloads[&movable.workload], node)?;
+        assignment.check_room(movable.pod, node, FILL_PERCENT)
     }
 
     fn name(&self, host: NodeIndex) -> &str {
         &self.request.snapshot.nodes[self.nodes[host]].metadata.name
     }
 
-    fn stays(&self, replay: &SimulatedCluster<'_>, outlook: &GainForecast) -> Vec<UnmovedWorkload> {
+    fn stays(
+        &self,
+        cluster: &SimulatedCluster<'_>,
+        outlook: &GainForecast,
+    ) -> Vec<UnmovedWorkload> {
         let snapshot = self.request.snapshot;
         let services: BTreeMap<&str, (ServiceIndex, &MovableReplica)> = self
-            .free
+            .movable
             .iter()
-            .map(|(service, free)| (free.workload.as_str(), (*service, free)))
+            .map(|(service, movable)| (movable.workload.as_str(), (*service, movable)))
             .collect();
-        let moved: BTreeSet<&String> = replay
+        let moved: BTreeSet<&String> = cluster
             .moves
             .iter()
-            .map(|(service, _)| &self.free[service].workload)
+            .map(|(service, _)| &self.movable[service].workload)
             .collect();
         self.workloads
             .iter()
@@ -246,8 +256,8 @@ impl PlacementModel<'_> {
                 let pods = replicas.iter().map(|index| &snapshot.pods[*index]);
                 let nodes: BTreeSet<&str> = pods.filter_map(|pod| pod.node()).collect();
                 let why = match (services.get(name.as_str()), self.fixed.get(name)) {
-                    (Some((service, free)), _) => {
-                        self.why_not_moved(replay, outlook, *service, free)
+                    (Some((service, movable)), _) => {
+                        self.why_not_moved(cluster, outlook, *service, movable)
                     }
                     (None, Some(why)) => why.clone(),
                     (None, None) => {
@@ -273,10 +283,10 @@ impl PlacementModel<'_> {
     /// Describes the outside server that keeps an unmoved replica off the node of one of its peers.
     fn unknown_delay(
         &self,
-        replay: &SimulatedCluster<'_>,
+        cluster: &SimulatedCluster<'_>,
         service: ServiceIndex,
     ) -> Option<String> {
-        if replay.moves.iter().any(|(moved, _)| *moved == service) {
+        if cluster.moves.iter().any(|(moved, _)| *moved == service) {
             return None;
         }
         let edges = self
@@ -286,44 +296,45 @@ impl PlacementModel<'_> {
             .filter(|edge| edge.from == service || edge.to == service);
         edges
             .flat_map(|edge| [edge.from, edge.to])
-            .map(|peer| replay.evaluator.node(peer))
-            .filter(|host| *host < self.nodes.len() && *host != replay.evaluator.node(service))
+            .map(|endpoint| cluster.evaluator.node(endpoint))
+            .filter(|host| *host < self.nodes.len() && *host != cluster.evaluator.node(service))
             .find_map(|host| {
                 let server = self
                     .outside
-                    .unknown_from(&self.free[&service].workload, self.name(host))?;
+                    .unknown_from(&self.movable[&service].workload, self.name(host))?;
                 Some(describe_unknown(server, self.name(host)))
             })
     }
 
     fn why_not_moved(
         &self,
-        replay: &SimulatedCluster<'_>,
+        cluster: &SimulatedCluster<'_>,
         outlook: &GainForecast,
         service: ServiceIndex,
-        free: &MovableReplica,
+        movable: &MovableReplica,
     ) -> String {
-        if let Some(server) = self.unknown_delay(replay, service) {
+        if let Some(server) = self.unknown_delay(cluster, service) {
             return format!("the workload calls {server}");
         }
         let mut costs = Vec::new();
-        replay.evaluator.traffic_row(service, None, &mut costs);
-        let here = costs[replay.evaluator.node(service)];
+        cluster.evaluator.traffic_row(service, None, &mut costs);
+        let here = costs[cluster.evaluator.node(service)];
         let better = (0..self.nodes.len()).filter(|host| costs[*host] < here * (1.0 - EPSILON));
         let Some(best) = better.min_by(|a, b| costs[*a].total_cmp(&costs[*b])) else {
             return "no other node is better for this workload".to_owned();
         };
         let limit = self.request.restrictions.max_moves;
-        let but = match self.check(&replay.layout, free, best) {
+        let but = match self.check(&cluster.assignment, movable, best) {
             Err(obstacle) => obstacle.to_string(),
-            Ok(()) if self.request.is_barred(&free.workload, self.nodes[best]) => {
+            Ok(()) if self.request.is_barred(&movable.workload, self.nodes[best]) => {
                 "that move was rolled back earlier".to_owned()
             }
-            Ok(()) if limit.is_some_and(|limit| replay.moves.len() >= limit) => {
+            Ok(()) if limit.is_some_and(|limit| cluster.moves.len() >= limit) => {
                 "the maximum number of moves has been reached".to_owned()
             }
             Ok(()) => {
-                let mut moved = Evaluator::new(&self.problem, replay.evaluator.placement().clone());
+                let mut moved =
+                    Evaluator::new(&self.problem, cluster.evaluator.placement().clone());
                 moved.apply(service, best);
                 self.added_risk(outlook, &self.forecast(moved.placement()))
                     .unwrap_or_else(|| {
@@ -369,13 +380,13 @@ impl PlacementModel<'_> {
         })
     }
 
-    fn zones(&self, peer: &TrafficEndpoint) -> BTreeSet<&str> {
+    fn zones(&self, endpoint: &TrafficEndpoint) -> BTreeSet<&str> {
         let nodes = &self.request.snapshot.nodes;
         self.workloads
-            .get(&peer.to_string())
+            .get(&endpoint.to_string())
             .into_iter()
             .flatten()
-            .filter_map(|pod| nodes[self.layout.position(*pod)?].zone())
+            .filter_map(|pod| nodes[self.assignment.position(*pod)?].zone())
             .collect()
     }
 }

@@ -21,7 +21,7 @@ impl NodeDistances {
         let candidates = all.iter().enumerate().filter_map(|(index, node)| {
             Some((index, node.metadata.name.parse::<NodeName>().ok()?))
         });
-        if request.by == CostObjective::Zones {
+        if request.objective == CostObjective::Zones {
             let (nodes, names): (Vec<usize>, _) = candidates
                 .filter(|(index, _)| all[*index].zone().is_some())
                 .unzip();

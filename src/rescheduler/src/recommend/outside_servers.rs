@@ -32,11 +32,11 @@ pub(super) struct OutsideServers<'a> {
 }
 
 impl<'a> OutsideServers<'a> {
-    /// Finds the servers, and adds the busiest ones to `sites`.
+    /// Finds the servers, and adds the busiest ones to `distances`.
     pub(super) fn new(
         request: RecommendationRequest<'a>,
         scale: &CostScale,
-        sites: &mut NodeDistances,
+        distances: &mut NodeDistances,
     ) -> Self {
         let traffic = request.traffic;
         let mut totals = BTreeMap::<&str, f64>::new();
@@ -71,23 +71,23 @@ impl<'a> OutsideServers<'a> {
                 .push((server, calls / totals[workload]));
             if servers.modelled.len() < MAX_SERVERS
                 && servers.modelled.insert(server)
-                && request.by != CostObjective::Zones
-                && let Some(delays) = servers.delays_to(server, sites)
+                && request.objective != CostObjective::Zones
+                && let Some(delays) = servers.delays_to(server, distances)
             {
                 servers
                     .hosts
-                    .insert(server, sites.nodes.len() + columns.len());
+                    .insert(server, distances.nodes.len() + columns.len());
                 columns.push(delays);
             }
         }
-        sites.add_outside_hosts(&columns);
+        distances.add_outside_hosts(&columns);
         servers
     }
 
     /// Returns the one-way delay from each node. Where it is unknown, the detour through a node
     /// that knows it is assumed.
-    fn delays_to(&self, server: &TrafficEndpoint, sites: &NodeDistances) -> Option<Vec<Delay>> {
-        let known: BTreeMap<NodeIndex, f64> = sites
+    fn delays_to(&self, server: &TrafficEndpoint, distances: &NodeDistances) -> Option<Vec<Delay>> {
+        let known: BTreeMap<NodeIndex, f64> = distances
             .names
             .iter()
             .enumerate()
@@ -98,11 +98,11 @@ impl<'a> OutsideServers<'a> {
                 ))
             })
             .collect();
-        (0..sites.nodes.len())
+        (0..distances.nodes.len())
             .map(|host| {
                 let detours = known
                     .iter()
-                    .map(|(other, ms)| sites.delay_ms(host, *other) + ms);
+                    .map(|(other, ms)| distances.delay_ms(host, *other) + ms);
                 Delay::from_millis_f64(
                     known
                         .get(&host)

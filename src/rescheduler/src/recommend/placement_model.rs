@@ -28,16 +28,16 @@ type NodeTrafficWeights = BTreeMap<NodeIndex, f64>;
 
 pub(super) struct PlacementModel<'a> {
     pub(super) request: RecommendationRequest<'a>,
-    pub(super) layout: PodAssignment<'a>,
+    pub(super) assignment: PodAssignment<'a>,
     pub(super) workloads: BTreeMap<String, Vec<usize>>,
     pub(super) scale: CostScale,
     /// For each node of the placement problem, its index in the cluster snapshot.
     pub(super) nodes: Vec<usize>,
-    pub(super) free: BTreeMap<ServiceIndex, MovableReplica>,
+    pub(super) movable: BTreeMap<ServiceIndex, MovableReplica>,
     /// For each workload of the namespace that has no movable replica, the reason why.
     pub(super) fixed: BTreeMap<String, String>,
     pub(super) notes: Vec<String>,
-    pub(super) links: Vec<WorkloadTraffic<'a>>,
+    pub(super) traffic: Vec<WorkloadTraffic<'a>>,
     pub(super) problem: Problem,
     pub(super) outside: OutsideServers<'a>,
     pub(super) response_ms: Option<f64>,
@@ -46,14 +46,14 @@ pub(super) struct PlacementModel<'a> {
 struct ModelBuilder<'a> {
     blockers: PodMoveBlockers,
     request: RecommendationRequest<'a>,
-    layout: PodAssignment<'a>,
+    assignment: PodAssignment<'a>,
     workloads: BTreeMap<String, Vec<usize>>,
-    sites: NodeDistances,
+    distances: NodeDistances,
     outside: OutsideServers<'a>,
     /// The node of each replica of every caller and callee.
     positions: BTreeMap<&'a TrafficEndpoint, Vec<NodeIndex>>,
     services: Vec<Service>,
-    free: BTreeMap<ServiceIndex, MovableReplica>,
+    movable: BTreeMap<ServiceIndex, MovableReplica>,
     fixed: BTreeMap<String, String>,
     notes: Vec<String>,
 }
@@ -73,32 +73,32 @@ impl<'a> PlacementModel<'a> {
         }
         let pinned = &request.restrictions.pinned;
         let scale = CostScale::new(
-            request.by,
+            request.objective,
             request.snapshot,
             request.traffic,
             request.entries,
             &|name| pinned.contains_key(name),
         );
-        let mut sites = NodeDistances::new(request)?;
+        let mut distances = NodeDistances::new(request)?;
         let mut builder = ModelBuilder {
             blockers,
             request,
-            layout: PodAssignment::new(request.snapshot),
+            assignment: PodAssignment::new(request.snapshot),
             workloads,
-            outside: OutsideServers::new(request, &scale, &mut sites),
-            sites,
+            outside: OutsideServers::new(request, &scale, &mut distances),
+            distances,
             positions: BTreeMap::new(),
             services: Vec::new(),
-            free: BTreeMap::new(),
+            movable: BTreeMap::new(),
             fixed: BTreeMap::new(),
             notes: Vec::new(),
         };
-        let routes = builder.routes(&scale)?;
+        let traffic = builder.routes(&scale)?;
         request
             .traffic
             .check_requests(scale.requests.expected, &scale.entries)?;
-        let services = builder.add_services(&routes, &scale);
-        let links = links::links(&routes, &services, request.traffic, &scale);
+        let services = builder.add_services(&traffic, &scale);
+        let traffic = links::links(&traffic, &services, request.traffic, &scale);
         let draft = Draft {
             resources: RESOURCES
                 .map(|(name, _, unit)| Resource {
@@ -106,10 +106,10 @@ impl<'a> PlacementModel<'a> {
                     unit,
                 })
                 .into(),
-            hosts: resources::hosts(&builder.sites, &builder.layout, &builder.services),
+            hosts: resources::hosts(&builder.distances, &builder.assignment, &builder.services),
             services: builder.services,
-            edges: links::edges(&links),
-            delays: builder.sites.delays,
+            edges: links::edges(&traffic),
+            delays: builder.distances.delays,
             objective: Objective {
                 max_moves: request.restrictions.max_moves,
                 ..Objective::default()
@@ -120,14 +120,14 @@ impl<'a> PlacementModel<'a> {
             request,
             outside: builder.outside,
             response_ms: None,
-            layout: builder.layout,
+            assignment: builder.assignment,
             workloads: builder.workloads,
             scale,
-            nodes: builder.sites.nodes,
-            free: builder.free,
+            nodes: builder.distances.nodes,
+            movable: builder.movable,
             fixed: builder.fixed,
             notes: builder.notes,
-            links,
+            traffic,
             problem: Problem::new(draft)?,
         };
         model.limit_to_response_time();
@@ -144,26 +144,26 @@ impl<'a> ModelBuilder<'a> {
         let RecommendationRequest {
             snapshot,
             traffic,
-            by,
+            objective,
             ..
         } = self.request;
         let mut routes = Vec::new();
         let mut left_out = BTreeSet::new();
         let mut without_calls = Vec::new();
         for (from, to, edge) in traffic.assigned() {
-            for peer in [from, to] {
-                if !self.positions.contains_key(peer) {
-                    match self.locate(peer) {
-                        Ok(hosts) => _ = self.positions.insert(peer, hosts),
-                        Err(error) if peer.local().is_some() => return Err(error),
+            for endpoint in [from, to] {
+                if !self.positions.contains_key(endpoint) {
+                    match self.locate(endpoint) {
+                        Ok(hosts) => _ = self.positions.insert(endpoint, hosts),
+                        Err(error) if endpoint.local().is_some() => return Err(error),
                         // Their callers stay instead.
-                        Err(_) if matches!(peer, TrafficEndpoint::Outside(_)) => {}
-                        Err(_) => _ = left_out.insert(peer.to_string()),
+                        Err(_) if matches!(endpoint, TrafficEndpoint::Outside(_)) => {}
+                        Err(_) => _ = left_out.insert(endpoint.to_string()),
                     }
                 }
             }
             if self.positions.contains_key(from) && self.positions.contains_key(to) {
-                if by != CostObjective::Calls && edge.bytes().is_none() {
+                if objective != CostObjective::Calls && edge.bytes().is_none() {
                     return Err(RecommendError::NoBytes {
                         from: from.to_string(),
                         to: to.to_string(),
@@ -202,12 +202,12 @@ impl<'a> ModelBuilder<'a> {
         Ok(routes)
     }
 
-    fn locate(&self, peer: &TrafficEndpoint) -> Result<Vec<NodeIndex>, RecommendError> {
-        if let Some(host) = self.outside.hosts.get(peer) {
+    fn locate(&self, endpoint: &TrafficEndpoint) -> Result<Vec<NodeIndex>, RecommendError> {
+        if let Some(host) = self.outside.hosts.get(endpoint) {
             return Ok(vec![*host]);
         }
         let all = &self.request.snapshot.nodes;
-        let nodes: Vec<usize> = match peer {
+        let nodes: Vec<usize> = match endpoint {
             TrafficEndpoint::Node(name) => all
                 .iter()
                 .position(|node| node.metadata.name == *name)
@@ -215,22 +215,22 @@ impl<'a> ModelBuilder<'a> {
                 .collect(),
             _ => self
                 .workloads
-                .get(&peer.to_string())
+                .get(&endpoint.to_string())
                 .into_iter()
                 .flatten()
-                .filter_map(|pod| self.layout.position(*pod))
+                .filter_map(|pod| self.assignment.position(*pod))
                 .collect(),
         };
         if nodes.is_empty() {
-            return Err(RecommendError::NoWorkload(peer.to_string()));
+            return Err(RecommendError::NoWorkload(endpoint.to_string()));
         }
         nodes
             .into_iter()
             .map(|index| {
-                self.sites.host(index).ok_or_else(|| {
+                self.distances.host(index).ok_or_else(|| {
                     let node = all[index].metadata.name.clone();
-                    let workload = peer.to_string();
-                    match self.request.by {
+                    let workload = endpoint.to_string();
+                    match self.request.objective {
                         CostObjective::Zones => RecommendError::NoZone { node, workload },
                         _ => RecommendError::NoDelay { node, workload },
                     }
@@ -242,29 +242,29 @@ impl<'a> ModelBuilder<'a> {
     /// Adds every caller and callee to the placement problem. Returns the service of each replica.
     fn add_services(
         &mut self,
-        routes: &[CallerCalleeTraffic<'a>],
+        traffic: &[CallerCalleeTraffic<'a>],
         scale: &CostScale,
     ) -> BTreeMap<&'a TrafficEndpoint, Vec<ServiceIndex>> {
-        let peers: BTreeSet<&TrafficEndpoint> = routes
+        let endpoints: BTreeSet<&TrafficEndpoint> = traffic
             .iter()
             .flat_map(|(from, to, _)| [*from, *to])
             .collect();
-        let services = peers.into_iter().map(|peer| {
-            let pulls = self.pulls(peer, routes, scale);
-            (peer, self.add_peer(peer, &pulls))
+        let services = endpoints.into_iter().map(|endpoint| {
+            let traffic_weights = self.pulls(endpoint, traffic, scale);
+            (endpoint, self.add_peer(endpoint, &traffic_weights))
         });
         services.collect()
     }
 
     fn pulls(
         &self,
-        peer: &TrafficEndpoint,
-        routes: &[CallerCalleeTraffic<'_>],
+        endpoint: &TrafficEndpoint,
+        traffic: &[CallerCalleeTraffic<'_>],
         scale: &CostScale,
     ) -> Vec<NodeTrafficWeights> {
-        let mut pulls = vec![NodeTrafficWeights::new(); self.positions[peer].len()];
-        for (from, to, split) in routes {
-            if *from == peer {
+        let mut pulls = vec![NodeTrafficWeights::new(); self.positions[endpoint].len()];
+        for (from, to, split) in traffic {
+            if *from == endpoint {
                 for ((replica, host), edge) in
                     split.grouped(|own| own, |other| self.positions[to][other])
                 {
@@ -272,7 +272,7 @@ impl<'a> ModelBuilder<'a> {
                         scale.weight(&edge).kilobytes.expected;
                 }
             }
-            if *to == peer {
+            if *to == endpoint {
                 for ((host, replica), edge) in
                     split.grouped(|other| self.positions[from][other], |own| own)
                 {
@@ -288,15 +288,15 @@ impl<'a> ModelBuilder<'a> {
     /// one pinned service per node for its other replicas. Returns the service of each replica.
     fn add_peer(
         &mut self,
-        peer: &TrafficEndpoint,
-        pulls: &[NodeTrafficWeights],
+        endpoint: &TrafficEndpoint,
+        traffic_weights: &[NodeTrafficWeights],
     ) -> Vec<ServiceIndex> {
-        let hosts = self.positions[peer].clone();
+        let hosts = self.positions[endpoint].clone();
         let is_single = hosts.len() == 1;
         let mut services = vec![0; hosts.len()];
         let mut pinned: Vec<usize> = (0..hosts.len()).collect();
-        if let Some(workload) = peer.local() {
-            match self.choose_replica(workload, &hosts, pulls) {
+        if let Some(workload) = endpoint.local() {
+            match self.choose_replica(workload, &hosts, traffic_weights) {
                 Ok((replica, allowed)) => {
                     let pod = self.workloads[workload][replica];
                     let snapshot = self.request.snapshot;
@@ -313,7 +313,7 @@ impl<'a> ModelBuilder<'a> {
                         current: Some(hosts[replica]),
                         group: 0,
                     });
-                    self.free
+                    self.movable
                         .insert(self.services.len() - 1, MovableReplica { workload, pod });
                 }
                 Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
@@ -327,9 +327,9 @@ impl<'a> ModelBuilder<'a> {
             }
             self.services.push(Service {
                 name: if is_single {
-                    peer.to_string()
+                    endpoint.to_string()
                 } else {
-                    format!("{peer}@{}", self.sites.names[host])
+                    format!("{endpoint}@{}", self.distances.names[host])
                 },
                 demand: vec![0; RESOURCES.len()],
                 allowed: Some(vec![host]),
@@ -346,7 +346,7 @@ impl<'a> ModelBuilder<'a> {
         &self,
         workload: &str,
         hosts: &[NodeIndex],
-        pulls: &[NodeTrafficWeights],
+        traffic_weights: &[NodeTrafficWeights],
     ) -> Result<(usize, Vec<NodeIndex>), String> {
         let snapshot = self.request.snapshot;
         let replicas = &self.workloads[workload];
@@ -366,8 +366,8 @@ impl<'a> ModelBuilder<'a> {
         for (replica, (index, host)) in replicas.iter().zip(hosts).enumerate() {
             let pod = &snapshot.pods[*index];
             // Replicas with the same traffic and the same node are equivalent.
-            if replica == 0 || pulls[replica] != pulls[replica - 1] {
-                costs = self.costs(&pulls[replica]);
+            if replica == 0 || traffic_weights[replica] != traffic_weights[replica - 1] {
+                costs = self.costs(&traffic_weights[replica]);
                 tried.clear();
             }
             if tried.contains(host) {
@@ -423,29 +423,30 @@ impl<'a> ModelBuilder<'a> {
     }
 
     /// Returns the cost of a replica on each node.
-    fn costs(&self, pull: &NodeTrafficWeights) -> Vec<f64> {
-        (0..self.sites.nodes.len())
+    fn costs(&self, weights: &NodeTrafficWeights) -> Vec<f64> {
+        (0..self.distances.nodes.len())
             .map(|host| {
-                pull.iter()
-                    .map(|(other, weight)| weight * self.sites.delay_ms(host, *other))
+                weights
+                    .iter()
+                    .map(|(other, weight)| weight * self.distances.delay_ms(host, *other))
                     .sum()
             })
             .collect()
     }
 
     fn allowed_hosts(&self, workload: &str, pod: usize, current: NodeIndex) -> Vec<NodeIndex> {
-        let constraints = self.layout.constraints(pod);
+        let constraints = self.assignment.constraints(pod);
         let snapshot = self.request.snapshot;
         let demand = snapshot.demand(&snapshot.pods[pod]);
         let needs_devices = demand.iter().any(|(name, _)| !is_modelled(name));
-        (0..self.sites.nodes.len())
+        (0..self.distances.nodes.len())
             .filter(|host| {
-                let node = self.sites.nodes[*host];
+                let node = self.distances.nodes[*host];
                 // Other moves may free the resources that the policy models, but not other
                 // resources such as devices.
                 let lacks_devices = needs_devices
                     && matches!(
-                        self.layout.check_room(pod, node, FILL_PERCENT),
+                        self.assignment.check_room(pod, node, FILL_PERCENT),
                         Err(SchedulingObstacle::NoRoom(name)) if !is_modelled(&name)
                     );
                 *host == current
@@ -453,11 +454,11 @@ impl<'a> ModelBuilder<'a> {
                         && !self.request.is_barred(workload, node)
                         && self
                             .outside
-                            .unknown_from(workload, self.sites.names[*host].as_str())
+                            .unknown_from(workload, self.distances.names[*host].as_str())
                             .is_none()
                         && constraints.check(&snapshot.nodes[node]).is_ok()
                         && self
-                            .layout
+                            .assignment
                             .check_diversity(pod, &self.workloads[workload], node)
                             .is_ok())
             })

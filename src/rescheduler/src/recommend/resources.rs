@@ -23,12 +23,12 @@ pub(super) fn is_modelled(resource: &str) -> bool {
 
 /// Returns the hosts with the load of all pods but `services`.
 pub(super) fn hosts(
-    sites: &NodeDistances,
-    layout: &PodAssignment<'_>,
+    distances: &NodeDistances,
+    assignment: &PodAssignment<'_>,
     services: &[Service],
 ) -> Vec<Host> {
     // The host of an outside server has room for no pod.
-    let mut hosts: Vec<Host> = sites
+    let mut hosts: Vec<Host> = distances
         .names
         .iter()
         .map(|name| Host {
@@ -37,11 +37,11 @@ pub(super) fn hosts(
             used: vec![0; RESOURCES.len()],
         })
         .collect();
-    for (host, node) in hosts.iter_mut().zip(&sites.nodes) {
+    for (host, node) in hosts.iter_mut().zip(&distances.nodes) {
         for (index, (name, scale, _)) in RESOURCES.into_iter().enumerate() {
-            let load = layout.load(*node, name);
+            let load = assignment.load(*node, name);
             // A node that is already filled beyond the limit must not count as overloaded.
-            host.capacity[index] = layout.capacity(*node, name, FILL_PERCENT).max(load) / scale;
+            host.capacity[index] = assignment.capacity(*node, name, FILL_PERCENT).max(load) / scale;
             host.used[index] = load / scale;
         }
     }

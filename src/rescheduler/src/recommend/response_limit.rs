@@ -21,17 +21,19 @@ impl PlacementModel<'_> {
             .filter(|_| arriving.calls >= Some(self.scale.requests.low))
             .map(|responses| responses.mean_ms)
             .or(traffic.probed_response_ms)
-            .filter(|ms| *ms >= MIN_RESPONSE_MS && self.request.by == CostObjective::Calls);
+            .filter(|ms| *ms >= MIN_RESPONSE_MS && self.request.objective == CostObjective::Calls);
         let Some(response_ms) = &mut self.response_ms else {
             return;
         };
         // A mesh times requests at their caller, but sockets and probes omit the way to the entry.
-        let inbound = self.links.iter().filter(|link| {
+        let inbound = self.traffic.iter().filter(|link| {
             arriving.milliseconds.is_none()
                 && entries.iter().any(|entry| link.to.local() == Some(entry))
         });
         *response_ms += self.scale.convert(current_cost(&self.problem, inbound)).low;
-        let cost = self.scale.convert(current_cost(&self.problem, &self.links));
+        let cost = self
+            .scale
+            .convert(current_cost(&self.problem, &self.traffic));
         self.scale.awaited_share = (*response_ms / cost.high).min(1.0);
     }
 }

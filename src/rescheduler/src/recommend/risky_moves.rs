@@ -26,7 +26,7 @@ impl GainForecast {
 
 impl PlacementModel<'_> {
     pub(super) fn forecast(&self, placement: &Placement) -> GainForecast {
-        forecast(&self.problem, &self.links, placement)
+        forecast(&self.problem, &self.traffic, placement)
     }
 
     /// Reverts each move that makes the worst outcome worse, unless it frees capacity for another,
@@ -78,9 +78,11 @@ impl PlacementModel<'_> {
         outlook
             .lengthened
             .iter()
-            .map(|(index, _)| &self.links[*index])
+            .map(|(index, _)| &self.traffic[*index])
             .filter(|link| link.lacks_calls || outlook.unbounded.is_empty())
-            .any(|link| link.callers.contains_key(&service) || link.targets.contains_key(&service))
+            .any(|traffic| {
+                traffic.callers.contains_key(&service) || traffic.targets.contains_key(&service)
+            })
     }
 
     /// Describes the risk that one more move adds to a plan, given the forecasts for both.
@@ -110,12 +112,12 @@ impl PlacementModel<'_> {
             .lengthened
             .iter()
             .filter(|(_, loss)| *loss > NEGLIGIBLE * outlook.gain.expected)
-            .map(|(index, _)| &self.links[*index])
-            .map(|link| [link.from.to_string(), link.to.to_string()])
+            .map(|(index, _)| &self.traffic[*index])
+            .map(|traffic| [traffic.from.to_string(), traffic.to.to_string()])
             .collect()
     }
 
     fn edge_name(&self, link: usize) -> String {
-        format!("{} → {}", self.links[link].from, self.links[link].to)
+        format!("{} → {}", self.traffic[link].from, self.traffic[link].to)
     }
 }

@@ -201,8 +201,8 @@ fn neither_retries_nor_load_excuse_an_outage() {
 
 #[test]
 fn recreated_pods_are_not_steered_to_a_harmful_node() {
-    for cure in [Disturbance::DeletePod(API), Disturbance::Rollout(API)] {
-        let unjudged = Scenario::plain(Defect::Slow).with("move Done", 12, cure);
+    for fix in [Disturbance::DeletePod(API), Disturbance::Rollout(API)] {
+        let unjudged = Scenario::plain(Defect::Slow).with("move Done", 12, fix);
         check(
             &unjudged,
             &[("move Done", 1), ("steered to a kept placement", 0)],
@@ -211,7 +211,7 @@ fn recreated_pods_are_not_steered_to_a_harmful_node() {
             onset: 70,
             ..Scenario::plain(Defect::Failing)
         }
-        .with("round Kept", 70, cure);
+        .with("round Kept", 70, fix);
         check(
             &late,
             &[("round Kept", 1), ("steered to a kept placement", 0)],

@@ -89,8 +89,8 @@ impl TrafficGraph {
     }
 }
 
-fn namespace(peer: &TrafficEndpoint) -> Option<&str> {
-    match peer {
+fn namespace(endpoint: &TrafficEndpoint) -> Option<&str> {
+    match endpoint {
         TrafficEndpoint::Workload(name) => name.split_once('/').map(|(namespace, _)| namespace),
         _ => None,
     }

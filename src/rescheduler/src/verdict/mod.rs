@@ -40,7 +40,7 @@ pub(crate) struct RoundComparison<'a> {
     pub(crate) windows: Option<(MeasurementWindow, MeasurementWindow)>,
     /// The present delays. They apply to both windows, so that only the moves make a difference.
     pub(crate) delays: Option<&'a DelayMatrix>,
-    pub(crate) limits: RollbackThresholds,
+    pub(crate) thresholds: RollbackThresholds,
 }
 
 impl RoundComparison<'_> {
@@ -51,7 +51,7 @@ impl RoundComparison<'_> {
         let is_meshed =
             users.is_some_and(|(before, after)| before.has_failures && after.has_failures);
         if let Some((before, after)) = self.windows.filter(|_| !is_probed && !is_meshed) {
-            findings.push(judge(before, after, self.limits));
+            findings.push(judge(before, after, self.thresholds));
         }
         if let Some((before, after)) = users {
             findings.extend(before.compare(after, self));
@@ -118,7 +118,7 @@ impl RoundComparison<'_> {
         let (mut old, mut new) = self.windows.unwrap_or((plain, plain));
         old.responses = before;
         new.responses = after;
-        judge(old, new, self.limits)
+        judge(old, new, self.thresholds)
     }
 
     /// Explains why the judged responses say nothing about a moved pod, if that is so.
@@ -157,7 +157,7 @@ impl RoundComparison<'_> {
                     let [old, new] = [before, after]
                         .map(|probe| MeasurementWindow::from_responses(probe.capped));
                     before.capped.mean_ms - after.capped.mean_ms > ms / 2.0
-                        && judge(new, old, self.limits).0 == RollbackVerdict::Slower
+                        && judge(new, old, self.thresholds).0 == RollbackVerdict::Slower
                 })
         })
     }

@@ -61,14 +61,14 @@ impl ProbeMeasurement {
 pub(crate) fn find_burst(
     before: ResponseStats,
     samples: &[ProbeSample],
-    limits: RollbackThresholds,
+    thresholds: RollbackThresholds,
 ) -> Option<String> {
     let times = times(samples);
     let burst = (1..=times.len())
         .filter(|end| times[end - 1].is_none())
         .flat_map(|end| BURST_LENGTHS.map(|length| &times[end.saturating_sub(length)..end]))
         .filter_map(ResponseStats::from_samples)
-        .find(|latest| latest.is_burst(before, limits))?;
+        .find(|latest| latest.is_burst(before, thresholds))?;
     let cause = samples.iter().rev().find_map(ProbeSample::error)?;
     Some(format!("{} ({cause})", burst.describe_failures()))
 }

@@ -122,10 +122,10 @@ impl ResponseStats {
     }
 
     /// Returns `true` if so many more requests fail than `before` that a full window is not needed.
-    pub(crate) fn is_burst(self, before: Self, limits: RollbackThresholds) -> bool {
+    pub(crate) fn is_burst(self, before: Self, thresholds: RollbackThresholds) -> bool {
         // A short baseline may have missed rare failures.
         let usual = (before.failed + 2.0) / (before.good + before.failed + 2.0);
-        let tolerated = usual + limits.errors;
+        let tolerated = usual + thresholds.errors;
         self.failed >= BURST_FAILURES
             && self.failure_share() - tolerated > BURST_EXCESS
             && log_likelihood_ratio(self.failed, self.good, tolerated) > BURST_EVIDENCE
@@ -216,19 +216,19 @@ impl RollbackVerdict {
 pub(crate) fn judge(
     before: MeasurementWindow,
     after: MeasurementWindow,
-    limits: RollbackThresholds,
+    thresholds: RollbackThresholds,
 ) -> (RollbackVerdict, String) {
     let old = before.responses;
     let new = after.responses;
     let rise = new.mean_ms - old.mean_ms;
-    let is_slower = old.good > 0.0 && rise > RESOLUTION_MS.max(limits.worse * old.mean_ms);
+    let is_slower = old.good > 0.0 && rise > RESOLUTION_MS.max(thresholds.worse * old.mean_ms);
     let score = if rise > old.mean_ms {
         DOUBLING_SCORE
     } else {
         HARM_SCORE
     };
     let is_certain = rise > score * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
-    let fails_more = new.failure_share() - old.failure_share() > limits.errors;
+    let fails_more = new.failure_share() - old.failure_share() > thresholds.errors;
     let failures = format!(
         "from {:.1} to {:.1} %",
         100.0 * old.failure_share(),
@@ -245,7 +245,7 @@ pub(crate) fn judge(
     } else {
         format!("the failure rate went {failures}")
     };
-    let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + limits.worse));
+    let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + thresholds.worse));
     let failure_score = if fails_more {
         share_score([old, new].map(|side| [side.failed, side.good]))
     } else {

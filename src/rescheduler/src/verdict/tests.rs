@@ -34,7 +34,7 @@ fn comparison<'a>(before: &'a Evidence, after: &'a Evidence) -> RoundComparison<
         after,
         windows: None,
         delays: None,
-        limits: RollbackThresholds::default(),
+        thresholds: RollbackThresholds::default(),
     }
 }
 
@@ -52,7 +52,7 @@ fn draw(rng: &mut ChaCha8Rng, count: usize, failures: f64) -> Vec<ProbeSample> {
 #[test]
 fn steady_failures_undo_at_most_one_round_in_a_hundred() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    let limits = RollbackThresholds::default();
+    let thresholds = RollbackThresholds::default();
     // The probes before a round, during its moves and after them: for windows of 30 s and of 5 min.
     for (count, moving, judged) in [(100, 400, 100), (300, 400, 1_000)] {
         let mut undone = 0;
@@ -60,12 +60,12 @@ fn steady_failures_undo_at_most_one_round_in_a_hundred() {
             let before = draw(rng, count, 0.02);
             let after = draw(rng, moving + judged, 0.02);
             let baseline = ProbeMeasurement::new(&before).unwrap().all;
-            let is_undone = find_burst(baseline, &after, limits).is_some()
+            let is_undone = find_burst(baseline, &after, thresholds).is_some()
                 || compare(&before, &after[moving..]).is_harmful();
             undone += usize::from(is_undone);
             let outage = [&after[..50], &draw(rng, 8, 1.0)].concat();
             assert!(
-                find_burst(baseline, &outage, limits).is_some(),
+                find_burst(baseline, &outage, thresholds).is_some(),
                 "{baseline:?}"
             );
         }

@@ -289,7 +289,7 @@ impl UserTraffic {
                     path.least_round_trips
                 };
         }
-        let worse = round.limits.worse;
+        let worse = round.thresholds.worse;
         let sampling_error = 3.0 / self.requests.min(after.requests).sqrt();
         let is_exact = self
             .paths

@@ -135,8 +135,8 @@ fn specified(taken: &BTreeMap<PacketSelector, bool>, packet: &Packet) -> Option<
         .then_some(taken)
 }
 
-fn match_length(packet: &Packet, block: CaptureRuleKey, port: Option<u16>) -> Option<u8> {
-    match (block, port) {
+fn match_length(packet: &Packet, rule_key: CaptureRuleKey, port: Option<u16>) -> Option<u8> {
+    match (rule_key, port) {
         (CaptureRuleKey::Any, _) => Some(0),
         (CaptureRuleKey::Protocol(protocol), _) => (protocol == packet.protocol).then_some(1),
         (

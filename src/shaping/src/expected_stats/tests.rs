@@ -70,9 +70,12 @@ fn moments_match_distributions() {
 }
 
 fn reordered(share: &str, gap: u32) -> Impairment {
-    let share = CorrelatedProbability::new(percent(share));
+    let probability = CorrelatedProbability::new(percent(share));
     let mut impairment = jittered(Distribution::Uniform);
-    impairment.reorder = Some(ReorderSettings { share, gap });
+    impairment.reorder = Some(ReorderSettings {
+        share: probability,
+        gap,
+    });
     impairment
 }
 
@@ -185,18 +188,18 @@ fn four_state_loss_rate_matches_stationary_distribution() {
 #[test]
 fn correlated_probability_matches_simulation() {
     for (text, correlation) in [("5%", "25%"), ("20%", "50%"), ("60%", "75%")] {
-        let share = CorrelatedProbability {
+        let correlated_probability = CorrelatedProbability {
             probability: percent(text),
             correlation: percent(correlation),
         };
-        let probability = share.probability.as_f64();
-        let rho = share.correlation.as_f64();
+        let probability = correlated_probability.probability.as_f64();
+        let rho = correlated_probability.correlation.as_f64();
         let mut last = 0.5;
         let (seen, observed_inflation) = simulate(|rng| {
             last = last * rho + unit(rng) * (1.0 - rho);
             last <= probability
         });
-        let (expected, inflation) = share.statistics();
+        let (expected, inflation) = correlated_probability.statistics();
         assert_near(seen, expected, 0.02 * expected + 0.0005);
         assert_near(observed_inflation / inflation, 1.0, 0.15);
     }

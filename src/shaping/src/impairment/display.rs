@@ -17,7 +17,7 @@ impl fmt::Display for Impairment {
         }
         match self.loss {
             LossModel::None => {}
-            LossModel::Random(share) => write_share(f, "loss", share)?,
+            LossModel::Random(probability) => write_share(f, "loss", probability)?,
             chain => write!(f, " loss {chain}")?,
         }
         write_share(f, "duplicate", self.duplicate)?;
@@ -53,11 +53,11 @@ impl fmt::Display for Impairment {
 fn write_share(
     f: &mut fmt::Formatter<'_>,
     what: &str,
-    share: CorrelatedProbability,
+    probability: CorrelatedProbability,
 ) -> fmt::Result {
-    if share == CorrelatedProbability::default() {
+    if probability == CorrelatedProbability::default() {
         return Ok(());
     }
-    write!(f, " {what} {}", share.probability)?;
-    write_correlation(f, share.correlation)
+    write!(f, " {what} {}", probability.probability)?;
+    write_correlation(f, probability.correlation)
 }

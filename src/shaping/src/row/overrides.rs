@@ -18,13 +18,13 @@ impl Row {
     /// in `applied`, even if it is now unimpaired.
     pub fn current_intent(&self, node: &Node, applied: Option<&Self>) -> PathImpairments {
         let mut now = self.to_node(node);
-        let services = applied.map(|applied| applied.to_node(node).services);
+        let services = applied.map(|applied| applied.to_node(node).ports);
         for (service, _) in services.unwrap_or_default() {
-            if now.services.iter().all(|(known, _)| *known != service) {
-                now.services.push((service, Impairment::default()));
+            if now.ports.iter().all(|(known, _)| *known != service) {
+                now.ports.push((service, Impairment::default()));
             }
         }
-        now.services.sort_unstable_by_key(|(service, _)| *service);
+        now.ports.sort_unstable_by_key(|(service, _)| *service);
         now
     }
 

@@ -165,17 +165,17 @@ mod tests {
 
     #[test]
     fn latest_switch_handles_endless_replay() {
-        let pace = ReplaySchedule {
+        let schedule = ReplaySchedule {
             length: Some(Span::from_nanos(2)),
             repeat: RepeatCount::Forever,
             until: None,
         };
         let instants = [Span::ZERO, Span::from_nanos(1)];
         assert_eq!(
-            pace.latest(&instants, Span::from_nanos(u64::MAX - 1)),
+            schedule.latest(&instants, Span::from_nanos(u64::MAX - 1)),
             u64::MAX
         );
-        let late = pace.latest(&instants, Span::from_nanos(1_000_000_000_001));
+        let late = schedule.latest(&instants, Span::from_nanos(1_000_000_000_001));
         assert_eq!(late, 1_000_000_000_002);
     }
 }

@@ -142,7 +142,7 @@ fn redirect(node: u32, priority: Option<Handle>) -> Request {
     let rule = U32Rule {
         location: TOP,
         keys: vec![key],
-        verdict: RuleAction::Redirect {
+        action: RuleAction::Redirect {
             priority,
             interface: LOOPBACK,
         },

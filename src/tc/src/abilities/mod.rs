@@ -34,8 +34,8 @@ pub fn probe() -> KernelCapabilities {
     let tried = std::thread::spawn(|| Namespace::Network.create().map(|()| run_probes())).join();
     let mut abilities = match tried {
         Ok(Ok(abilities)) => abilities,
-        Ok(Err(failure)) if failure.is_denied() => in_user_namespace(),
-        Ok(Err(failure)) => refused(failure, &SystemSettings::read()),
+        Ok(Err(error)) if error.is_denied() => in_user_namespace(),
+        Ok(Err(error)) => refused(error, &SystemSettings::read()),
         Err(_) => KernelCapabilities::none(
             "the kernel feature check ended unexpectedly",
             "report this with the output of `dmesg`",
@@ -68,7 +68,7 @@ fn run_probes() -> KernelCapabilities {
 /// Runs the probes in a child process, which can create a user namespace because it is
 /// single-threaded.
 fn in_user_namespace() -> KernelCapabilities {
-    let facts = SystemSettings::read();
+    let settings = SystemSettings::read();
     let Ok((read, write)) = pipe() else {
         return not_probed("cannot create a pipe for the kernel feature check");
     };
@@ -87,7 +87,7 @@ fn in_user_namespace() -> KernelCapabilities {
                 .try_for_each(Namespace::create);
             let answer = match created {
                 Ok(()) => run_probes(),
-                Err(failure) => refused(failure, &facts),
+                Err(error) => refused(error, &settings),
             };
             let sent = serde_json::to_vec(&answer)
                 .is_ok_and(|bytes| File::from(write).write_all(&bytes).is_ok());
@@ -109,8 +109,8 @@ fn in_user_namespace() -> KernelCapabilities {
 
 /// Reports all kernel features as unavailable, for when the network namespace to probe them in
 /// cannot be created.
-fn refused(failure: NamespaceSetupError, facts: &SystemSettings) -> KernelCapabilities {
-    let diagnosis = diagnose(failure, facts);
+fn refused(error: NamespaceSetupError, settings: &SystemSettings) -> KernelCapabilities {
+    let diagnosis = diagnose(error, settings);
     KernelCapabilities::none(&diagnosis.problem(), &diagnosis.remedy())
 }
 

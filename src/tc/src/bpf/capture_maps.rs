@@ -46,9 +46,9 @@ impl CaptureMaps {
     pub(crate) fn set_prefix(
         &self,
         prefix: &IpNet,
-        catch: Option<CaptureAction>,
+        action: Option<CaptureAction>,
     ) -> Result<(), BpfError> {
-        let result = match (prefix, catch.map(encode_catch)) {
+        let result = match (prefix, action.map(encode_catch)) {
             (IpNet::V4(net), Some(value)) => self.ipv4.set(&encode_ipv4(*net), value),
             (IpNet::V6(net), Some(value)) => self.ipv6.set(&encode_ipv6(net), value),
             (IpNet::V4(net), None) => self.ipv4.remove(&encode_ipv4(*net)),
@@ -59,24 +59,24 @@ impl CaptureMaps {
         })
     }
 
-    /// Sets the verdicts for a protocol and port block in the rule set `profile`; `None` removes
+    /// Sets the verdicts for a protocol and port block in the rule set `rule_set`; `None` removes
     /// the entry.
     pub(crate) fn set_service(
         &self,
-        profile: RuleSetId,
-        block: CaptureRuleKey,
-        verdicts: Option<PortDecisions>,
+        rule_set: RuleSetId,
+        rule_key: CaptureRuleKey,
+        decisions: Option<PortDecisions>,
     ) -> Result<(), BpfError> {
-        let key = encode_service(profile, block);
-        let result = match verdicts {
-            Some(verdicts) => self
+        let key = encode_service(rule_set, rule_key);
+        let result = match decisions {
+            Some(decisions) => self
                 .services
-                .set(&key, [verdicts.to, verdicts.from].map(encode_verdict)),
+                .set(&key, [decisions.to, decisions.from].map(encode_verdict)),
             None => self.services.remove(&key),
         };
         result.map_err(|errno| {
             BpfError::context(format!(
-                "set {block} of {profile} in the capture program's BPF map"
+                "set {rule_key} of {rule_set} in the capture program's BPF map"
             ))(errno)
         })
     }
@@ -107,19 +107,19 @@ impl CaptureMaps {
             .map_err(BpfError::context("read the capture program's BPF map"))?
             .into_iter()
             .filter_map(|(key, value)| {
-                let (profile, block) = decode_service(&key)?;
+                let (rule_set, rule_key) = decode_service(&key)?;
                 let [to, from] = value.map(decode_verdict);
-                Some((profile, block, PortDecisions { to, from }))
+                Some((rule_set, rule_key, PortDecisions { to, from }))
             })
             .collect())
     }
 }
 
-fn encode_catch(catch: CaptureAction) -> TrieValue {
-    let first = match catch {
+fn encode_catch(action: CaptureAction) -> TrieValue {
+    let first = match action {
         CaptureAction::Pass => PASS,
         CaptureAction::Take => TAKE,
-        CaptureAction::Ask(profile) => FIRST_PROFILE.saturating_add(profile.number()),
+        CaptureAction::Ask(rule_set) => FIRST_PROFILE.saturating_add(rule_set.number()),
     };
     [first, 0]
 }
@@ -132,8 +132,8 @@ fn decode_catch([first, _]: TrieValue) -> CaptureAction {
     }
 }
 
-fn encode_verdict(verdict: CaptureDecision) -> u32 {
-    verdict.rank << 1 | u32::from(verdict.taken)
+fn encode_verdict(decision: CaptureDecision) -> u32 {
+    decision.rank << 1 | u32::from(decision.taken)
 }
 
 fn decode_verdict(number: u32) -> CaptureDecision {
@@ -181,8 +181,8 @@ fn decode_ipv6(key: &[u8; 20]) -> Option<Ipv6Net> {
     .ok()
 }
 
-fn encode_service(profile: RuleSetId, block: CaptureRuleKey) -> [u8; 12] {
-    let (length, protocol, port) = match block {
+fn encode_service(rule_set: RuleSetId, rule_key: CaptureRuleKey) -> [u8; 12] {
+    let (length, protocol, port) = match rule_key {
         CaptureRuleKey::Any => (PROFILE_BITS, 0, 0),
         CaptureRuleKey::Protocol(protocol) => (PROTOCOL_BITS, protocol, 0),
         CaptureRuleKey::Ports {
@@ -194,7 +194,11 @@ fn encode_service(profile: RuleSetId, block: CaptureRuleKey) -> [u8; 12] {
     let mut key = [0; 12];
     key[..4].copy_from_slice(&length.to_ne_bytes());
     // Native byte order, because the program copies this number from a prefix's value.
-    key[4..8].copy_from_slice(&FIRST_PROFILE.saturating_add(profile.number()).to_ne_bytes());
+    key[4..8].copy_from_slice(
+        &FIRST_PROFILE
+            .saturating_add(rule_set.number())
+            .to_ne_bytes(),
+    );
     key[8..10].copy_from_slice(&u16::from(protocol).to_be_bytes());
     key[10..].copy_from_slice(&port.to_be_bytes());
     key

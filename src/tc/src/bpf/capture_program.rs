@@ -90,7 +90,7 @@ const DECIDE: Label = "decide";
 const REDIRECT: Label = "redirect";
 const LEAVE: Label = "leave";
 
-pub(super) fn assemble(parts: &ProgramInputs) -> Vec<Instruction> {
+pub(super) fn assemble(inputs: &ProgramInputs) -> Vec<Instruction> {
     let mut code = Assembler::default();
     code.copy(R6, R1);
     // Packets that the delay line emits must not be captured again.
@@ -111,16 +111,16 @@ pub(super) fn assemble(parts: &ProgramInputs) -> Vec<Instruction> {
     code.load(AccessWidth::Word, R2, R6, SKB_PROTOCOL);
     code.jump_if(R2, JumpCondition::Equal, network_order(0x86dd), IPV6);
     code.jump_if(R2, JumpCondition::Differs, network_order(0x0800), LEAVE);
-    ipv4(&mut code, parts);
+    ipv4(&mut code, inputs);
     code.label(IPV6);
-    ipv6(&mut code, parts);
+    ipv6(&mut code, inputs);
     code.label(SERVICES);
-    services(&mut code, parts);
+    services(&mut code, inputs);
     code.label(REDIRECT);
-    if parts.bare {
+    if inputs.bare {
         add_header(&mut code);
     }
-    code.set(R1, parts.device.cast_signed());
+    code.set(R1, inputs.device.cast_signed());
     code.set(R2, 0);
     code.call(HelperFunction::Redirect);
     code.exit();
@@ -154,12 +154,12 @@ fn network_order(number: u16) -> i32 {
 
 /// Emits the IPv4 prefix lookup. For the service lookup it leaves the protocol in `R8` and the
 /// offset of the ports in `R7` (0 if there are none).
-fn ipv4(code: &mut Assembler, parts: &ProgramInputs) {
+fn ipv4(code: &mut Assembler, inputs: &ProgramInputs) {
     read_packet(code, 0, HEADER, 20, LEAVE);
     code.store_number(AccessWidth::Word, R10, PREFIX_KEY, 32);
     code.load(AccessWidth::Word, R1, R10, HEADER + 16);
     code.store(AccessWidth::Word, R10, PREFIX_ADDRESS, R1);
-    look_up_prefix(code, parts.ipv4);
+    look_up_prefix(code, inputs.ipv4);
     code.load(AccessWidth::Byte, R8, R10, HEADER + 9);
     code.set(R7, 0);
     // Like the u32 filters, read ports only from packets without IP options. Later fragments have
@@ -173,7 +173,7 @@ fn ipv4(code: &mut Assembler, parts: &ProgramInputs) {
 }
 
 /// Emits the IPv6 prefix lookup, like [`ipv4`]. Neighbour Discovery packets are never captured.
-fn ipv6(code: &mut Assembler, parts: &ProgramInputs) {
+fn ipv6(code: &mut Assembler, inputs: &ProgramInputs) {
     read_packet(code, 0, HEADER, 40, LEAVE);
     code.load(AccessWidth::Byte, R8, R10, HEADER + 6);
     code.jump_if(R8, JumpCondition::Differs, ICMP6, IPV6_PREFIX);
@@ -189,7 +189,7 @@ fn ipv6(code: &mut Assembler, parts: &ProgramInputs) {
         code.load(AccessWidth::Word, R1, R10, HEADER + 24 + word);
         code.store(AccessWidth::Word, R10, PREFIX_ADDRESS + word, R1);
     }
-    look_up_prefix(code, parts.ipv6);
+    look_up_prefix(code, inputs.ipv6);
     code.set(R7, 40);
 }
 
@@ -232,7 +232,7 @@ fn look_up_prefix(code: &mut Assembler, map: RawFd) {
 
 /// Emits the protocol and port lookup in the rule set whose ID is in `R9`. The match with the
 /// highest priority wins.
-fn services(code: &mut Assembler, parts: &ProgramInputs) {
+fn services(code: &mut Assembler, inputs: &ProgramInputs) {
     code.store(AccessWidth::Word, R10, SERVICE_PROFILE, R9);
     // The protocol occupies two bytes of the key, the first of which is 0.
     code.store_number(AccessWidth::Word, R10, SERVICE_PROTOCOL, 0);
@@ -247,9 +247,9 @@ fn services(code: &mut Assembler, parts: &ProgramInputs) {
     code.copy(R2, R7);
     read_packet_at_r2(code, PAYLOAD, 4, NO_PORTS);
     code.store_number(AccessWidth::Word, R10, SERVICE_KEY, PORT_BITS.cast_signed());
-    look_up_port(code, parts, PAYLOAD);
+    look_up_port(code, inputs, PAYLOAD);
     code.load(AccessWidth::Word, R9, R0, 4);
-    look_up_port(code, parts, PAYLOAD + 2);
+    look_up_port(code, inputs, PAYLOAD + 2);
     code.load(AccessWidth::Word, R1, R0, 0);
     code.jump_if_both(R1, JumpCondition::AtMost, R9, DECIDE);
     code.copy(R9, R1);
@@ -262,23 +262,23 @@ fn services(code: &mut Assembler, parts: &ProgramInputs) {
         SERVICE_KEY,
         PROTOCOL_BITS.cast_signed(),
     );
-    look_up_service(code, parts);
+    look_up_service(code, inputs);
     code.load(AccessWidth::Word, R9, R0, 0);
     code.label(DECIDE);
     code.jump_if(R9, JumpCondition::Shares, TAKEN.cast_signed(), REDIRECT);
     code.jump(LEAVE);
 }
 
-fn look_up_port(code: &mut Assembler, parts: &ProgramInputs, port: i16) {
+fn look_up_port(code: &mut Assembler, inputs: &ProgramInputs, port: i16) {
     code.load(AccessWidth::Half, R1, R10, port);
     code.store(AccessWidth::Half, R10, SERVICE_PORT, R1);
-    look_up_service(code, parts);
+    look_up_service(code, inputs);
 }
 
 /// Emits a lookup that leaves a pointer to the service map entry in `R0`. Every rule set should
 /// match every packet; if nothing matches, the packet is not captured.
-fn look_up_service(code: &mut Assembler, parts: &ProgramInputs) {
-    code.map(R1, parts.services);
+fn look_up_service(code: &mut Assembler, inputs: &ProgramInputs) {
+    code.map(R1, inputs.services);
     code.point_to(R2, SERVICE_KEY);
     code.call(HelperFunction::MapLookup);
     code.jump_if(R0, JumpCondition::Equal, 0, LEAVE);

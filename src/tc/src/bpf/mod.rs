@@ -81,8 +81,8 @@ pub(super) enum AttachmentState {
 
 #[derive(Debug)]
 pub(super) struct CaptureProgram {
-    pub(super) tables: CaptureMaps,
-    hook: Option<TcxAttachment>,
+    pub(super) maps: CaptureMaps,
+    attachment: Option<TcxAttachment>,
 }
 
 #[derive(Debug)]
@@ -95,8 +95,8 @@ struct TcxAttachment {
 impl CaptureProgram {
     pub(super) fn new() -> Result<Self, BpfError> {
         Ok(Self {
-            tables: CaptureMaps::make()?,
-            hook: None,
+            maps: CaptureMaps::make()?,
+            attachment: None,
         })
     }
 
@@ -112,23 +112,24 @@ impl CaptureProgram {
         bare: bool,
     ) -> Result<(), BpfError> {
         let program = self.load(device, bare)?;
-        if let Some(hook) = &mut self.hook
-            && syscall::link_info(hook.link.as_fd()).is_ok_and(|link| link.interface == interface)
+        if let Some(attachment) = &mut self.attachment
+            && syscall::link_info(attachment.link.as_fd())
+                .is_ok_and(|link| link.interface == interface)
         {
-            syscall::replace(hook.link.as_fd(), program.as_fd())
+            syscall::replace(attachment.link.as_fd(), program.as_fd())
                 .map_err(BpfError::context("replace the capture program"))?;
-            hook.device = device;
+            attachment.device = device;
             return Ok(());
         }
         wait_until_free(interface)?;
         let failed = BpfError::context("attach the capture program to the interface");
         let link = syscall::attach(program.as_fd(), interface).map_err(failed)?;
-        self.hook = Some(TcxAttachment { link, device });
+        self.attachment = Some(TcxAttachment { link, device });
         Ok(())
     }
 
     pub(super) fn detach(&mut self) {
-        self.hook = None;
+        self.attachment = None;
     }
 
     pub(super) fn place(
@@ -136,15 +137,15 @@ impl CaptureProgram {
         interface: Option<u32>,
         device: Option<u32>,
     ) -> Result<AttachmentState, BpfError> {
-        let Some(hook) = &self.hook else {
+        let Some(attachment) = &self.attachment else {
             return Ok(AttachmentState::Nowhere);
         };
-        let link = syscall::link_info(hook.link.as_fd())
+        let link = syscall::link_info(attachment.link.as_fd())
             .map_err(BpfError::context("query the capture program's BPF link"))?;
         if link.interface == 0 {
             return Ok(AttachmentState::Nowhere);
         }
-        if interface != Some(link.interface) || device != Some(hook.device) {
+        if interface != Some(link.interface) || device != Some(attachment.device) {
             return Ok(AttachmentState::Elsewhere);
         }
         let all = syscall::attached(link.interface).map_err(list_failed())?;
@@ -160,14 +161,14 @@ impl CaptureProgram {
     }
 
     fn load(&self, device: u32, bare: bool) -> Result<OwnedFd, BpfError> {
-        let parts = ProgramInputs {
-            ipv4: self.tables.ipv4.descriptor(),
-            ipv6: self.tables.ipv6.descriptor(),
-            services: self.tables.services.descriptor(),
+        let inputs = ProgramInputs {
+            ipv4: self.maps.ipv4.descriptor(),
+            ipv6: self.maps.ipv6.descriptor(),
+            services: self.maps.services.descriptor(),
             device,
             bare,
         };
-        let instructions = capture_program::assemble(&parts);
+        let instructions = capture_program::assemble(&inputs);
         syscall::load(&instructions, name(PROGRAM_NAME), LICENSE).map_err(|refused| {
             BpfError::Verifier {
                 errno: refused.errno,

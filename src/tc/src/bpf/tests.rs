@@ -99,14 +99,14 @@ fn net(text: &str) -> IpNet {
 
 #[test]
 fn instructions_match_golden_file() {
-    let parts = ProgramInputs {
+    let inputs = ProgramInputs {
         ipv4: 3,
         ipv6: 4,
         services: 5,
         device: 6,
         bare: false,
     };
-    let instructions = assembler::tests::hex(&capture_program::assemble(&parts));
+    let instructions = assembler::tests::hex(&capture_program::assemble(&inputs));
     let golden: Vec<&str> = include_str!("program.hex")
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -127,10 +127,7 @@ fn longest_prefix_wins() {
         ("fd00::/64", CaptureAction::Take),
         ("fd00::7/128", CaptureAction::Pass),
     ] {
-        capture
-            .tables
-            .set_prefix(&net(prefix), Some(catch))
-            .unwrap();
+        capture.maps.set_prefix(&net(prefix), Some(catch)).unwrap();
     }
     for (to, expected) in [
         ("10.1.2.3", TAKEN),
@@ -143,10 +140,7 @@ fn longest_prefix_wins() {
     ] {
         assert_eq!(verdict(&program, &Packet::to(to)), expected, "{to}");
     }
-    capture
-        .tables
-        .set_prefix(&net("10.1.2.3/32"), None)
-        .unwrap();
+    capture.maps.set_prefix(&net("10.1.2.3/32"), None).unwrap();
     assert_eq!(verdict(&program, &Packet::to("10.1.2.3")), PASSED);
 }
 
@@ -155,11 +149,11 @@ fn neighbour_discovery_and_non_ip_are_not_captured() {
     let Some(capture) = capture() else { return };
     let program = load(&capture);
     capture
-        .tables
+        .maps
         .set_prefix(&net("::/0"), Some(CaptureAction::Take))
         .unwrap();
     capture
-        .tables
+        .maps
         .set_prefix(&net("0.0.0.0/0"), Some(CaptureAction::Take))
         .unwrap();
     let advertisement = Packet {
@@ -205,7 +199,7 @@ fn ports(protocol: u8, first: u16, bits: u8) -> CaptureRuleKey {
 
 fn read_services(capture: &CaptureProgram) -> Services {
     capture
-        .tables
+        .maps
         .services()
         .unwrap()
         .into_iter()
@@ -241,14 +235,14 @@ fn tables_round_trip() {
     })
     .into();
     fill(&capture, &prefixes, &services);
-    let read = capture.tables.prefixes().unwrap();
+    let read = capture.maps.prefixes().unwrap();
     assert_eq!(read.into_iter().collect::<Prefixes>(), prefixes);
     assert_eq!(read_services(&capture), services);
     for (profile, block) in services.keys() {
-        capture.tables.set_service(*profile, *block, None).unwrap();
+        capture.maps.set_service(*profile, *block, None).unwrap();
     }
     assert!(read_services(&capture).is_empty());
-    let refused = capture.tables.set_prefix(&net("1.2.3.4/32"), None);
+    let refused = capture.maps.set_prefix(&net("1.2.3.4/32"), None);
     assert_eq!(
         refused.unwrap_err().to_string(),
         "cannot set 1.2.3.4/32 in the capture program's BPF map: No such file or directory"
@@ -260,13 +254,13 @@ type Services = BTreeMap<(RuleSetId, CaptureRuleKey), PortDecisions>;
 
 fn fill(capture: &CaptureProgram, prefixes: &Prefixes, services: &Services) {
     for (prefix, catch) in prefixes {
-        capture.tables.set_prefix(prefix, Some(*catch)).unwrap();
+        capture.maps.set_prefix(prefix, Some(*catch)).unwrap();
     }
     for ((profile, block), verdicts) in services {
-        let verdicts = Some(*verdicts);
+        let decisions = Some(*verdicts);
         capture
-            .tables
-            .set_service(*profile, *block, verdicts)
+            .maps
+            .set_service(*profile, *block, decisions)
             .unwrap();
     }
 }
@@ -305,9 +299,9 @@ fn verdicts_match_oracle() {
         let capture = CaptureProgram::new().unwrap();
         fill(&capture, &prefixes, &services);
         let program = load(&capture);
-        for probe in &probes {
-            let taken = run_on_frame(&program, &probe.frame()) == TAKEN;
-            prop_assert_eq!(taken, probe.reaches_line(&row), "{:?}", probe);
+        for packet in &probes {
+            let taken = run_on_frame(&program, &packet.frame()) == TAKEN;
+            prop_assert_eq!(taken, packet.reaches_line(&row), "{:?}", packet);
         }
         Ok(())
     });
@@ -315,10 +309,10 @@ fn verdicts_match_oracle() {
 }
 
 fn both_ways(rank: u32, taken: bool) -> PortDecisions {
-    let verdict = CaptureDecision { rank, taken };
+    let decision = CaptureDecision { rank, taken };
     PortDecisions {
-        to: verdict,
-        from: verdict,
+        to: decision,
+        from: decision,
     }
 }
 
@@ -327,16 +321,16 @@ fn both_ways(rank: u32, taken: bool) -> PortDecisions {
 #[test]
 fn match_priority_holds_for_wide_port_ranges() {
     let Some(capture) = capture() else { return };
-    let profile = RuleSetId::nth(0);
+    let rule_set = RuleSetId::nth(0);
     let upper = CaptureRuleKey::Ports {
         protocol: 17,
         first: 0x8000,
         bits: 1,
     };
-    let prefixes = Prefixes::from([(net("10.0.0.0/8"), CaptureAction::Ask(profile))]);
+    let prefixes = Prefixes::from([(net("10.0.0.0/8"), CaptureAction::Ask(rule_set))]);
     let services = Services::from([
-        ((profile, CaptureRuleKey::Any), both_ways(0, true)),
-        ((profile, upper), both_ways(1, false)),
+        ((rule_set, CaptureRuleKey::Any), both_ways(0, true)),
+        ((rule_set, upper), both_ways(1, false)),
     ]);
     fill(&capture, &prefixes, &services);
     let program = load(&capture);
@@ -359,14 +353,14 @@ fn match_priority_holds_for_wide_port_ranges() {
 #[test]
 fn rejected_program_has_verifier_log() {
     let Some(capture) = capture() else { return };
-    let parts = ProgramInputs {
-        ipv4: capture.tables.ipv4.descriptor(),
+    let inputs = ProgramInputs {
+        ipv4: capture.maps.ipv4.descriptor(),
         ipv6: 1_000_000,
         services: 1_000_000,
         device: 1,
         bare: false,
     };
-    let without_maps = capture_program::assemble(&parts);
+    let without_maps = capture_program::assemble(&inputs);
     let mut unset = assembler::Assembler::default();
     let [r0, r5] = [assembler::Register::R0, assembler::Register::R5];
     unset.load(assembler::AccessWidth::Word, r0, r5, 0);
@@ -389,7 +383,7 @@ fn nth_prefix(n: u32, bits: u8) -> IpNet {
 fn reads_tables_across_batches() {
     let Some(capture) = capture() else { return };
     let mut expected = BTreeMap::new();
-    assert_eq!(capture.tables.prefixes().unwrap(), []);
+    assert_eq!(capture.maps.prefixes().unwrap(), []);
     // Sizes around one and two batches, with short and long prefixes mixed.
     for (count, at) in [
         (1_023, 0),
@@ -406,10 +400,10 @@ fn reads_tables_across_batches() {
             } else {
                 CaptureAction::Take
             };
-            capture.tables.set_prefix(&prefix, Some(catch)).unwrap();
+            capture.maps.set_prefix(&prefix, Some(catch)).unwrap();
             expected.insert(prefix, catch);
         }
-        let read = capture.tables.prefixes().unwrap();
+        let read = capture.maps.prefixes().unwrap();
         assert_eq!(read.len(), expected.len());
         assert_eq!(read.into_iter().collect::<BTreeMap<_, _>>(), expected);
     }

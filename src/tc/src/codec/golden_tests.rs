@@ -26,11 +26,11 @@ const REDIRECT_TO_4: RuleAction = RuleAction::Redirect {
     interface: 4,
 };
 
-fn rule(location: u32, keys: Vec<KeyMatch>, verdict: RuleAction) -> Vec<u8> {
+fn rule(location: u32, keys: Vec<KeyMatch>, action: RuleAction) -> Vec<u8> {
     let options = U32Options::Rule(U32Rule {
         location,
         keys,
-        verdict,
+        action,
     });
     assert_eq!(U32Options::parse(&options.emit()), Ok(options.clone()));
     options.emit()
@@ -239,7 +239,7 @@ fn capture_rule_matches_iproute2() {
 #[test]
 fn capture_rule_with_class_matches_iproute2() {
     let key = KeyMatch::new(0xffff_ffff, 0x0a00_0102, 16);
-    let verdict = RuleAction::Redirect {
+    let action = RuleAction::Redirect {
         priority: Some(Handle::new(0x10, 0x20)),
         interface: 4,
     };
@@ -249,13 +249,13 @@ fn capture_rule_with_class_matches_iproute2() {
              0000000000000000040000000000000000000000 01000000 04000000 08000200 00200012 \
              24000500 01000100000000000000000000000000 ffffffff 0a000102 10000000 00000000",
     );
-    assert_eq!(rule(0x1200_2000, vec![key], verdict), expected);
+    assert_eq!(rule(0x1200_2000, vec![key], action), expected);
 }
 
 /// `… handle 120:3:fff u32 ht 120:3: match u32 0 0 at 0 link 303: hashkey mask 0x0000ff00 at 16`
 #[test]
 fn link_rule_matches_iproute2() {
-    let verdict = RuleAction::Link {
+    let action = RuleAction::Link {
         table: 0x3030_0000,
         hash: HashKey {
             mask: 0xff00,
@@ -266,7 +266,7 @@ fn link_rule_matches_iproute2() {
         "08000300 00003030 08000200 00300012 24000500 \
              00000100000000000000100000 00ff00 00000000 00000000 00000000 00000000",
     );
-    assert_eq!(rule(0x1200_3000, vec![KeyMatch::ANY], verdict), expected);
+    assert_eq!(rule(0x1200_3000, vec![KeyMatch::ANY], action), expected);
 }
 
 fn exact_word(value: u32, offset: i32) -> KeyMatch {

@@ -39,7 +39,7 @@ pub(crate) struct U32Rule {
     pub(crate) location: u32,
     /// The comparisons, all of which must match.
     pub(crate) keys: Vec<KeyMatch>,
-    pub(crate) verdict: RuleAction,
+    pub(crate) action: RuleAction,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -116,7 +116,7 @@ impl U32Options {
 
 impl U32Rule {
     fn emit(&self) -> Vec<u8> {
-        let writer = match &self.verdict {
+        let writer = match &self.action {
             RuleAction::Class(class) => AttributeWriter::default().number(TCA_U32_CLASSID, class.0),
             RuleAction::Link { table, .. } => {
                 AttributeWriter::default().number(TCA_U32_LINK, *table)
@@ -140,7 +140,7 @@ impl U32Rule {
 
     /// Encodes `struct tc_u32_sel` with its keys.
     fn selector(&self) -> Vec<u8> {
-        let (flags, hash) = match &self.verdict {
+        let (flags, hash) = match &self.action {
             RuleAction::Link { hash, .. } => (0, *hash),
             _ => (SEL_TERMINAL, HashKey::default()),
         };
@@ -189,7 +189,7 @@ impl U32Rule {
         Ok(Self {
             location,
             keys,
-            verdict: verdict(options, flags, hash),
+            action: verdict(options, flags, hash),
         })
     }
 }
@@ -310,7 +310,7 @@ mod tests {
         fn rules_round_trip(
             location: u32, keys in prop::collection::vec(any_key(), 0..5), verdict in any_verdict()
         ) {
-            let options = U32Options::Rule(U32Rule { location, keys, verdict });
+            let options = U32Options::Rule(U32Rule { location, keys, action: verdict });
             prop_assert_eq!(U32Options::parse(&options.emit()), Ok(options));
         }
 

@@ -51,9 +51,9 @@ fn unchanged_paths_are_untouched() {
             ("10.0.0.2/32", second),
             ("10.0.0.3/32", 20),
         ]);
-        let wanted = desired(&row, Backend::Netem, &without_tcx(), &current).unwrap();
-        let operations = diff(&current, &wanted);
-        current = wanted;
+        let desired = desired(&row, Backend::Netem, &without_tcx(), &current).unwrap();
+        let operations = diff(&current, &desired);
+        current = desired;
         operations.iter().map(ToString::to_string).collect()
     };
     change(10, 10);

@@ -44,17 +44,17 @@ fn rules(state: &KernelState) -> Vec<(FilterPattern, U32HashTable, bool)> {
 fn takes(
     state: &KernelState,
     rules: &[(FilterPattern, U32HashTable, bool)],
-    probe: &TestPacket,
+    packet: &TestPacket,
 ) -> bool {
-    let fitting = rules.iter().filter(|(pattern, ..)| probe.fits(pattern));
+    let fitting = rules.iter().filter(|(pattern, ..)| packet.fits(pattern));
     // Longest prefix first; then by table, because subtables come after the rules of their bucket;
     // then by rank.
     let first =
         fitting.min_by_key(|(pattern, table, _)| (Reverse(table.bits()), *table, pattern.portion));
-    program_takes(state, probe) || first.is_some_and(|(.., taken)| *taken)
+    program_takes(state, packet) || first.is_some_and(|(.., taken)| *taken)
 }
 
-fn program_takes(state: &KernelState, probe: &TestPacket) -> bool {
+fn program_takes(state: &KernelState, packet: &TestPacket) -> bool {
     let caught = state
         .iter()
         .filter_map(|(key, setting)| match (key, setting) {
@@ -64,20 +64,20 @@ fn program_takes(state: &KernelState, probe: &TestPacket) -> bool {
             _ => None,
         });
     let longest = caught
-        .filter(|(prefix, _)| prefix.contains(&probe.destination))
+        .filter(|(prefix, _)| prefix.contains(&packet.destination))
         .max_by_key(|(prefix, _)| prefix.prefix_len());
     state.contains(&KernelObjectKey::Program)
         && match longest {
             Some((_, CaptureAction::Take)) => true,
-            Some((_, CaptureAction::Ask(profile))) => services_take(state, profile, probe),
+            Some((_, CaptureAction::Ask(rule_set))) => services_take(state, rule_set, packet),
             _ => false,
         }
 }
 
-fn specificity(probe: &TestPacket, block: CaptureRuleKey, port: Option<u16>) -> Option<u8> {
-    match (block, port) {
+fn specificity(packet: &TestPacket, rule_key: CaptureRuleKey, port: Option<u16>) -> Option<u8> {
+    match (rule_key, port) {
         (CaptureRuleKey::Any, _) => Some(0),
-        (CaptureRuleKey::Protocol(protocol), _) if protocol == probe.protocol => Some(1),
+        (CaptureRuleKey::Protocol(protocol), _) if protocol == packet.protocol => Some(1),
         (
             CaptureRuleKey::Ports {
                 protocol,
@@ -85,7 +85,7 @@ fn specificity(probe: &TestPacket, block: CaptureRuleKey, port: Option<u16>) -> 
                 bits,
             },
             Some(port),
-        ) if protocol == probe.protocol => {
+        ) if protocol == packet.protocol => {
             let block = |port: u16| port >> (16 - bits);
             (block(port) == block(first)).then_some(1 + bits)
         }
@@ -93,15 +93,15 @@ fn specificity(probe: &TestPacket, block: CaptureRuleKey, port: Option<u16>) -> 
     }
 }
 
-fn services_take(state: &KernelState, profile: RuleSetId, probe: &TestPacket) -> bool {
+fn services_take(state: &KernelState, rule_set: RuleSetId, packet: &TestPacket) -> bool {
     let look_up = |port: Option<u16>| -> Option<PortDecisions> {
         let fitting = state
             .iter()
             .filter_map(|(key, setting)| match (key, setting) {
                 (KernelObjectKey::Service(owner, block), KernelObjectConfig::Service(verdicts))
-                    if *owner == profile =>
+                    if *owner == rule_set =>
                 {
-                    Some((specificity(probe, *block, port)?, *verdicts))
+                    Some((specificity(packet, *block, port)?, *verdicts))
                 }
                 _ => None,
             });
@@ -109,11 +109,11 @@ fn services_take(state: &KernelState, profile: RuleSetId, probe: &TestPacket) ->
             .max_by_key(|(specific, _)| *specific)
             .map(|(_, verdicts)| verdicts)
     };
-    let verdict = match probe
+    let verdict = match packet
         .ports()
         .map(|ports| ports.map(|port| look_up(Some(port))))
     {
-        None => look_up(None).map(|verdicts| verdicts.to),
+        None => look_up(None).map(|decisions| decisions.to),
         Some([Some(from), Some(to)]) => Some(from.from.max(to.to)),
         Some(_) => None,
     };

@@ -48,20 +48,20 @@ impl KernelTc {
         let Some(capture) = &mut self.capture else {
             return Ok(());
         };
-        let tables = &capture.tables;
+        let maps = &capture.maps;
         match (operation.key(), operation.setting()) {
             (KernelObjectKey::Caught(caught), Some(KernelObjectConfig::Caught(catch))) => {
-                tables.set_prefix(caught.prefix(), Some(*catch))?;
+                maps.set_prefix(caught.prefix(), Some(*catch))?;
             }
-            (KernelObjectKey::Caught(caught), None) => tables.set_prefix(caught.prefix(), None)?,
+            (KernelObjectKey::Caught(caught), None) => maps.set_prefix(caught.prefix(), None)?,
             (
                 KernelObjectKey::Service(profile, block),
                 Some(KernelObjectConfig::Service(verdicts)),
             ) => {
-                tables.set_service(*profile, *block, Some(*verdicts))?;
+                maps.set_service(*profile, *block, Some(*verdicts))?;
             }
             (KernelObjectKey::Service(profile, block), None) => {
-                tables.set_service(*profile, *block, None)?;
+                maps.set_service(*profile, *block, None)?;
             }
             (
                 KernelObjectKey::Program,
@@ -107,14 +107,14 @@ impl KernelTc {
         let Some(capture) = &self.capture else {
             return Ok(());
         };
-        let prefixes = capture.tables.prefixes()?.into_iter();
+        let prefixes = capture.maps.prefixes()?.into_iter();
         state.extend(prefixes.map(|(prefix, catch)| {
             (
                 KernelObjectKey::Caught(CapturePrefix::new(&prefix)),
                 KernelObjectConfig::Caught(catch),
             )
         }));
-        let services = capture.tables.services()?.into_iter();
+        let services = capture.maps.services()?.into_iter();
         state.extend(services.map(|(profile, block, verdicts)| {
             (
                 KernelObjectKey::Service(profile, block),

@@ -28,7 +28,7 @@ const ALL_PROTOCOLS: u16 = 3;
 
 pub(super) struct RunningDownlink {
     pub(super) line: DelayLine,
-    setting: KernelObjectConfig,
+    config: KernelObjectConfig,
     /// The interface index of the device that the line was started for.
     device: u32,
 }
@@ -39,21 +39,23 @@ impl KernelTc {
         &mut self,
         snapshot: &TcSnapshot,
     ) -> Result<Option<KernelObjectConfig>, TcError> {
-        let (Some(running), Some(device), Some(interface)) =
-            (&self.downlink, &snapshot.inbound.device, snapshot.interface)
-        else {
+        let (Some(running), Some(device), Some(interface)) = (
+            &self.downlink,
+            &snapshot.downlink.device,
+            snapshot.interface,
+        ) else {
             return Ok(None);
         };
         if device.index != running.device || !device.up {
             return Ok(None);
         }
         let returns = filters_at(&mut self.connection, device.index, Handle::INGRESS)?.iter().any(|filter| {
-            matches!(U32Options::parse(filter.options()), Ok(U32Options::Rule(rule)) if rule.verdict == RuleAction::ReceiveOn { interface })
+            matches!(U32Options::parse(filter.options()), Ok(U32Options::Rule(rule)) if rule.action == RuleAction::ReceiveOn { interface })
         });
         let address = return_address(&mut self.connection, &self.interface)?;
         let has_address =
             link::hardware_address(&mut self.connection, &device.name)? == Some(address);
-        Ok((returns && has_address).then(|| running.setting.clone()))
+        Ok((returns && has_address).then(|| running.config.clone()))
     }
 
     /// Executes an operation on the downlink or on one of its filters.
@@ -67,24 +69,22 @@ impl KernelTc {
                 &mut self.connection,
                 operation,
                 *sender,
-                &mut snapshot.inbound,
+                &mut snapshot.downlink,
                 snapshot.interface,
                 &self.interface,
             ),
             (
                 _,
-                Some(
-                    setting @ (KernelObjectConfig::Downlink(_) | KernelObjectConfig::Incoming(..)),
-                ),
+                Some(config @ (KernelObjectConfig::Downlink(_) | KernelObjectConfig::Incoming(..))),
             ) => {
                 if self.working_downlink(snapshot)?.is_some()
                     && let Some(running) = &mut self.downlink
                 {
-                    configure(&running.line, setting)?;
-                    running.setting = setting.clone();
+                    configure(&running.line, config)?;
+                    running.config = config.clone();
                     return Ok(());
                 }
-                self.start_downlink(setting, snapshot)
+                self.start_downlink(config, snapshot)
             }
             _ => self.remove_downlink(snapshot),
         }
@@ -93,7 +93,7 @@ impl KernelTc {
     fn remove_downlink(&mut self, snapshot: &mut TcSnapshot) -> Result<(), TcError> {
         // Drop the line first, so that it flushes its queued packets.
         self.downlink = None;
-        snapshot.inbound = DownlinkObjects::default();
+        snapshot.downlink = DownlinkObjects::default();
         downlink_filters::remove_filters(&mut self.connection, &self.interface)?;
         downlink_filters::remove(&mut self.connection, Some(&self.interface), false).map(drop)
     }
@@ -102,11 +102,11 @@ impl KernelTc {
     /// the new one.
     fn start_downlink(
         &mut self,
-        setting: &KernelObjectConfig,
+        config: &KernelObjectConfig,
         snapshot: &mut TcSnapshot,
     ) -> Result<(), TcError> {
         let interface = snapshot.index_of(&self.interface)?;
-        let senders = std::mem::take(&mut snapshot.inbound.senders);
+        let senders = std::mem::take(&mut snapshot.downlink.senders);
         self.remove_downlink(snapshot)?;
         let names = self.names.inbound();
         let device = make_device(&mut self.connection, &names, &self.interface, interface)?;
@@ -115,13 +115,13 @@ impl KernelTc {
             emit: self.interface.clone(),
             ..LineConfig::default()
         })?;
-        configure(&line, setting)?;
+        configure(&line, config)?;
         self.downlink = Some(RunningDownlink {
             line,
-            setting: setting.clone(),
+            config: config.clone(),
             device: device.index,
         });
-        snapshot.inbound.device = Some(device);
+        snapshot.downlink.device = Some(device);
         for sender in senders.keys() {
             self.change_downlink(
                 &KernelOperation::Add(
@@ -132,14 +132,14 @@ impl KernelTc {
             )?;
         }
         let filters = filters_at(&mut self.connection, interface, Handle::INGRESS)?;
-        snapshot.inbound =
+        snapshot.downlink =
             DownlinkObjects::read(&mut self.connection, &self.names, &self.interface, &filters)?;
         Ok(())
     }
 }
 
-fn configure(delay_line: &DelayLine, setting: &KernelObjectConfig) -> Result<(), TcError> {
-    match setting {
+fn configure(delay_line: &DelayLine, config: &KernelObjectConfig) -> Result<(), TcError> {
+    match config {
         KernelObjectConfig::Downlink(link) => {
             delay_line.set_incoming(Some(*link), &BTreeMap::new())?;
         }
@@ -177,7 +177,7 @@ fn make_device(
     let rule = U32Rule {
         location: TOP,
         keys: vec![KeyMatch::ANY],
-        verdict: RuleAction::ReceiveOn { interface: index },
+        action: RuleAction::ReceiveOn { interface: index },
     };
     let filter = TcObject {
         info: TcObject::info(1, ALL_PROTOCOLS),

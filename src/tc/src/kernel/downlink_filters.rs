@@ -74,12 +74,12 @@ pub(super) fn execute(
     connection: &mut Connection,
     operation: &KernelOperation,
     sender: IpNet,
-    inbound: &mut DownlinkObjects,
+    downlink: &mut DownlinkObjects,
     index: Option<u32>,
     interface: &str,
 ) -> Result<(), TcError> {
     let is_new = operation.setting().is_some();
-    let message = filter(operation, sender, is_new, inbound, index, interface)?.to_message();
+    let message = filter(operation, sender, is_new, downlink, index, interface)?.to_message();
     let what = format!("{operation} on {interface}");
     let request = if is_new {
         Request::create(RouteNetlinkMessage::NewTrafficFilter(message), what)
@@ -95,26 +95,26 @@ fn filter(
     operation: &KernelOperation,
     sender: IpNet,
     new: bool,
-    inbound: &mut DownlinkObjects,
+    downlink: &mut DownlinkObjects,
     index: Option<u32>,
     interface: &str,
 ) -> Result<TcObject, TcError> {
     let family = IpFamily::from_prefix(&sender);
-    let device = match &inbound.device {
+    let device = match &downlink.device {
         Some(device) => device.index,
         None if new => return Err(TcError::missing(operation, KernelObjectKey::Inbound)),
         None => DELETED,
     };
     let mut handle = 0;
     if !new {
-        let known = inbound.senders.remove(&sender);
+        let known = downlink.senders.remove(&sender);
         handle =
             known.ok_or_else(|| TcError::missing(operation, KernelObjectKey::Sender(sender)))?;
     }
     let rule = U32Rule {
         location: TOP,
         keys: keys(&sender),
-        verdict: RuleAction::Redirect {
+        action: RuleAction::Redirect {
             priority: None,
             interface: device,
         },
@@ -177,7 +177,7 @@ fn senders(ingress: &[TcObject], device: u32) -> Result<BTreeMap<IpNet, u32>, Tc
 
 /// Returns the sender network of a filter that redirects to `device`.
 fn sender(object: &TcObject, rule: &U32Rule, device: u32) -> Option<IpNet> {
-    if !matches!(rule.verdict, RuleAction::Redirect { priority: None, interface } if interface == device)
+    if !matches!(rule.action, RuleAction::Redirect { priority: None, interface } if interface == device)
     {
         return None;
     }
@@ -293,7 +293,7 @@ mod tests {
         U32Rule {
             location: TOP,
             keys: keys(net),
-            verdict: RuleAction::Redirect {
+            action: RuleAction::Redirect {
                 priority: None,
                 interface,
             },

@@ -191,7 +191,7 @@ fn filter(interface: u32, family: IpFamily, device: Option<u32>) -> TcObject {
         let rule = U32Rule {
             location: TOP,
             keys: vec![KeyMatch::ANY],
-            verdict: RuleAction::Redirect {
+            action: RuleAction::Redirect {
                 priority: None,
                 interface,
             },

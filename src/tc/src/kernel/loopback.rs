@@ -43,7 +43,7 @@ pub fn divert_loopback() -> Result<&'static str, TcError> {
     let rule = U32Rule {
         location: TOP,
         keys: vec![KeyMatch::ANY],
-        verdict: RuleAction::Redirect {
+        action: RuleAction::Redirect {
             priority: None,
             interface: device::existing(&mut connection, NEAR)?.index,
         },

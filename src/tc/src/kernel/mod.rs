@@ -183,7 +183,7 @@ impl KernelTc {
         stage: ApplyStage,
         operations: &[KernelOperation],
         snapshot: &mut TcSnapshot,
-        covered: &ImpliedDeletions,
+        implied_deletions: &ImpliedDeletions,
     ) -> Result<(), TcError> {
         for operation in operations {
             match stage {
@@ -194,11 +194,11 @@ impl KernelTc {
                 ApplyStage::Line => return self.lines(operations, snapshot),
                 ApplyStage::Requests => {
                     self.make_side_for(operations, snapshot)?;
-                    let requests = self.requests(operations, snapshot, covered)?;
+                    let requests = self.requests(operations, snapshot, implied_deletions)?;
                     return Ok(self.connection.execute(&requests)?);
                 }
                 ApplyStage::UnusedTables => {
-                    let requests = self.requests(operations, snapshot, covered)?;
+                    let requests = self.requests(operations, snapshot, implied_deletions)?;
                     return self.delete_unused(requests);
                 }
             }
@@ -210,11 +210,11 @@ impl KernelTc {
         &self,
         operations: &[KernelOperation],
         snapshot: &mut TcSnapshot,
-        covered: &ImpliedDeletions,
+        implied_deletions: &ImpliedDeletions,
     ) -> Result<Vec<Request>, TcError> {
         operations
             .iter()
-            .map(|operation| request(operation, snapshot, covered, &self.interface))
+            .map(|operation| request(operation, snapshot, implied_deletions, &self.interface))
             .filter_map(Result::transpose)
             .collect()
     }
@@ -394,8 +394,8 @@ impl TrafficControl for KernelTc {
                 )
             }));
         }
-        if let Some(setting) = self.working_downlink(&snapshot)? {
-            state.insert(KernelObjectKey::Inbound, setting);
+        if let Some(config) = self.working_downlink(&snapshot)? {
+            state.insert(KernelObjectKey::Inbound, config);
         }
         self.resolve_tables(&mut state);
         self.add_program(&snapshot, &mut state)?;
@@ -421,7 +421,7 @@ impl TrafficControl for KernelTc {
                 self.tables.insert(*operation.key(), table.clone());
             }
         }
-        let covered = ImpliedDeletions::new(operations, &snapshot);
+        let implied_deletions = ImpliedDeletions::new(operations, &snapshot);
         for run in operations.chunk_by(|previous, next| {
             ApplyStage::for_operation(previous) == ApplyStage::for_operation(next)
         }) {
@@ -429,7 +429,7 @@ impl TrafficControl for KernelTc {
                 ApplyStage::for_operation(&run[0]),
                 run,
                 &mut snapshot,
-                &covered,
+                &implied_deletions,
             )?;
         }
         Ok(())

@@ -82,7 +82,7 @@ impl ImpliedDeletions {
 pub(super) fn request(
     operation: &KernelOperation,
     snapshot: &mut TcSnapshot,
-    covered: &ImpliedDeletions,
+    implied_deletions: &ImpliedDeletions,
     interface: &str,
 ) -> Result<Option<Request>, TcError> {
     let device = snapshot
@@ -90,7 +90,7 @@ pub(super) fn request(
         .as_ref()
         .map_or(0, |device| device.link.index);
     let root = snapshot.root;
-    let detour = RedirectTarget { device, root };
+    let redirect = RedirectTarget { device, root };
     let object = match operation.key() {
         KernelObjectKey::Root => TcObject {
             handle: root,
@@ -111,20 +111,20 @@ pub(super) fn request(
         },
         KernelObjectKey::Classify(filter) => {
             // On netem's device, redirects lead to the accompanying delay line.
-            let detour = RedirectTarget {
+            let redirect = RedirectTarget {
                 device: snapshot.line_device().unwrap_or(0),
                 root,
             };
             TcObject {
                 interface: device,
                 parent: root,
-                ..filter_object(operation, filter, &mut snapshot.classify, detour)?
+                ..filter_object(operation, filter, &mut snapshot.classify, redirect)?
             }
         }
         KernelObjectKey::Capture(filter) => TcObject {
             interface: snapshot.index_of(interface)?,
             parent: Handle::EGRESS,
-            ..filter_object(operation, filter, &mut snapshot.capture, detour)?
+            ..filter_object(operation, filter, &mut snapshot.capture, redirect)?
         },
         key => {
             return Err(TcError::Conflict {
@@ -133,7 +133,8 @@ pub(super) fn request(
             });
         }
     };
-    if matches!(operation, KernelOperation::Delete(_)) && covered.covers(operation.key()) {
+    if matches!(operation, KernelOperation::Delete(_)) && implied_deletions.covers(operation.key())
+    {
         return Ok(None);
     }
     Ok(Some(framed(operation, &object, interface)))
@@ -172,7 +173,7 @@ fn filter_object(
     operation: &KernelOperation,
     key: &FilterKey,
     book: &mut FilterIndex,
-    detour: RedirectTarget,
+    redirect: RedirectTarget,
 ) -> Result<TcObject, TcError> {
     let known = book
         .handles
@@ -193,8 +194,8 @@ fn filter_object(
         }
     };
     let made = match operation.setting() {
-        Some(KernelObjectConfig::Rule(target)) => options(key, Some(*target), detour, &*book),
-        Some(_) => options(key, None, detour, &*book),
+        Some(KernelObjectConfig::Rule(target)) => options(key, Some(*target), redirect, &*book),
+        Some(_) => options(key, None, redirect, &*book),
         None => None,
     };
     Ok(TcObject {
@@ -212,7 +213,7 @@ impl FilterIndex {
     ///
     /// In the root table only the u32 node ID can be chosen; the full handle is known after reading
     /// it back.
-    pub(super) fn allocate(&mut self, key: &FilterKey, setting: KernelObjectConfig) -> Option<u32> {
+    pub(super) fn allocate(&mut self, key: &FilterKey, config: KernelObjectConfig) -> Option<u32> {
         let handle = match key {
             FilterKey::Chain(_) | FilterKey::Stray(..) => 0,
             FilterKey::Table(table) => fixed_handle(*table).or_else(|| self.free_table())?,
@@ -221,7 +222,7 @@ impl FilterIndex {
                 (location, nodes) => self.free_node(location, nodes)?,
             },
         };
-        self.insert(*key, handle, setting);
+        self.insert(*key, handle, config);
         Some(handle)
     }
 

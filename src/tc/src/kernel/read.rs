@@ -31,7 +31,7 @@ pub(super) enum HookQdisc {
 #[derive(Debug, Default)]
 pub(super) struct FilterIndex {
     pub(super) handles: BTreeMap<FilterKey, u32>,
-    pub(super) settings: BTreeMap<FilterKey, KernelObjectConfig>,
+    pub(super) configs: BTreeMap<FilterKey, KernelObjectConfig>,
     /// Filter handles in use, except those of hash tables.
     pub(super) used: BTreeSet<u32>,
     /// Table numbers in use, by longhaul or other programs.
@@ -55,7 +55,7 @@ pub(super) struct TcSnapshot {
     pub(super) capture: FilterIndex,
     /// Foreign filters on the interface's ingress.
     pub(super) ingress: FilterIndex,
-    pub(super) inbound: DownlinkObjects,
+    pub(super) downlink: DownlinkObjects,
     pub(super) classify: FilterIndex,
     pub(super) tree: BTreeMap<KernelObjectKey, KernelObjectConfig>,
     /// Handle of the root qdisc on longhaul's device, whether existing or yet to be created.
@@ -89,7 +89,7 @@ impl TcSnapshot {
             })?,
             capture: FilterIndex::default(),
             ingress: FilterIndex::default(),
-            inbound: DownlinkObjects::default(),
+            downlink: DownlinkObjects::default(),
             classify: FilterIndex::default(),
             tree: BTreeMap::new(),
             root: htb::ROOT,
@@ -107,7 +107,7 @@ impl TcSnapshot {
             snapshot.capture.tables.extend(&snapshot.ingress.tables);
         }
         // The downlink's queue has its own device, which a replay creates before `clsact`.
-        snapshot.inbound = DownlinkObjects::read(connection, names, interface, &ingress)?;
+        snapshot.downlink = DownlinkObjects::read(connection, names, interface, &ingress)?;
         if snapshot.has_netem() {
             // A foreign device of this name only matters once the pair has to be created.
             let side = device::find(connection, &names.beside_netem(), interface);
@@ -185,7 +185,7 @@ impl TcSnapshot {
     }
 
     fn is_hook_used(&self) -> bool {
-        !self.capture.settings.is_empty() || self.inbound.is_used()
+        !self.capture.configs.is_empty() || self.downlink.is_used()
     }
 
     /// Converts the snapshot into a state, without the delay line's paths.
@@ -197,7 +197,7 @@ impl TcSnapshot {
             .map(|(key, setting)| (*key, setting.clone()));
         let classify = self.classify.state(KernelObjectKey::Classify);
         let capture = self.capture.state(KernelObjectKey::Capture);
-        let inbound = self.inbound.state();
+        let inbound = self.downlink.state();
         let mut state: KernelState = tree.chain(classify).chain(inbound).chain(capture).collect();
         if let Some(device) = self.device.as_ref().filter(|device| device.complete) {
             state.insert(
@@ -300,14 +300,14 @@ impl FilterIndex {
         &self,
         key: fn(FilterKey) -> KernelObjectKey,
     ) -> impl Iterator<Item = (KernelObjectKey, KernelObjectConfig)> {
-        self.settings
+        self.configs
             .iter()
             .map(move |(filter, setting)| (key(*filter), setting.clone()))
     }
 
     /// Removes an object and returns its handle.
     pub(super) fn remove(&mut self, key: &FilterKey) -> Option<u32> {
-        self.settings.remove(key);
+        self.configs.remove(key);
         let handle = self.handles.remove(key)?;
         match key {
             FilterKey::Table(_) | FilterKey::Stray(..) => self.tables.remove(&(handle >> 20)),
@@ -316,13 +316,13 @@ impl FilterIndex {
         Some(handle)
     }
 
-    pub(super) fn insert(&mut self, key: FilterKey, handle: u32, setting: KernelObjectConfig) {
+    pub(super) fn insert(&mut self, key: FilterKey, handle: u32, config: KernelObjectConfig) {
         self.handles.insert(key, handle);
         match key {
             FilterKey::Table(_) | FilterKey::Stray(..) => _ = self.tables.insert(handle >> 20),
             _ => _ = self.used.insert(handle),
         }
-        self.settings.insert(key, setting);
+        self.configs.insert(key, config);
     }
 }
 

@@ -160,11 +160,11 @@ fn port_keys(
     keys
 }
 
-/// Reconstructs a rule's pattern from its u32 keys and its match priority `rank`. Returns `None` if
-/// longhaul would not create such keys.
+/// Reconstructs a rule's pattern from its u32 keys and its match priority `priority`. Returns
+/// `None` if longhaul would not create such keys.
 pub(super) fn pattern(
     family: IpFamily,
-    rank: RulePriority,
+    priority: RulePriority,
     found: &[KeyMatch],
 ) -> Option<FilterPattern> {
     let first = i32::from(destination_offset(family));
@@ -177,19 +177,19 @@ pub(super) fn pattern(
     let prefix = prefix(family, address)?;
     let pattern = FilterPattern {
         prefix,
-        portion: portion(family, rank, rest)?,
+        portion: portion(family, priority, rest)?,
     };
     (keys(&pattern) == found).then_some(pattern)
 }
 
 pub(super) fn pass_pattern(
     family: IpFamily,
-    rank: RulePriority,
+    priority: RulePriority,
     found: &[KeyMatch],
 ) -> Option<FilterPattern> {
     let (last, keys) = found.split_last()?;
     if *last == BEYOND_EVERY_PACKET {
-        pattern(family, rank, keys)
+        pattern(family, priority, keys)
     } else {
         None
     }
@@ -219,12 +219,12 @@ fn prefix(family: IpFamily, address: &[KeyMatch]) -> Option<IpNet> {
 }
 
 #[allow(clippy::cast_possible_truncation)] // what is cut off is compared afterwards
-fn portion(family: IpFamily, rank: RulePriority, rest: &[KeyMatch]) -> Option<ProtocolMatch> {
+fn portion(family: IpFamily, priority: RulePriority, rest: &[KeyMatch]) -> Option<ProtocolMatch> {
     let protocol = |key: &KeyMatch| match family {
         IpFamily::V4 => (key.value >> 16) as u8,
         IpFamily::V6 => (key.value >> 8) as u8,
     };
-    let side = match rank {
+    let side = match priority {
         RulePriority::All => return rest.is_empty().then_some(ProtocolMatch::All),
         RulePriority::Protocol => {
             return rest
@@ -244,7 +244,7 @@ fn portion(family: IpFamily, rank: RulePriority, rest: &[KeyMatch]) -> Option<Pr
         PortSide::Destination => word as u16,
         PortSide::Source => (word >> 16) as u16,
     });
-    Some(match rank {
+    Some(match priority {
         RulePriority::Destination | RulePriority::Source => {
             ProtocolMatch::Port(side, transport, value)
         }

@@ -77,9 +77,9 @@ pub(super) trait TableHandleLookup {
     fn handle(&self, table: U32HashTable) -> Option<u32>;
 }
 
-/// Returns the u32 node IDs that rules with match priority `rank` may use.
-fn nodes(rank: RulePriority) -> RangeInclusive<u32> {
-    let (first, last) = rank.places();
+/// Returns the u32 node IDs that rules with match priority `priority` may use.
+fn nodes(priority: RulePriority) -> RangeInclusive<u32> {
+    let (first, last) = priority.places();
     u32::from(first)..=u32::from(last)
 }
 
@@ -121,10 +121,10 @@ pub(super) struct RedirectTarget {
 pub(super) fn options(
     key: &FilterKey,
     target: Option<FilterTarget>,
-    detour: RedirectTarget,
+    redirect: RedirectTarget,
     handles: &impl TableHandleLookup,
 ) -> Option<U32Options> {
-    let (keys, verdict) = match key {
+    let (keys, action) = match key {
         FilterKey::Chain(_) | FilterKey::Stray(..) => return None,
         FilterKey::Table(table) => {
             return Some(U32Options::Table {
@@ -132,7 +132,7 @@ pub(super) fn options(
             });
         }
         FilterKey::Rule(_, pattern, FilterAction::Take) => {
-            (keys(pattern), verdict(target?, detour))
+            (keys(pattern), verdict(target?, redirect))
         }
         FilterKey::Rule(_, pattern, FilterAction::Pass) => (pass_keys(pattern), RuleAction::Pass),
         FilterKey::Exempt(exempt) => (exempt_keys(*exempt), RuleAction::Pass),
@@ -151,7 +151,7 @@ pub(super) fn options(
     Some(U32Options::Rule(U32Rule {
         location,
         keys,
-        verdict,
+        action,
     }))
 }
 
@@ -166,8 +166,8 @@ fn verdict(target: FilterTarget, RedirectTarget { device, root }: RedirectTarget
     }
 }
 
-fn target(verdict: &RuleAction, device: u32) -> FilterTarget {
-    match verdict {
+fn target(action: &RuleAction, device: u32) -> FilterTarget {
+    match action {
         RuleAction::Class(handle) => {
             class_of(*handle).map_or(FilterTarget::Elsewhere, FilterTarget::Class)
         }
@@ -235,7 +235,7 @@ impl HashTableIndex {
         let mut links: BTreeMap<u32, (u32, HashKey)> = BTreeMap::new();
         for (handle, options) in objects {
             if let U32Options::Rule(U32Rule {
-                verdict: RuleAction::Link { table, hash },
+                action: RuleAction::Link { table, hash },
                 ..
             }) = options
             {
@@ -285,7 +285,7 @@ impl HashTableIndex {
         };
         let found = match (key, options) {
             (FilterKey::Rule(.., FilterAction::Take), U32Options::Rule(rule)) => {
-                Some(target(&rule.verdict, device))
+                Some(target(&rule.action, device))
             }
             _ => None,
         };
@@ -297,7 +297,7 @@ impl HashTableIndex {
     }
 
     fn rule(&self, handle: u32, rule: &U32Rule) -> Option<FilterKey> {
-        if let RuleAction::Link { table, .. } = rule.verdict {
+        if let RuleAction::Link { table, .. } = rule.action {
             return self.table(table >> 20).map(FilterKey::Link);
         }
         let Some(table) = self.table(handle >> 20) else {
@@ -307,15 +307,18 @@ impl HashTableIndex {
                 .map(FilterKey::Exempt);
         };
         let node = handle & 0xfff;
-        let rank = RulePriority::ALL
+        let priority = RulePriority::ALL
             .into_iter()
             .find(|rank| nodes(*rank).contains(&node))?;
-        let (pattern, treatment) = match rule.verdict {
+        let (pattern, treatment) = match rule.action {
             RuleAction::Pass => (
-                pass_pattern(self.family, rank, &rule.keys)?,
+                pass_pattern(self.family, priority, &rule.keys)?,
                 FilterAction::Pass,
             ),
-            _ => (pattern(self.family, rank, &rule.keys)?, FilterAction::Take),
+            _ => (
+                pattern(self.family, priority, &rule.keys)?,
+                FilterAction::Take,
+            ),
         };
         Some(FilterKey::Rule(table, pattern, treatment))
     }
@@ -343,8 +346,8 @@ impl HashTableIndex {
             ),
         ) {
             (U32Options::Rule(found), Some(U32Options::Rule(made))) => {
-                let same_link = !matches!(made.verdict, RuleAction::Link { .. })
-                    || found.verdict == made.verdict;
+                let same_link =
+                    !matches!(made.action, RuleAction::Link { .. }) || found.action == made.action;
                 same_link && found.keys == made.keys && self.is_in_position(key, handle)
             }
             (found, Some(made)) => *found == made,

@@ -6,7 +6,7 @@ use std::fmt;
 use nix::errno::Errno;
 
 use super::failure_cause::NamespaceFailureCause;
-use super::suggested_fixes::{SuggestedFix, cures};
+use super::suggested_fixes::{SuggestedFix, fixes};
 use super::system_settings::Capability;
 use super::{Namespace, NamespaceSetupError, SetupStep, SystemSettings};
 
@@ -21,33 +21,35 @@ const UNLIMITED: u64 = i32::MAX as u64;
 /// separate line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
-    failure: NamespaceSetupError,
+    error: NamespaceSetupError,
     pub(super) cause: NamespaceFailureCause,
-    cures: Vec<SuggestedFix>,
+    fixes: Vec<SuggestedFix>,
 }
 
 /// Explains a failure.
-pub fn diagnose(failure: NamespaceSetupError, facts: &SystemSettings) -> Diagnosis {
-    let cause = find_cause(failure, facts);
+pub fn diagnose(error: NamespaceSetupError, settings: &SystemSettings) -> Diagnosis {
+    let cause = find_cause(error, settings);
     Diagnosis {
-        failure,
-        cures: cures(&cause, facts),
+        error,
+        fixes: fixes(&cause, settings),
         cause,
     }
 }
 
 fn find_cause(
     NamespaceSetupError { step, errno }: NamespaceSetupError,
-    facts: &SystemSettings,
+    settings: &SystemSettings,
 ) -> NamespaceFailureCause {
     match (step, errno) {
-        (_, Errno::ENOENT) if !facts.has_proc => NamespaceFailureCause::NoProc,
+        (_, Errno::ENOENT) if !settings.has_proc => NamespaceFailureCause::NoProc,
         (SetupStep::SystemCall, _) => NamespaceFailureCause::Seccomp,
         (SetupStep::Create(namespace), Errno::ENOSPC) => {
-            let limit = facts.limits.get(&namespace).copied();
+            let limit = settings.limits.get(&namespace).copied();
             NamespaceFailureCause::Limit(namespace, limit.filter(|limit| *limit < UNLIMITED))
         }
-        (SetupStep::Create(namespace), Errno::EINVAL) if facts.unsupported.contains(&namespace) => {
+        (SetupStep::Create(namespace), Errno::EINVAL)
+            if settings.unsupported.contains(&namespace) =>
+        {
             NamespaceFailureCause::Unsupported(namespace)
         }
         // The root of a chroot need not be a mount point.
@@ -56,11 +58,11 @@ fn find_cause(
             NamespaceFailureCause::ReadOnlySysctls
         }
         (SetupStep::Create(Namespace::User), Errno::EPERM) => {
-            cause_of_refused_user_namespace(facts)
+            cause_of_refused_user_namespace(settings)
         }
-        (_, Errno::EPERM | Errno::EACCES) => cause_of_denial(step, errno, facts),
+        (_, Errno::EPERM | Errno::EACCES) => cause_of_denial(step, errno, settings),
         // A seccomp filter can return any error number.
-        (SetupStep::Create(_) | SetupStep::Mount, _) if facts.has_seccomp_filter => {
+        (SetupStep::Create(_) | SetupStep::Mount, _) if settings.has_seccomp_filter => {
             NamespaceFailureCause::Seccomp
         }
         _ => NamespaceFailureCause::Unknown,
@@ -71,23 +73,27 @@ fn find_cause(
 ///
 /// Security modules return `EACCES`, so they cannot be the cause here. A seccomp filter is
 /// considered last because it may allow the call, whereas the sysctl and a chroot always refuse it.
-fn cause_of_refused_user_namespace(facts: &SystemSettings) -> NamespaceFailureCause {
-    if facts.userns_clone == Some(false) && !facts.is_privileged() {
+fn cause_of_refused_user_namespace(settings: &SystemSettings) -> NamespaceFailureCause {
+    if settings.userns_clone == Some(false) && !settings.is_privileged() {
         NamespaceFailureCause::UsernsClone
-    } else if facts.in_chroot {
+    } else if settings.in_chroot {
         NamespaceFailureCause::Chroot
-    } else if facts.has_seccomp_filter {
+    } else if settings.has_seccomp_filter {
         NamespaceFailureCause::Seccomp
     } else {
         NamespaceFailureCause::Unknown
     }
 }
 
-fn cause_of_denial(step: SetupStep, errno: Errno, facts: &SystemSettings) -> NamespaceFailureCause {
-    if let Some(capability) = missing_capability(step, errno, facts) {
+fn cause_of_denial(
+    step: SetupStep,
+    errno: Errno,
+    settings: &SystemSettings,
+) -> NamespaceFailureCause {
+    if let Some(capability) = missing_capability(step, errno, settings) {
         return NamespaceFailureCause::MissingCapability(capability);
     }
-    match &facts.apparmor_profile {
+    match &settings.apparmor_profile {
         Some(profile) if profile.contains(RESTRICTED_PROFILE) => {
             return NamespaceFailureCause::AppArmorRestriction;
         }
@@ -95,13 +101,13 @@ fn cause_of_denial(step: SetupStep, errno: Errno, facts: &SystemSettings) -> Nam
         None => {}
     }
     let is_filterable = matches!(step, SetupStep::Create(_) | SetupStep::Mount);
-    if facts.apparmor_restriction == Some(true) && !facts.is_privileged() {
+    if settings.apparmor_restriction == Some(true) && !settings.is_privileged() {
         NamespaceFailureCause::AppArmorRestriction
-    } else if let Some(domain) = &facts.selinux_domain {
+    } else if let Some(domain) = &settings.selinux_domain {
         NamespaceFailureCause::SeLinux(domain.clone())
-    } else if facts.has_seccomp_filter && is_filterable {
+    } else if settings.has_seccomp_filter && is_filterable {
         NamespaceFailureCause::Seccomp
-    } else if facts.apparmor_restriction.is_none() && !facts.is_privileged() {
+    } else if settings.apparmor_restriction.is_none() && !settings.is_privileged() {
         NamespaceFailureCause::LikelyAppArmorRestriction
     } else {
         NamespaceFailureCause::Unknown
@@ -112,19 +118,19 @@ fn cause_of_denial(step: SetupStep, errno: Errno, facts: &SystemSettings) -> Nam
 fn missing_capability(
     step: SetupStep,
     errno: Errno,
-    facts: &SystemSettings,
+    settings: &SystemSettings,
 ) -> Option<&'static str> {
-    if !facts.is_root {
+    if !settings.is_root {
         return None;
     }
     match step {
         // Mapping the root user requires `CAP_SETFCAP`. With `CAP_SYS_ADMIN`, no user namespace
         // would be needed.
-        SetupStep::MapIds if errno == Errno::EPERM && !facts.has(Capability::SetFcap) => {
+        SetupStep::MapIds if errno == Errno::EPERM && !settings.has(Capability::SetFcap) => {
             Some("CAP_SYS_ADMIN and CAP_SETFCAP")
         }
         SetupStep::WriteSysctl | SetupStep::CreateInterface
-            if facts.has(Capability::SysAdmin) && !facts.has(Capability::NetAdmin) =>
+            if settings.has(Capability::SysAdmin) && !settings.has(Capability::NetAdmin) =>
         {
             Some("CAP_NET_ADMIN")
         }
@@ -135,12 +141,12 @@ fn missing_capability(
 impl Diagnosis {
     /// Describes the failure and its cause.
     pub fn problem(&self) -> String {
-        format!("{}: {}", self.failure, self.cause)
+        format!("{}: {}", self.error, self.cause)
     }
 
     /// Returns the first suggested fix, on one line.
     pub fn remedy(&self) -> String {
-        self.cures
+        self.fixes
             .first()
             .map(SuggestedFix::one_line)
             .unwrap_or_default()
@@ -155,7 +161,7 @@ impl Diagnosis {
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.problem())?;
-        self.cures.iter().try_for_each(|cure| write!(f, "\n{cure}"))
+        self.fixes.iter().try_for_each(|fix| write!(f, "\n{fix}"))
     }
 }
 

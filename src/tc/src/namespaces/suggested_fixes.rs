@@ -47,14 +47,14 @@ impl fmt::Display for SuggestedFix {
 }
 
 /// Returns the fixes for a cause, simplest first. There is always at least one.
-pub(super) fn cures(cause: &NamespaceFailureCause, facts: &SystemSettings) -> Vec<SuggestedFix> {
-    let cure = match cause {
+pub(super) fn fixes(cause: &NamespaceFailureCause, settings: &SystemSettings) -> Vec<SuggestedFix> {
+    let fix = match cause {
         NamespaceFailureCause::NoProc => {
             SuggestedFix::new("To mount /proc", "sudo mount -t proc proc /proc")
         }
         NamespaceFailureCause::Unsupported(Namespace::User) => SuggestedFix::new(
             "Run longhaul as root, which needs no user namespace",
-            as_root(facts),
+            as_root(settings),
         ),
         NamespaceFailureCause::Unsupported(_) => SuggestedFix::new(
             "Boot a kernel with this option. To list the installed kernels that have it",
@@ -66,20 +66,20 @@ pub(super) fn cures(cause: &NamespaceFailureCause, facts: &SystemSettings) -> Ve
             });
             let name = namespace.kernel_name();
             let setting = format!("user.max_{name}_namespaces={raised}");
-            sysctl("To raise the limit", &setting, facts)
+            sysctl("To raise the limit", &setting, settings)
         }
         NamespaceFailureCause::UsernsClone => sysctl(
             "To allow user namespaces",
             "kernel.unprivileged_userns_clone=1",
-            facts,
+            settings,
         ),
         NamespaceFailureCause::AppArmorRestriction
         | NamespaceFailureCause::LikelyAppArmorRestriction => {
             let setting = "kernel.apparmor_restrict_unprivileged_userns=0";
-            let lift = sysctl("To lift the restriction", setting, facts);
-            return vec![lift, apparmor_profile(facts)];
+            let lift = sysctl("To lift the restriction", setting, settings);
+            return vec![lift, apparmor_profile(settings)];
         }
-        NamespaceFailureCause::SeLinux(_) if !in_container(facts) => SuggestedFix::new(
+        NamespaceFailureCause::SeLinux(_) if !in_container(settings) => SuggestedFix::new(
             "To allow what SELinux denied (repeat this if it denies a later step)",
             "sudo ausearch -m avc -c longhaul --raw | audit2allow -M longhaul",
         )
@@ -89,48 +89,52 @@ pub(super) fn cures(cause: &NamespaceFailureCause, facts: &SystemSettings) -> Ve
             "sudo unshare --mount sh -c 'mount --rbind DIR DIR && cd DIR && pivot_root . mnt && exec sh'",
         ),
         NamespaceFailureCause::Seccomp => {
-            leave_sandbox(r"RestrictNamespaces=no\nSystemCallFilter=", facts)
+            leave_sandbox(r"RestrictNamespaces=no\nSystemCallFilter=", settings)
         }
-        NamespaceFailureCause::AppArmorProfile(_) => leave_sandbox("AppArmorProfile=", facts),
-        NamespaceFailureCause::SeLinux(_) => leave_sandbox("SELinuxContext=", facts),
+        NamespaceFailureCause::AppArmorProfile(_) => leave_sandbox("AppArmorProfile=", settings),
+        NamespaceFailureCause::SeLinux(_) => leave_sandbox("SELinuxContext=", settings),
         NamespaceFailureCause::MissingCapability(_) => {
-            leave_sandbox("CapabilityBoundingSet=~", facts)
+            leave_sandbox("CapabilityBoundingSet=~", settings)
         }
-        NamespaceFailureCause::ReadOnlySysctls => leave_sandbox("ProtectKernelTunables=no", facts),
-        NamespaceFailureCause::Unknown if in_container(facts) => leave_sandbox("", facts),
-        NamespaceFailureCause::Unknown if facts.is_privileged() => {
+        NamespaceFailureCause::ReadOnlySysctls => {
+            leave_sandbox("ProtectKernelTunables=no", settings)
+        }
+        NamespaceFailureCause::Unknown if in_container(settings) => leave_sandbox("", settings),
+        NamespaceFailureCause::Unknown if settings.is_privileged() => {
             SuggestedFix::new("To see what the kernel denied", "sudo dmesg | tail")
         }
-        NamespaceFailureCause::Unknown => SuggestedFix::new("Run longhaul as root", as_root(facts)),
+        NamespaceFailureCause::Unknown => {
+            SuggestedFix::new("Run longhaul as root", as_root(settings))
+        }
     };
-    vec![cure]
+    vec![fix]
 }
 
-const fn in_container(facts: &SystemSettings) -> bool {
+const fn in_container(settings: &SystemSettings) -> bool {
     matches!(
-        facts.launcher,
+        settings.processes,
         ProcessManager::Docker | ProcessManager::Podman | ProcessManager::Kubernetes
     )
 }
 
 /// Returns the `sudo` command for this program, by path because `sudo`'s `PATH` lacks
 /// `~/.cargo/bin`.
-fn as_root(facts: &SystemSettings) -> String {
-    format!("sudo {} …", shell_word(&facts.program.to_string_lossy()))
+fn as_root(settings: &SystemSettings) -> String {
+    format!("sudo {} …", shell_word(&settings.program.to_string_lossy()))
 }
 
 /// Returns the text to append to a fix that must be run on the host rather than inside a container.
-const fn on_the_host(facts: &SystemSettings) -> &'static str {
-    if in_container(facts) {
+const fn on_the_host(settings: &SystemSettings) -> &'static str {
+    if in_container(settings) {
         ", on the host"
     } else {
         ""
     }
 }
 
-fn sysctl(purpose: &str, setting: &str, facts: &SystemSettings) -> SuggestedFix {
+fn sysctl(purpose: &str, setting: &str, settings: &SystemSettings) -> SuggestedFix {
     SuggestedFix::new(
-        format!("{purpose} until the next boot{}", on_the_host(facts)),
+        format!("{purpose} until the next boot{}", on_the_host(settings)),
         format!("sudo sysctl -w {setting}"),
     )
 }
@@ -140,9 +144,9 @@ fn sysctl(purpose: &str, setting: &str, facts: &SystemSettings) -> SuggestedFix 
 ///
 /// A container has several layers of restrictions (seccomp, a security module, a read-only
 /// `/proc/sys`), and only privileged mode disables them all.
-fn leave_sandbox(settings: &str, facts: &SystemSettings) -> SuggestedFix {
+fn leave_sandbox(settings: &str, system_settings: &SystemSettings) -> SuggestedFix {
     const CONTAINER: &str = "Start the container in privileged mode";
-    let (unit, root, sudo, systemctl) = match &facts.launcher {
+    let (unit, root, sudo, systemctl) = match &system_settings.processes {
         ProcessManager::Docker => return SuggestedFix::new(CONTAINER, "docker run --privileged …"),
         ProcessManager::Podman => return SuggestedFix::new(CONTAINER, "podman run --privileged …"),
         ProcessManager::Kubernetes => {
@@ -152,7 +156,7 @@ fn leave_sandbox(settings: &str, facts: &SystemSettings) -> SuggestedFix {
             );
         }
         ProcessManager::Unknown => {
-            let command = if facts.is_root {
+            let command = if system_settings.is_root {
                 "sudo systemd-run --shell"
             } else {
                 "systemd-run --user --shell"
@@ -181,10 +185,10 @@ fn leave_sandbox(settings: &str, facts: &SystemSettings) -> SuggestedFix {
 
 /// Returns the fix that installs an unconfined AppArmor profile, which allows the program at one
 /// path to create user namespaces.
-fn apparmor_profile(facts: &SystemSettings) -> SuggestedFix {
+fn apparmor_profile(settings: &SystemSettings) -> SuggestedFix {
     let mut name = String::new();
     let mut pattern = String::new();
-    for &byte in facts.program.as_os_str().as_bytes() {
+    for &byte in settings.program.as_os_str().as_bytes() {
         if byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
             pattern.push(char::from(byte));
             name.push(if byte == b'/' { '.' } else { char::from(byte) });
@@ -207,7 +211,7 @@ fn apparmor_profile(facts: &SystemSettings) -> SuggestedFix {
     SuggestedFix::new(
         format!(
             "Or, to permanently exempt only this program{}",
-            on_the_host(facts)
+            on_the_host(settings)
         ),
         format!(r"printf '%s\n' '{profile}' | sudo tee /etc/apparmor.d/{name}"),
     )

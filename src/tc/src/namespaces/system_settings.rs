@@ -22,7 +22,7 @@ pub struct SystemSettings {
     pub(super) capabilities: u64,
     pub(super) has_seccomp_filter: bool,
     pub(super) in_chroot: bool,
-    pub(super) launcher: ProcessManager,
+    pub(super) processes: ProcessManager,
     /// Kinds of namespaces that the kernel was built without.
     pub(super) unsupported: Vec<Namespace>,
     /// `user.max_*_namespaces`.
@@ -99,7 +99,7 @@ impl SystemSettings {
             has_seccomp_filter: status_field(&status, "Seccomp:", 0) == Some("2"),
             in_chroot: read("/proc/self/mountinfo")
                 .is_some_and(|own| is_chroot(&own, &read("/proc/1/mountinfo").unwrap_or_default())),
-            launcher: launcher(in_pod, read),
+            processes: launcher(in_pod, read),
             unsupported,
             limits,
             userns_clone: sysctl(read, "kernel/unprivileged_userns_clone").map(|on| on != 0),

@@ -60,15 +60,15 @@ fn facts(program: &str, in_pod: bool, files: &[File]) -> SystemSettings {
 }
 
 fn diagnosis(files: &[File], step: SetupStep, errno: Errno) -> Diagnosis {
-    let facts = facts("/home/me/.cargo/bin/longhaul", false, files);
-    diagnose(NamespaceSetupError::new(step, errno), &facts)
+    let settings = facts("/home/me/.cargo/bin/longhaul", false, files);
+    diagnose(NamespaceSetupError::new(step, errno), &settings)
 }
 
 #[track_caller]
-fn check(files: &[File], step: SetupStep, errno: Errno, cause: &str, cure: &str) {
+fn check(files: &[File], step: SetupStep, errno: Errno, cause: &str, fix: &str) {
     let diagnosis = diagnosis(files, step, errno);
     assert!(diagnosis.problem().contains(cause), "{diagnosis}");
-    assert!(diagnosis.to_string().contains(cure), "{diagnosis}");
+    assert!(diagnosis.to_string().contains(fix), "{diagnosis}");
     assert!(!diagnosis.one_line().contains('\n'), "{diagnosis}");
 }
 
@@ -118,16 +118,16 @@ fn inapplicable_apparmor_is_not_blamed() {
 
 #[test]
 fn apparmor_profile_escapes_program_path() {
-    let facts = facts("/opt/it's {a}*/é", false, &[UBUNTU]);
-    let text = diagnose(NamespaceSetupError::new(MapIds, EPERM), &facts).to_string();
+    let settings = facts("/opt/it's {a}*/é", false, &[UBUNTU]);
+    let text = diagnose(NamespaceSetupError::new(MapIds, EPERM), &settings).to_string();
     let profile = r#"profile opt.it_s__a__.__ "/opt/it\x27s\x20\x7ba\x7d\x2a/\xc3\xa9" flags"#;
     assert!(text.contains(profile), "{text}");
 }
 
 #[test]
 fn apparmor_profile_reuses_packaged_profile_name() {
-    let facts = facts("/usr/bin/longhaul", false, &[UBUNTU]);
-    let text = diagnose(NamespaceSetupError::new(MapIds, EPERM), &facts).to_string();
+    let settings = facts("/usr/bin/longhaul", false, &[UBUNTU]);
+    let text = diagnose(NamespaceSetupError::new(MapIds, EPERM), &settings).to_string();
     assert!(
         text.contains(r#"profile longhaul "/usr/bin/longhaul""#),
         "{text}"
@@ -136,7 +136,7 @@ fn apparmor_profile_reuses_packaged_profile_name() {
 
 #[test]
 fn diagnoses_namespace_limits() {
-    for (text, namespace, cause, cure) in [
+    for (text, namespace, cause, fix) in [
         ("0\n", User, "user.max_user_namespaces is 0", "=10000"),
         (
             "63000\n",
@@ -154,9 +154,9 @@ fn diagnoses_namespace_limits() {
         ),
     ] {
         let name = namespace.kernel_name();
-        let cure = format!("sudo sysctl -w user.max_{name}_namespaces{cure}");
+        let fix = format!("sudo sysctl -w user.max_{name}_namespaces{fix}");
         let files = [file(MAX_USER, text), UBUNTU, FILTERED];
-        check(&files, Create(namespace), ENOSPC, cause, &cure);
+        check(&files, Create(namespace), ENOSPC, cause, &fix);
     }
 }
 
@@ -169,7 +169,7 @@ fn diagnoses_refused_user_namespace() {
         r"0::/user.slice/user-1000.slice/user@1000.service/app.slice/a\x2db.service",
     );
     let clone = "sudo sysctl -w kernel.unprivileged_userns_clone=1";
-    for (files, cause, cure) in [
+    for (files, cause, fix) in [
         (&[NO_CLONE][..], "userns_clone is 0", clone),
         (&[NO_CLONE, DOCKER, FILTERED], "is 0", "on the host:"),
         (&[unmounted], "chroot", "pivot_root"),
@@ -197,7 +197,7 @@ fn diagnoses_refused_user_namespace() {
             "sudo /home/me/.cargo/bin/longhaul …",
         ),
     ] {
-        check(files, Create(User), EPERM, cause, cure);
+        check(files, Create(User), EPERM, cause, fix);
     }
 }
 
@@ -268,9 +268,9 @@ fn diagnoses_missing_kernel_features() {
 
 #[test]
 fn reads_settings_of_current_process() {
-    let facts = SystemSettings::read();
-    assert!(facts.has_proc);
-    assert_eq!(facts.is_root, nix::unistd::geteuid().is_root());
-    assert!(!facts.unsupported.contains(&Mount));
-    assert!(facts.limits.contains_key(&Mount));
+    let settings = SystemSettings::read();
+    assert!(settings.has_proc);
+    assert_eq!(settings.is_root, nix::unistd::geteuid().is_root());
+    assert!(!settings.unsupported.contains(&Mount));
+    assert!(settings.limits.contains_key(&Mount));
 }

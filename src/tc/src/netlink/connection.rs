@@ -109,17 +109,20 @@ impl Connection {
     /// Executes all requests in order, in batches. Every request is tried; the error lists the
     /// rejected ones.
     pub fn execute(&mut self, requests: &[Request]) -> Result<(), NetlinkError> {
-        let mut refusals = Vec::new();
+        let mut rejections = Vec::new();
         let mut done = 0;
         while done < requests.len() {
             let count = self.send_batch(&requests[done..])?;
-            self.await_answers(&requests[done..done + count], done, &mut refusals)?;
+            self.await_answers(&requests[done..done + count], done, &mut rejections)?;
             done += count;
         }
-        if refusals.is_empty() {
+        if rejections.is_empty() {
             Ok(())
         } else {
-            Err(BatchError { refusals }.into())
+            Err(BatchError {
+                refusals: rejections,
+            }
+            .into())
         }
     }
 
@@ -221,7 +224,7 @@ impl Connection {
         &mut self,
         batch: &[Request],
         offset: usize,
-        refusals: &mut Vec<RejectedRequest>,
+        rejections: &mut Vec<RejectedRequest>,
     ) -> Result<(), NetlinkError> {
         let first = self
             .sequence
@@ -239,7 +242,7 @@ impl Connection {
                 };
                 done |= index + 1 == batch.len();
                 if error.raw_code() != 0 {
-                    refusals.push(RejectedRequest {
+                    rejections.push(RejectedRequest {
                         index: offset + index,
                         what: request.what.clone(),
                         errno: -error.raw_code(),

@@ -39,11 +39,11 @@ pub struct ComposeOptions {
 pub struct ComposeUnderTest {
     compose: ComposeCli,
     options: ComposeOptions,
-    project: ComposeSelector,
+    selector: ComposeSelector,
     before: ProjectSnapshot,
     holder: DelayHolder,
     job: JobSettings,
-    target: ConnectedTestbed,
+    testbed: ConnectedTestbed,
 }
 
 impl ComposeUnderTest {
@@ -53,10 +53,10 @@ impl ComposeUnderTest {
         socket: JobSocket,
     ) -> Result<Self, TestbedError> {
         compose.check_rights()?;
-        let mut project =
+        let mut selector =
             ComposeSelector::new(compose.project.clone(), options.host_region.clone())
                 .serving(&compose.possible_nodes(), options.user.as_deref())?;
-        project.default_region.clone_from(&options.default_region);
+        selector.default_region.clone_from(&options.default_region);
         let has_machine = options
             .host_region
             .as_ref()
@@ -67,18 +67,18 @@ impl ComposeUnderTest {
             adoption: adopts.then(Adoption::begin).transpose()?,
             runs: ServiceRuns::default(),
         };
-        project.job = Some(job.clone());
+        selector.job = Some(job.clone());
         let holder = this_command("ci");
-        let mut target = project.connect_empty()?;
-        target.claim(&holder)?;
+        let mut testbed = selector.connect_empty()?;
+        testbed.claim(&holder)?;
         Ok(Self {
             before: ProjectSnapshot::take(&compose.project)?,
             compose,
             options,
-            project,
+            selector,
             holder,
             job,
-            target,
+            testbed,
         })
     }
 
@@ -115,12 +115,12 @@ fn needs_all(delays: &UnresolvedDelays) -> bool {
 
 impl SystemUnderTest for ComposeUnderTest {
     fn target(&mut self) -> &mut ConnectedTestbed {
-        &mut self.target
+        &mut self.testbed
     }
 
     fn begin(&mut self, delays: &UnresolvedDelays) -> Result<Option<Command>, TestbedError> {
         if !needs_all(delays) {
-            self.target.follow(delays)?;
+            self.testbed.follow(delays)?;
         }
         if !self.compose.has_files() {
             return Ok(None);
@@ -144,20 +144,20 @@ impl SystemUnderTest for ComposeUnderTest {
 
     fn complete(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         if needs_all(delays) {
-            self.target.follow(delays)?;
+            self.testbed.follow(delays)?;
         }
         Ok(())
     }
 
     fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
-        self.project.check(delays)
+        self.selector.check(delays)
     }
 
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
         if is_final {
-            self.target.watch_now()
+            self.testbed.watch_now()
         } else {
-            self.target.watch()
+            self.testbed.watch()
         }
     }
 
@@ -198,7 +198,7 @@ impl SystemUnderTest for ComposeUnderTest {
 
     /// Clears the delays and, unless the project is kept, takes down what this job started.
     fn clean_up(&mut self, frontend: &dyn JobFrontend) -> Result<(), CiError> {
-        let released = self.target.release();
+        let released = self.testbed.release();
         for line in released.iter().flat_map(|report| &report.lines) {
             frontend.print(line);
         }

@@ -70,7 +70,7 @@ impl JobConfig {
 /// One run of a test against a subject.
 pub struct Job<'a> {
     config: &'a JobConfig,
-    subject: &'a mut dyn SystemUnderTest,
+    system: &'a mut dyn SystemUnderTest,
     frontend: &'a dyn JobFrontend,
     results: &'a mut JobResults,
     /// The largest number of nodes that had delays at once.
@@ -101,13 +101,13 @@ fn signal_child(child: &Child, signal: Signal) {
 impl<'a> Job<'a> {
     pub fn new(
         config: &'a JobConfig,
-        subject: &'a mut dyn SystemUnderTest,
+        system: &'a mut dyn SystemUnderTest,
         frontend: &'a dyn JobFrontend,
         results: &'a mut JobResults,
     ) -> Self {
         Self {
             config,
-            subject,
+            system,
             frontend,
             results,
             max_nodes: 0,
@@ -122,8 +122,8 @@ impl<'a> Job<'a> {
             Err(EarlyExit::Signal(signal)) => Ok(128 + signal),
             Err(EarlyExit::Error(error)) => Err(error),
         };
-        self.results.crashes = self.subject.crashes().map(<[_]>::to_vec);
-        match (outcome, self.subject.clean_up(self.frontend)) {
+        self.results.crashes = self.system.crashes().map(<[_]>::to_vec);
+        match (outcome, self.system.clean_up(self.frontend)) {
             (Ok(0), Err(error)) => Err(error),
             (outcome, Err(error)) => {
                 self.frontend.print(&format!("error: {error}"));
@@ -138,12 +138,12 @@ impl<'a> Job<'a> {
         self.wait_until_ready()?;
         self.watch(true)?;
         for delays in self.config.all_delays() {
-            self.subject.check(&delays)?;
+            self.system.check(&delays)?;
         }
-        self.subject.complete(&self.config.delays)?;
+        self.system.complete(&self.config.delays)?;
         self.prove()?;
         let packets = self.delayed_packets()?;
-        self.subject.begin_test();
+        self.system.begin_test();
         let code = self.test()?;
         self.watch(true)?;
         match self.judge(&packets)? {
@@ -157,7 +157,7 @@ impl<'a> Job<'a> {
     /// Records and prints new gaps. Other events are printed once the test has started.
     fn watch(&mut self, is_final: bool) -> Result<(), CiError> {
         let has_started = self.results.test.is_some();
-        for event in self.subject.watch(is_final)? {
+        for event in self.system.watch(is_final)? {
             match event {
                 MonitorEvent::Gap(gap) if has_started => {
                     self.frontend.print(&format!("warning: {gap}"));
@@ -176,7 +176,7 @@ impl<'a> Job<'a> {
                 MonitorEvent::Note(_) | MonitorEvent::BlindSpot(_) => {}
             }
         }
-        self.max_nodes = self.max_nodes.max(self.subject.target().nodes().len());
+        self.max_nodes = self.max_nodes.max(self.system.target().nodes().len());
         Ok(())
     }
 
@@ -223,7 +223,7 @@ impl<'a> Job<'a> {
     }
 
     fn start(&mut self) -> Result<(), EarlyExit> {
-        let Some(mut command) = self.subject.begin(&self.config.delays)? else {
+        let Some(mut command) = self.system.begin(&self.config.delays)? else {
             return Ok(());
         };
         self.frontend.prepare_tool(&mut command);
@@ -239,7 +239,7 @@ impl<'a> Job<'a> {
 
     /// Describes a server that is not ready yet, if there is one. Fails if a server has failed.
     fn awaited(&mut self) -> Result<Option<String>, CiError> {
-        match self.subject.readiness()? {
+        match self.system.readiness()? {
             ProjectReadiness::Waiting(why) => Ok(Some(why)),
             ProjectReadiness::Failed(why, log) => {
                 for line in log {
@@ -292,7 +292,7 @@ impl<'a> Job<'a> {
         };
         for _ in 0..ATTEMPTS {
             self.settle()?;
-            let names = self.subject.target().names();
+            let names = self.system.target().names();
             if names.len() < 2 {
                 self.frontend.print(
                     "note: fewer than two nodes are running, so there is no path to measure \
@@ -300,21 +300,21 @@ impl<'a> Job<'a> {
                 );
                 return Ok(());
             }
-            let awake = self.subject.target().keep_awake()?;
+            let awake = self.system.target().keep_awake()?;
             let settings = LiveSettings {
                 options: &|applied| self.frontend.measure_options(applied),
                 is_interval_fixed: self.config.is_interval_fixed,
                 tolerance: self.config.tolerance,
                 listener,
             };
-            let result = measure_in_force(self.subject.target(), settings);
+            let result = measure_in_force(self.system.target(), settings);
             drop(awake);
             self.settle()?;
             // Check the services before the result: one that failed or finished during the
             // measurement would explain an error.
             self.wait_until_ready()?;
-            self.subject.check(&self.config.delays)?;
-            if self.subject.target().names() != names {
+            self.system.check(&self.config.delays)?;
+            if self.system.target().names() != names {
                 continue;
             }
             let result = result?;
@@ -333,13 +333,13 @@ impl<'a> Job<'a> {
 
     /// Runs the test, and returns its exit code.
     fn test(&mut self) -> Result<u8, EarlyExit> {
-        let mut argv = self.subject.launcher();
+        let mut argv = self.system.launcher();
         argv.extend_from_slice(&self.config.command);
         let mut command = self.frontend.test_command(&argv);
-        command.envs(self.subject.environment());
-        let mut player = TimelineCursor::new(self.config.timeline.as_ref());
+        command.envs(self.system.environment());
+        let mut cursor = TimelineCursor::new(self.config.timeline.as_ref());
         self.results.test = Some(TestRun::default());
-        self.switch_if_due(&mut player, None)?;
+        self.switch_if_due(&mut cursor, None)?;
         let started = Instant::now();
         let mut has_timed_out = false;
         let status = self.supervise(&mut command, |job, child| {
@@ -353,9 +353,9 @@ impl<'a> Job<'a> {
                 has_timed_out = true;
                 signal_child(child, Signal::SIGTERM);
             }
-            job.switch_if_due(&mut player, Some(started))
+            job.switch_if_due(&mut cursor, Some(started))
         });
-        self.note_steps_not_reached(player);
+        self.note_steps_not_reached(cursor);
         let status = status?;
         let code = status
             .signal()
@@ -373,18 +373,18 @@ impl<'a> Job<'a> {
     /// Applies the step that is due. `started` is `None` just before the start of the test.
     fn switch_if_due(
         &mut self,
-        player: &mut TimelineCursor,
+        cursor: &mut TimelineCursor,
         started: Option<Instant>,
     ) -> Result<(), CiError> {
         let elapsed = || started.map_or(Duration::ZERO, |started| started.elapsed());
-        let Some((switch, timeline)) = player.due(elapsed()).zip(self.config.timeline.as_ref())
+        let Some((switch, timeline)) = cursor.due(elapsed()).zip(self.config.timeline.as_ref())
         else {
             return Ok(());
         };
         let next = self
             .config
             .step_delays(timeline.table(switch.step).map_err(mismatch)?);
-        self.subject.target().follow(&next)?;
+        self.system.target().follow(&next)?;
         self.watch(false)?;
         self.results.steps.push(StepRecord {
             switch,
@@ -399,8 +399,8 @@ impl<'a> Job<'a> {
         Ok(())
     }
 
-    fn note_steps_not_reached(&mut self, player: TimelineCursor) {
-        let rest = player.not_reached();
+    fn note_steps_not_reached(&mut self, cursor: TimelineCursor) {
+        let rest = cursor.not_reached();
         if let Some(first) = rest.first() {
             self.frontend.print(&format!(
                 "note: the test ended before step {} of {} of the timeline, which was due at +{}",

@@ -23,8 +23,8 @@ const LOGS: &str = "lab-logs";
 
 /// A running lab with its delays and programs. Dropping it removes the lab.
 pub struct LabUnderTest {
-    target: ConnectedTestbed,
-    judge: LabHealthChecker,
+    testbed: ConnectedTestbed,
+    health_checker: LabHealthChecker,
     /// The node that runs the test; `None` for this machine.
     node: Option<String>,
     /// The folder of the job's results.
@@ -44,8 +44,8 @@ impl LabUnderTest {
         }
         let programs = program_control::list(&lab.info().name)?;
         Ok(Self {
-            judge: LabHealthChecker::connect(&lab.info().name)?,
-            target: lab.into(),
+            health_checker: LabHealthChecker::connect(&lab.info().name)?,
+            testbed: lab.into(),
             node,
             out,
             logs: programs.into_iter().map(|program| program.log).collect(),
@@ -58,7 +58,7 @@ impl LabUnderTest {
 
 impl SystemUnderTest for LabUnderTest {
     fn target(&mut self) -> &mut ConnectedTestbed {
-        &mut self.target
+        &mut self.testbed
     }
 
     fn readiness(&self) -> Result<ProjectReadiness, TestbedError> {
@@ -69,7 +69,7 @@ impl SystemUnderTest for LabUnderTest {
     }
 
     fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
-        self.target
+        self.testbed
             .fit(delays.table.clone(), &delays.place)
             .map(drop)
     }
@@ -80,7 +80,7 @@ impl SystemUnderTest for LabUnderTest {
         if !is_final && started < self.next_check {
             return Ok(events);
         }
-        for finding in self.judge.check()? {
+        for finding in self.health_checker.check()? {
             match finding {
                 LabProblem::Gap(gap) => {
                     self.first_finding.get_or_insert_with(|| gap.to_string());
@@ -94,7 +94,7 @@ impl SystemUnderTest for LabUnderTest {
             }
         }
         events.extend(
-            self.judge
+            self.health_checker
                 .blind_spot()
                 .filter(|_| is_final)
                 .map(MonitorEvent::BlindSpot),
@@ -117,7 +117,7 @@ impl SystemUnderTest for LabUnderTest {
     }
 
     fn environment(&self) -> Vec<(&'static str, OsString)> {
-        vec![(LAB_VARIABLE, (&self.target.identity.name).into())]
+        vec![(LAB_VARIABLE, (&self.testbed.identity.name).into())]
     }
 
     fn advice_without_packets(&self) -> &'static str {

@@ -43,7 +43,7 @@ pub fn assign_regions(
     if let Some(region) = default_region.filter(|region| *region != NO_REGION)
         && members
             .iter()
-            .all(|member| member.region.as_deref() != Some(region))
+            .all(|node| node.region.as_deref() != Some(region))
     {
         members.push(member("default-region", Some(region))?);
     }
@@ -65,12 +65,12 @@ mod tests {
     #[test]
     fn only_unlabelled_services_get_the_default_region() -> Result<(), NameError> {
         let mut services = [member("db", Some("eu"))?, member("web", None)?];
-        let members = assign_regions(&mut services, None, Some("us"))?;
+        let nodes = assign_regions(&mut services, None, Some("us"))?;
         assert_eq!(
             services,
             [member("db", Some("eu"))?, member("web", Some("us"))?]
         );
-        assert_eq!(members, services);
+        assert_eq!(nodes, services);
         Ok(())
     }
 

@@ -47,7 +47,7 @@ struct ComposeFileHeader {
 /// Returns the project name that Compose would choose for a compose file with this text, in a
 /// folder with this name.
 pub fn project_name(text: &[u8], folder: &str) -> Result<String, String> {
-    let document: ComposeFileHeader = yaml::parse(text).map_err(|complaint| complaint.words)?;
+    let document: ComposeFileHeader = yaml::parse(text).map_err(|error| error.words)?;
     match document.name {
         Some(name) if name.contains('$') => Err(format!(
             "the project's `name` depends on variables ({}); specify the name with --project",
@@ -75,8 +75,8 @@ pub fn runs(project: &str) -> Result<bool, TestbedError> {
 
 /// Returns `true` if any running container of the project is a node.
 pub fn has_nodes(project: &str) -> Result<bool, TestbedError> {
-    let found = own(project, ContainerFilter::Running)?;
-    Ok(!residents(project, &found, &BTreeSet::new())?.is_empty())
+    let containers = own(project, ContainerFilter::Running)?;
+    Ok(!nodes(project, &containers, &BTreeSet::new())?.is_empty())
 }
 
 /// Returns `true` if the project has containers, which may be stopped.
@@ -87,31 +87,31 @@ pub fn exists(project: &str) -> bool {
 /// Returns the running containers of a project as hosts named after their services. Replicas are
 /// numbered.
 pub fn inventory(project: &str) -> Result<Inventory, TestbedError> {
-    let found = candidates(project, &ENGINES, ContainerFilter::Running)?;
-    let residents = residents(project, &found, &BTreeSet::new())?;
-    if residents.is_empty() {
+    let containers = candidates(project, &ENGINES, ContainerFilter::Running)?;
+    let nodes = nodes(project, &containers, &BTreeSet::new())?;
+    if nodes.is_empty() {
         return Err(TestbedError::new(
             ErrorKind::NoNodes,
             without_members(project),
         ));
     }
-    Ok(inventory_of(project, &residents)?)
+    Ok(inventory_of(project, &nodes)?)
 }
 
 pub(super) fn inventory_of(
     project: &str,
-    residents: &[ProjectNode],
+    nodes: &[ProjectNode],
 ) -> Result<Inventory, ProjectError> {
-    if residents.len() > MAX_HOSTS {
+    if nodes.len() > MAX_HOSTS {
         return Err(ProjectError::TooMany {
             project: project.to_owned(),
-            count: residents.len(),
+            count: nodes.len(),
         });
     }
     Ok(Inventory {
         testbed: project.to_owned(),
         ssh_command: None,
-        hosts: residents.iter().map(ProjectNode::host).collect(),
+        hosts: nodes.iter().map(ProjectNode::host).collect(),
     })
 }
 
@@ -133,17 +133,15 @@ pub fn stopped(project: &str) -> Result<Vec<StoppedContainer>, TestbedError> {
 
 fn stopped_among(
     project: &str,
-    found: &ContainerList,
+    containers: &ContainerList,
 ) -> Result<Vec<StoppedContainer>, ProjectError> {
-    Ok(residents(project, found, &BTreeSet::new())?
+    Ok(nodes(project, containers, &BTreeSet::new())?
         .into_iter()
-        .filter(|resident| {
-            resident.container.pid.is_none() && !is_one_off(&resident.container.labels)
-        })
-        .map(|resident| StoppedContainer {
-            node: resident.member.name,
-            container: resident.container.name,
-            exit_code: resident.container.exit_code,
+        .filter(|node| node.container.pid.is_none() && !is_one_off(&node.container.labels))
+        .map(|node| StoppedContainer {
+            node: node.node.name,
+            container: node.container.name,
+            exit_code: node.container.exit_code,
         })
         .collect())
 }
@@ -153,7 +151,7 @@ pub(super) type ContainerList = Vec<(Engine, ContainerDetails)>;
 /// A container that is a node of a project.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProjectNode {
-    pub(super) member: LookupNode,
+    pub(super) node: LookupNode,
     pub(super) engine: Engine,
     pub(super) container: Container,
 }
@@ -164,17 +162,13 @@ impl ProjectNode {
             engine: Some(self.engine),
             name: self.container.name.clone(),
         };
-        Host::for_container(
-            self.member.name.clone(),
-            container,
-            self.member.region.clone(),
-        )
+        Host::for_container(self.node.name.clone(), container, self.node.region.clone())
     }
 }
 
 /// Lists the containers that Compose has created for a project.
-pub(super) fn own(project: &str, scope: ContainerFilter) -> Result<ContainerList, ProjectError> {
-    let (mut found, _) = list(&ENGINES, scope, &[format!("{PROJECT}={project}")])?;
+pub(super) fn own(project: &str, filter: ContainerFilter) -> Result<ContainerList, ProjectError> {
+    let (mut found, _) = list(&ENGINES, filter, &[format!("{PROJECT}={project}")])?;
     found.retain(|(_, details)| label(&details.container.labels, PROJECT) == project);
     Ok(found)
 }
@@ -184,14 +178,14 @@ pub(super) fn own(project: &str, scope: ContainerFilter) -> Result<ContainerList
 pub(super) fn candidates(
     project: &str,
     engines: &[Engine],
-    scope: ContainerFilter,
+    filter: ContainerFilter,
 ) -> Result<ContainerList, ProjectError> {
     let labels = [
         format!("{PROJECT}={project}"),
         REGION.to_owned(),
         LONG_REGION.to_owned(),
     ];
-    Ok(list(engines, scope, &labels)?.0)
+    Ok(list(engines, filter, &labels)?.0)
 }
 
 pub(super) fn all_running(engines: &[Engine]) -> Result<ContainerList, ProjectError> {
@@ -202,24 +196,24 @@ pub(super) fn all_running(engines: &[Engine]) -> Result<ContainerList, ProjectEr
 /// that do not.
 fn list(
     engines: &[Engine],
-    scope: ContainerFilter,
+    filter: ContainerFilter,
     labels: &[String],
 ) -> Result<(ContainerList, Vec<EngineError>), ProjectError> {
-    let mut found = ContainerList::new();
+    let mut container_list = ContainerList::new();
     let mut reasons = Vec::new();
     let answers = parallel::map(engines.to_vec(), |engine| {
-        (engine, listed(engine, scope, labels))
+        (engine, listed(engine, filter, labels))
     });
     for (engine, answer) in answers.into_iter().flatten() {
         match answer {
             Ok(mut containers) => {
                 // `docker` may be an alias of Podman, which would list the same containers twice.
-                let known: BTreeSet<&str> = found
+                let known: BTreeSet<&str> = container_list
                     .iter()
                     .map(|(_, details)| &*details.container.id)
                     .collect();
                 containers.retain(|details| !known.contains(&*details.container.id));
-                found.extend(containers.into_iter().map(|details| (engine, details)));
+                container_list.extend(containers.into_iter().map(|details| (engine, details)));
             }
             Err(why) => reasons.push(why),
         }
@@ -228,7 +222,7 @@ fn list(
         return Err(ProjectError::NoEngine(reasons));
     }
     reasons.retain(|error| !matches!(error, EngineError::NotInstalled(_)));
-    Ok((found, reasons))
+    Ok((container_list, reasons))
 }
 
 pub(super) fn label<'a>(labels: &'a Labels, name: &str) -> &'a str {
@@ -274,19 +268,19 @@ pub(super) fn relation(project: &str, labels: &Labels) -> ProjectRelation {
 
 /// Selects and names the nodes of a project. Containers without a project are
 /// included regardless of their networks if their IDs are in `adopted`.
-pub(super) fn residents(
+pub(super) fn nodes(
     project: &str,
-    found: &ContainerList,
+    containers: &ContainerList,
     adopted: &BTreeSet<String>,
 ) -> Result<Vec<ProjectNode>, ProjectError> {
-    let networks: BTreeSet<&String> = found
+    let networks: BTreeSet<&String> = containers
         .iter()
         .filter(|(_, details)| label(&details.container.labels, PROJECT) == project)
         .flat_map(|(_, details)| details.container.networks.keys())
         .collect();
     let mut services: BTreeMap<&str, Vec<(Engine, &Container)>> = BTreeMap::new();
     let mut others = Vec::new();
-    for &(engine, ContainerDetails { ref container, .. }) in found {
+    for &(engine, ContainerDetails { ref container, .. }) in containers {
         let service = label(&container.labels, SERVICE);
         let is_service = !service.is_empty() && label(&container.labels, PROJECT) == project;
         let shares_network = container
@@ -346,7 +340,7 @@ pub(super) fn residents(
     named
         .into_iter()
         .map(|(name, engine, container)| {
-            let member = LookupNode {
+            let node = LookupNode {
                 name: name.parse().map_err(|cause| ProjectError::Name {
                     container: container.name.clone(),
                     cause,
@@ -355,7 +349,7 @@ pub(super) fn residents(
                 region: region(&container.labels).map(str::to_owned),
             };
             Ok(ProjectNode {
-                member,
+                node,
                 engine,
                 container: container.clone(),
             })
@@ -377,9 +371,9 @@ pub(super) fn number(container: &Container) -> Option<u32> {
 
 /// Explains why a project has no nodes.
 pub(super) fn without_members(project: &str) -> String {
-    let (found, reasons) =
+    let (containers, reasons) =
         list(&ENGINES, ContainerFilter::Running, &[PROJECT.to_owned()]).unwrap_or_default();
-    let why = explain_absence(project, &found);
+    let why = explain_absence(project, &containers);
     // The project may be running on an engine that did not respond.
     if reasons.is_empty() {
         why
@@ -388,8 +382,8 @@ pub(super) fn without_members(project: &str) -> String {
     }
 }
 
-fn explain_absence(project: &str, found: &ContainerList) -> String {
-    let projects: BTreeSet<&str> = found
+fn explain_absence(project: &str, containers: &ContainerList) -> String {
+    let projects: BTreeSet<&str> = containers
         .iter()
         .map(|(_, details)| label(&details.container.labels, PROJECT))
         .collect();
@@ -457,34 +451,34 @@ mod tests {
         )
     }
 
-    fn names(found: &ContainerList, adopted: &[&str]) -> Vec<String> {
+    fn names(containers: &ContainerList, adopted: &[&str]) -> Vec<String> {
         let adopted = adopted.iter().map(ToString::to_string).collect();
-        let residents = residents("shop", found, &adopted).unwrap();
-        residents
+        let nodes = nodes("shop", containers, &adopted).unwrap();
+        nodes
             .iter()
-            .map(|resident| resident.member.name.to_string())
+            .map(|node| node.node.name.to_string())
             .collect()
     }
 
     #[test]
     fn labels_set_region_or_exclude_service() {
         let service = |name, label| container(name, &[(PROJECT, "shop"), (SERVICE, name), label]);
-        let mut found = vec![
+        let mut containers = vec![
             service("a", (REGION, "eu")),
             service("b", (LONG_REGION, "us")),
             service("helper", (REGION, NO_REGION)),
         ];
-        let nodes = residents("shop", &found, &BTreeSet::new()).unwrap();
+        let nodes = nodes("shop", &containers, &BTreeSet::new()).unwrap();
         let regions: Vec<_> = nodes
             .iter()
-            .map(|resident| resident.member.region.as_deref())
+            .map(|node| node.node.region.as_deref())
             .collect();
         assert_eq!(regions, [Some("eu"), Some("us")]);
-        let error = explain_absence("shop", &found[2..].to_vec());
+        let error = explain_absence("shop", &containers[2..].to_vec());
         assert!(error.contains("label `longhaul.region: none`"), "{error}");
-        found[0].1.container.pid = Some(7);
-        found[1].1.container.exit_code = 3;
-        let stopped = stopped_among("shop", &found).unwrap();
+        containers[0].1.container.pid = Some(7);
+        containers[1].1.container.exit_code = 3;
+        let stopped = stopped_among("shop", &containers).unwrap();
         let stopped: Vec<_> = stopped
             .iter()
             .map(|resident| (resident.node.as_str(), resident.exit_code))

@@ -81,7 +81,7 @@ impl ComposeSelector {
         }
     }
 
-    fn roster(&self, purpose: ConnectPurpose) -> Result<ProjectNodes, TestbedError> {
+    fn find_nodes(&self, purpose: ConnectPurpose) -> Result<ProjectNodes, TestbedError> {
         let host_region = self.host_region(purpose);
         ProjectNodes::look_up(
             &self.name,
@@ -98,19 +98,25 @@ impl ComposeSelector {
 
     /// Fails unless `delays` can be applied to every running container of the project.
     pub fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
-        let roster = self.roster(ConnectPurpose::Apply)?;
-        roster.check()?;
+        let project_nodes = self.find_nodes(ConnectPurpose::Apply)?;
+        project_nodes.check()?;
         let UnresolvedDelays { table, place, .. } = delays;
-        match roster.members().as_slice() {
+        match project_nodes.nodes().as_slice() {
             [] => Ok(()),
             [only] => match table.entries(std::slice::from_ref(only))[0] {
                 Some(_) => Ok(()),
                 None => Err(mismatch(missing_entry(only, table, place))),
             },
             members => {
-                let names: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
+                let names: Vec<_> = members.iter().map(|node| node.name.clone()).collect();
                 let owner = format!("compose project `{}`", self.name);
-                in_order(&names, &owner, roster.fit(table.clone(), place)?, place).map(drop)
+                in_order(
+                    &names,
+                    &owner,
+                    project_nodes.fit(table.clone(), place)?,
+                    place,
+                )
+                .map(drop)
             }
         }
     }
@@ -121,13 +127,13 @@ impl ComposeSelector {
         self.target(ProjectNodes::default())
     }
 
-    fn target(&self, roster: ProjectNodes) -> Result<ConnectedTestbed, TestbedError> {
+    fn target(&self, project_nodes: ProjectNodes) -> Result<ConnectedTestbed, TestbedError> {
         let identity = identity(&self.name);
-        let inventory = roster.inventory(&self.name)?;
+        let inventory = project_nodes.inventory(&self.name)?;
         connect_target(identity, &inventory, RemoteShell::Here, false, |_| {
             Box::new(ComposeAdapter {
-                project: self.clone(),
-                roster,
+                selector: self.clone(),
+                project_nodes,
                 holder: None,
                 reconciler: None,
                 lock: None,
@@ -155,9 +161,9 @@ impl ComposeSelector {
 }
 
 struct ComposeAdapter {
-    project: ComposeSelector,
+    selector: ComposeSelector,
     /// The containers that are currently connected as nodes.
-    roster: ProjectNodes,
+    project_nodes: ProjectNodes,
     holder: Option<DelayHolder>,
     reconciler: Option<Reconciler>,
     lock: Option<TestbedLock>,
@@ -173,15 +179,15 @@ impl ComposeAdapter {
     /// Labels an unnamed matrix with the names of the current nodes, so that it still applies when
     /// the set of nodes changes.
     fn with_names(&self, delays: &UnresolvedDelays) -> Result<UnresolvedDelays, TestbedError> {
-        let members = self.roster.members();
+        let nodes = self.project_nodes.nodes();
         let names = delays.table.matrix().names();
-        let names_a_region = members
+        let names_a_region = nodes
             .iter()
-            .filter_map(|member| member.region.as_ref())
+            .filter_map(|node| node.region.as_ref())
             .any(|region| find_region(names, region).is_some());
         let mut delays = delays.clone();
-        if is_positional(names) && !names_a_region && names.len() == members.len() {
-            let names = members.into_iter().map(|member| member.name).collect();
+        if is_positional(names) && !names_a_region && names.len() == nodes.len() {
+            let names = nodes.into_iter().map(|node| node.name).collect();
             delays.table = delays.table.renamed(names).map_err(mismatch)?;
         }
         Ok(delays)
@@ -200,7 +206,7 @@ impl ComposeAdapter {
             let _ = testbed
                 .present()
                 .map(|mut present| present.testbed().clear());
-            let name = self.project.name.parse().map_err(mismatch)?;
+            let name = self.selector.name.parse().map_err(mismatch)?;
             return Ok(vec![MonitorEvent::Gap(DelayGap::now(
                 name,
                 "was cleared by another command".to_owned(),
@@ -216,8 +222,11 @@ impl ComposeAdapter {
             };
         };
         let events = reconciler.step(testbed, is_final);
-        if let Some(roster) = reconciler.roster().filter(|roster| **roster != self.roster) {
-            self.roster = roster.clone();
+        if let Some(nodes) = reconciler
+            .project_nodes()
+            .filter(|nodes| **nodes != self.project_nodes)
+        {
+            self.project_nodes = nodes.clone();
         }
         events
     }
@@ -229,11 +238,11 @@ impl TestbedAdapter for ComposeAdapter {
     }
 
     fn fit(&self, table: IntendedNetwork, place: &str) -> Result<IntendedNetwork, TestbedError> {
-        self.roster.fit(table, place)
+        self.project_nodes.fit(table, place)
     }
 
     fn regions(&self) -> Regions {
-        regions_of(&self.roster.members())
+        regions_of(&self.project_nodes.nodes())
     }
 
     fn claim(
@@ -241,10 +250,10 @@ impl TestbedAdapter for ComposeAdapter {
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
     ) -> Result<(), TestbedError> {
-        let name = &self.project.name;
+        let name = &self.selector.name;
         let settings = LockOwnerSettings {
-            default_region: self.project.default_region.clone(),
-            host_region: self.project.host_region.clone(),
+            default_region: self.selector.default_region.clone(),
+            host_region: self.selector.host_region.clone(),
         };
         self.lock = TestbedLock::acquire(KIND, name, holder, settings)?;
         self.is_nested = self.lock.is_none();
@@ -257,7 +266,11 @@ impl TestbedAdapter for ComposeAdapter {
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         // A command that holds the project handles exited containers itself.
-        survey(&self.project.name, &self.roster, self.holder.is_none())
+        survey(
+            &self.selector.name,
+            &self.project_nodes,
+            self.holder.is_none(),
+        )
     }
 
     fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
@@ -265,7 +278,7 @@ impl TestbedAdapter for ComposeAdapter {
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {
-        RuleState::default().scope(&self.roster, nodes)
+        RuleState::default().scope(&self.project_nodes, nodes)
     }
 
     fn change(
@@ -275,7 +288,7 @@ impl TestbedAdapter for ComposeAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        self.project.try_with_services(|absent| {
+        self.selector.try_with_services(|absent| {
             let scope = NameScope {
                 absent,
                 ..self.scope(testbed.nodes())
@@ -296,11 +309,11 @@ impl TestbedAdapter for ComposeAdapter {
             delays.map(|delays| self.follow(delays)).transpose()?;
             return Ok(report);
         }
-        let inventory = self.roster.inventory(&self.project.name)?;
-        let task = match delays.map(|delays| self.with_names(delays)).transpose()? {
+        let inventory = self.project_nodes.inventory(&self.selector.name)?;
+        let target = match delays.map(|delays| self.with_names(delays)).transpose()? {
             Some(delays) => WatchTarget::Project {
                 inventory,
-                host_region: self.project.host_region.clone(),
+                host_region: self.selector.host_region.clone(),
                 table: Box::new((&delays.table).into()),
                 place: delays.place,
                 backend: delays.backends.default,
@@ -310,21 +323,21 @@ impl TestbedAdapter for ComposeAdapter {
                 ssh: Vec::new(),
             },
         };
-        container_watcher::start(task, stay)?;
+        container_watcher::start(target, stay)?;
         Ok(report)
     }
 
     fn follow(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         if self.is_nested {
-            return match Client::connect(&self.project.name) {
+            return match Client::connect(&self.selector.name) {
                 Some(holder) => holder.apply(&self.with_names(delays)?),
                 None => Ok(()),
             };
         }
-        let has_applied = !self.roster.residents.is_empty();
+        let has_applied = !self.project_nodes.nodes.is_empty();
         if self.reconciler.is_none() && !has_applied {
             // An unnamed matrix refers to the nodes that are running now.
-            self.roster = self.project.roster(ConnectPurpose::Apply)?;
+            self.project_nodes = self.selector.find_nodes(ConnectPurpose::Apply)?;
         }
         let delays = self.with_names(delays)?;
         match (&mut self.reconciler, &self.holder) {
@@ -332,16 +345,16 @@ impl TestbedAdapter for ComposeAdapter {
             (None, Some(holder)) => {
                 let ComposeSelector {
                     name, host_region, ..
-                } = &self.project;
+                } = &self.selector;
                 let owner = DelayOwner::Command(holder.clone());
                 let mut reconciler = Reconciler::start(
                     name,
                     host_region.as_deref(),
                     owner,
                     delays,
-                    self.project.job.clone(),
+                    self.selector.job.clone(),
                 )?;
-                reconciler.serve(self.project.user, &self.project.services);
+                reconciler.serve(self.selector.user, &self.selector.services);
                 if !has_applied {
                     reconciler.discard_earlier_rules();
                 }
@@ -370,21 +383,19 @@ impl TestbedAdapter for ComposeAdapter {
         if self.is_nested || (!is_final && Instant::now() < self.next_lookup) {
             return Ok(Vec::new());
         }
-        let now = self.project.roster(ConnectPurpose::Inspect)?;
+        let now = self.selector.find_nodes(ConnectPurpose::Inspect)?;
         self.next_lookup = Instant::now() + NEWCOMER_INTERVAL;
-        let known = &self.roster.residents;
+        let known = &self.project_nodes.nodes;
         Ok(now
-            .residents
+            .nodes
             .into_iter()
-            .filter(|resident| {
+            .filter(|node| {
                 known
                     .iter()
-                    .all(|known| known.container.name != resident.container.name)
+                    .all(|known| known.container.name != node.container.name)
             })
-            .filter(|resident| self.newcomers.insert(resident.container.name.clone()))
-            .map(|resident| {
-                MonitorEvent::Gap(DelayGap::now(resident.member.name, REPLAYS.to_owned()))
-            })
+            .filter(|node| self.newcomers.insert(node.container.name.clone()))
+            .map(|node| MonitorEvent::Gap(DelayGap::now(node.node.name, REPLAYS.to_owned())))
             .collect())
     }
 
@@ -395,19 +406,19 @@ impl TestbedAdapter for ComposeAdapter {
 
 pub(super) fn survey(
     name: &str,
-    roster: &ProjectNodes,
+    project_nodes: &ProjectNodes,
     with_stopped: bool,
 ) -> Result<AdapterStatus, TestbedError> {
     let record = DelayRecord::read(name);
-    let mut survey = AdapterStatus {
+    let mut status = AdapterStatus {
         expects_delays: record.is_some() || TestbedLock::holder_of(KIND, name).is_some(),
         kept: DelayRecord::gaps(name),
         ..AdapterStatus::default()
     };
-    for (resident, why) in roster.obstacles() {
-        survey
+    for (node, why) in project_nodes.obstacles() {
+        status
             .absent
-            .push((resident.member.name.clone(), format!("no delays: it {why}")));
+            .push((node.node.name.clone(), format!("no delays: it {why}")));
     }
     let stopped = if with_stopped {
         compose::stopped(name)?
@@ -425,13 +436,13 @@ pub(super) fn survey(
             .is_some_and(|record| record.containers.contains(&container));
         // A container that exited with 0 and never had delays is a finished job.
         if exit_code == 0 && !was_delayed {
-            survey.notes.push(format!(
+            status.notes.push(format!(
                 "note: `{node}` has exited with code 0 and is left out of the testbed"
             ));
         } else {
             let why = format!("container `{container}` has exited with code {exit_code}");
-            survey.stopped.push((node, why));
+            status.stopped.push((node, why));
         }
     }
-    Ok(survey)
+    Ok(status)
 }

@@ -295,7 +295,7 @@ impl ComposeCli {
         let text = self
             .output(&["--profile", "*", "config"])
             .or_else(|_| self.output(&["config"]))?;
-        yaml::parse(&text).map_err(|complaint| ComposeError::InvalidConfig(complaint.words))
+        yaml::parse(&text).map_err(|error| ComposeError::InvalidConfig(error.words))
     }
 
     fn output(&self, arguments: &[&str]) -> Result<Vec<u8>, ComposeError> {
@@ -442,7 +442,7 @@ mod tests {
         let config: ComposeConfig = yaml::parse(text.as_bytes()).unwrap();
         let regions: Vec<_> = services(config.services)
             .into_iter()
-            .map(|member| member.region)
+            .map(|node| node.region)
             .collect();
         assert_eq!(
             regions,

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// A snapshot of a Compose project's nodes, taken when longhaul connected to them.
 pub(super) struct ConnectionSnapshot {
-    pub(super) roster: ProjectNodes,
+    pub(super) project_nodes: ProjectNodes,
     /// The interfaces of each container. They change when the container leaves a network and
     /// rejoins it.
     pub(super) interfaces: Vec<BTreeSet<String>>,
@@ -26,12 +26,12 @@ impl ConnectionSnapshot {
         current: &Self,
         statuses: &'a [Result<NodeStatus, String>],
     ) -> Vec<(usize, &'a NodeStatus)> {
-        let residents = current.roster.residents.iter().enumerate();
-        residents
-            .filter_map(|(node, resident)| {
-                let mut known = self.roster.residents.iter();
+        let nodes = current.project_nodes.nodes.iter().enumerate();
+        nodes
+            .filter_map(|(node, project_node)| {
+                let mut known = self.project_nodes.nodes.iter();
                 known
-                    .position(|known| run_of(known) == run_of(resident))
+                    .position(|known| run_of(known) == run_of(project_node))
                     .filter(|before| self.interfaces[*before] == current.interfaces[node])
                     .zip(statuses[node].as_ref().ok())
             })

@@ -54,8 +54,8 @@ pub(crate) enum WatchTarget {
 
 /// Starts the background process that watches containers, and returns once it has connected to
 /// them.
-pub(crate) fn start(task: WatchTarget, stay: Duration) -> Result<(), TestbedError> {
-    spawn(task, stay).map_err(|error| {
+pub(crate) fn start(target: WatchTarget, stay: Duration) -> Result<(), TestbedError> {
+    spawn(target, stay).map_err(|error| {
         format!(
             "cannot watch the containers for restarts, so their delays last only until they exit: \
              {error}"
@@ -64,7 +64,7 @@ pub(crate) fn start(task: WatchTarget, stay: Duration) -> Result<(), TestbedErro
     })
 }
 
-fn spawn(task: WatchTarget, stay: Duration) -> io::Result<()> {
+fn spawn(target: WatchTarget, stay: Duration) -> io::Result<()> {
     let mut child = Command::new("/proc/self/exe")
         .arg0("longhaul")
         .arg(COMMAND)
@@ -72,7 +72,7 @@ fn spawn(task: WatchTarget, stay: Duration) -> io::Result<()> {
         .stdout(Stdio::piped())
         .spawn()?;
     if let Some(stdin) = child.stdin.take() {
-        serde_json::to_writer(io::BufWriter::new(stdin), &(task, stay))?;
+        serde_json::to_writer(io::BufWriter::new(stdin), &(target, stay))?;
     }
     let mut answer = String::new();
     if let Some(stdout) = child.stdout.take() {
@@ -98,7 +98,7 @@ struct ContainerWatcher {
 
 impl ContainerWatcher {
     fn connect() -> Result<Self, TestbedError> {
-        let (task, stay): (WatchTarget, Duration) =
+        let (target, stay): (WatchTarget, Duration) =
             longhaul_core::json::from_reader(BufReader::new(io::stdin())).map_err(|error| {
                 format!(
                     "the background process that watches the containers cannot read its \
@@ -106,7 +106,7 @@ impl ContainerWatcher {
                 )
             })?;
         let until = Instant::now() + stay;
-        match task {
+        match target {
             WatchTarget::Inventory { inventory, ssh } => Ok(Self {
                 record: hold_record(&inventory, None, stay)?,
                 testbed: Box::new(HostTestbed::connect(

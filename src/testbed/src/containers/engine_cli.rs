@@ -55,12 +55,12 @@ pub fn find(names: &[ContainerName]) -> Vec<Result<Container, String>> {
         })
         .filter(|(_, names)| !names.is_empty())
         .collect();
-    let answers: Vec<(Engine, EngineQueryResult)> =
+    let results: Vec<(Engine, EngineQueryResult)> =
         parallel::map(engines, |(engine, names)| (engine, inspect(engine, &names)))
             .into_iter()
             .flatten()
             .collect();
-    names.iter().map(|name| choose(name, &answers)).collect()
+    names.iter().map(|name| choose(name, &results)).collect()
 }
 
 /// Finds the running containers of an engine that have this label.
@@ -80,13 +80,13 @@ pub(super) enum ContainerFilter {
 /// Finds the containers of an engine that have one of these labels, each as `NAME` or `NAME=VALUE`.
 pub(super) fn listed(
     engine: Engine,
-    scope: ContainerFilter,
+    container_filter: ContainerFilter,
     labels: &[String],
 ) -> Result<Vec<ContainerDetails>, EngineError> {
-    if labels.is_empty() && scope == ContainerFilter::Running {
+    if labels.is_empty() && container_filter == ContainerFilter::Running {
         return running(engine);
     }
-    let command: &[&str] = match scope {
+    let command: &[&str] = match container_filter {
         ContainerFilter::Running => &["ps"],
         ContainerFilter::All => &["ps", "--all"],
     };
@@ -228,11 +228,11 @@ fn failure(engine: Engine, stderr: &str) -> EngineError {
 /// Picks the container with this name from the engines' answers.
 fn choose(
     name: &ContainerName,
-    answers: &[(Engine, EngineQueryResult)],
+    results: &[(Engine, EngineQueryResult)],
 ) -> Result<Container, String> {
     let mut found: Vec<(Engine, &Container)> = Vec::new();
     let mut reasons = Vec::new();
-    for (engine, answer) in answers {
+    for (engine, answer) in results {
         match answer {
             _ if !may_have(*engine, name) => {}
             Err(EngineError::NotInstalled(_)) if name.engine.is_none() => {}
@@ -250,7 +250,7 @@ fn choose(
     }
     match found.as_slice() {
         [(_, only)] => Ok((*only).clone()),
-        [] if reasons.is_empty() && answers.iter().all(|(_, answer)| answer.is_err()) => {
+        [] if reasons.is_empty() && results.iter().all(|(_, answer)| answer.is_err()) => {
             Err(format!(
                 "there is no container `{name}`; install Docker, Podman or nerdctl, as none is in PATH"
             ))
@@ -325,15 +325,15 @@ mod tests {
                 ),
             ),
         ] {
-            let answers = [(Engine::Docker, docker), (Engine::Podman, podman)];
-            let chosen = choose(&named(None), &answers).map(|container| container.id);
+            let results = [(Engine::Docker, docker), (Engine::Podman, podman)];
+            let chosen = choose(&named(None), &results).map(|container| container.id);
             assert_eq!(chosen, expected.map(str::to_owned).map_err(str::to_owned));
         }
-        let answers = [
+        let results = [
             (Engine::Docker, Ok(web("1"))),
             (Engine::Podman, Ok(web("2"))),
         ];
-        let chosen = choose(&named(Some(Engine::Podman)), &answers).unwrap();
+        let chosen = choose(&named(Some(Engine::Podman)), &results).unwrap();
         assert_eq!(chosen.id, "2");
     }
 }

@@ -46,7 +46,7 @@ pub(super) enum ContainerAction {
 
 /// The running event streams. Dropping this value stops them.
 pub(super) struct EventStreams {
-    notices: Receiver<(Engine, ContainerEvent)>,
+    events: Receiver<(Engine, ContainerEvent)>,
     /// The stream that first reported each container. `docker` may be an alias of Podman, and then
     /// both streams have the same events.
     sources: BTreeMap<String, Engine>,
@@ -62,7 +62,7 @@ const MIN_LIFETIME: Duration = Duration::from_secs(1);
 impl EventStreams {
     /// Subscribes to future events. `on_event` is called for each one on the stream's own thread.
     pub(super) fn subscribe(on_event: impl Fn(&ContainerEvent) + Clone + Send + 'static) -> Self {
-        let (sender, notices) = channel();
+        let (sender, events) = channel();
         let children = Arc::new(Mutex::new(Some(Vec::new())));
         let since = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -99,7 +99,7 @@ impl EventStreams {
             let _ = has_started.recv();
         }
         Self {
-            notices,
+            events,
             sources: BTreeMap::new(),
             children,
         }
@@ -107,10 +107,10 @@ impl EventStreams {
 
     /// Returns the events since the last call.
     pub(super) fn take(&mut self) -> Vec<ContainerEvent> {
-        self.notices
+        self.events
             .try_iter()
-            .filter(|(engine, notice)| {
-                self.sources.entry(notice.id.clone()).or_insert(*engine) == engine
+            .filter(|(engine, event)| {
+                self.sources.entry(event.id.clone()).or_insert(*engine) == engine
             })
             .map(|(_, notice)| notice)
             .collect()
@@ -259,9 +259,9 @@ mod tests {
             r#"{"Type":"network","Action":"connect","Actor":{"ID":"1","Attributes":{"name":"net","container":"7"}}}"#,
             r#"{"ID":"7","network":"net","Status":"connect","Type":"network"}"#,
         ] {
-            let notice = parse(line).unwrap();
+            let event = parse(line).unwrap();
             assert_eq!(
-                (notice.id.as_str(), notice.action),
+                (event.id.as_str(), event.action),
                 ("7", ContainerAction::NetworksChanged)
             );
         }

@@ -173,22 +173,22 @@ impl NetworkEndpoint {
 
 /// Parses the JSON list that `container inspect` prints.
 pub(super) fn read(json: &str) -> serde_json::Result<Vec<ContainerDetails>> {
-    let answers: Vec<InspectOutput> = longhaul_core::json::from_str(json)?;
-    Ok(answers.into_iter().map(details).collect())
+    let outputs: Vec<InspectOutput> = longhaul_core::json::from_str(json)?;
+    Ok(outputs.into_iter().map(details).collect())
 }
 
-fn details(mut answer: InspectOutput) -> ContainerDetails {
-    let health = answer
+fn details(mut output: InspectOutput) -> ContainerDetails {
+    let health = output
         .state
         .health
         .take()
-        .or(answer.state.healthcheck.take());
+        .or(output.state.healthcheck.take());
     ContainerDetails {
-        network_owner: answer
+        network_owner: output
             .host_config
             .take()
             .and_then(|config| Some(config.network_mode?.strip_prefix("container:")?.to_owned())),
-        published: answer
+        published: output
             .network_settings
             .iter()
             .flat_map(NetworkSettings::published)
@@ -196,14 +196,14 @@ fn details(mut answer: InspectOutput) -> ContainerDetails {
         health: health
             .map(|health| health.status)
             .filter(|status| !status.is_empty()),
-        is_restarting: answer.state.restarting,
-        started_at: std::mem::take(&mut answer.state.started_at),
-        container: container(answer),
+        is_restarting: output.state.restarting,
+        started_at: std::mem::take(&mut output.state.started_at),
+        container: container(output),
     }
 }
 
-fn container(answer: InspectOutput) -> Container {
-    let networks = answer
+fn container(output: InspectOutput) -> Container {
+    let networks = output
         .network_settings
         .and_then(|all| all.networks)
         .unwrap_or_default()
@@ -212,12 +212,12 @@ fn container(answer: InspectOutput) -> Container {
             endpoint.map(|endpoint| (endpoint.network(name), endpoint.addresses()))
         });
     Container {
-        id: answer.id,
+        id: output.id,
         // Docker prefixes container names with a slash.
-        name: answer.name.trim_start_matches('/').to_owned(),
-        pid: Some(answer.state.pid).filter(|pid| *pid > 0),
-        exit_code: answer.state.exit_code,
-        labels: answer.config.and_then(|all| all.labels).unwrap_or_default(),
+        name: output.name.trim_start_matches('/').to_owned(),
+        pid: Some(output.state.pid).filter(|pid| *pid > 0),
+        exit_code: output.state.exit_code,
+        labels: output.config.and_then(|all| all.labels).unwrap_or_default(),
         networks: networks
             .filter(|(_, addresses)| !addresses.is_empty())
             .collect(),

@@ -16,16 +16,14 @@ use longhaul_network::intended::LookupNode;
 /// The local machine as a node of a Compose project, with its region and addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LocalMachineNode {
-    pub(super) member: LookupNode,
+    pub(super) node: LookupNode,
     networks: Vec<IpNet>,
 }
 
 impl LocalMachineNode {
     /// Looks up the addresses of this machine. It is named `host` unless a container has that name.
-    pub(super) fn find(region: &str, residents: &[ProjectNode]) -> Result<Self, TestbedError> {
-        let is_taken = residents
-            .iter()
-            .any(|resident| resident.member.name.as_str() == "host");
+    pub(super) fn find(region: &str, nodes: &[ProjectNode]) -> Result<Self, TestbedError> {
+        let is_taken = nodes.iter().any(|node| node.node.name.as_str() == "host");
         let name = if is_taken { "this machine" } else { "host" };
         let interfaces = getifaddrs()
             .map_err(|error| format!("cannot list the addresses of this machine: {error}"))?;
@@ -50,7 +48,7 @@ impl LocalMachineNode {
             .collect();
         networks.sort();
         Ok(Self {
-            member: LookupNode {
+            node: LookupNode {
                 name: name.parse::<NodeName>().map_err(mismatch)?,
                 service: None,
                 region: Some(region.to_owned()),
@@ -61,8 +59,8 @@ impl LocalMachineNode {
 
     /// Returns `true` if the machine has an address in one of a container's networks. With rootless
     /// engines and Docker Desktop it has none, and published ports arrive from elsewhere.
-    pub(super) fn shares_subnet_with(&self, resident: &ProjectNode) -> bool {
-        let mut addresses = resident.container.networks.values().flatten();
+    pub(super) fn shares_subnet_with(&self, node: &ProjectNode) -> bool {
+        let mut addresses = node.container.networks.values().flatten();
         addresses.any(|address| {
             self.networks
                 .iter()
@@ -76,16 +74,16 @@ impl LocalMachineNode {
 
     pub(super) fn host(&self) -> Host {
         Host {
-            name: self.member.name.clone(),
+            name: self.node.name.clone(),
             reach: HostAccess::Address,
-            ssh: SshTarget::named(self.member.name.as_str()),
+            ssh: SshTarget::named(self.node.name.as_str()),
             ssh_options: Vec::new(),
             agent: None,
             sudo: false,
             interface: InterfaceChoice::Named(ALL_INTERFACES.to_owned()),
             addresses: self.addresses(),
             networks: Vec::new(),
-            region: self.member.region.clone(),
+            region: self.node.region.clone(),
             pod: None,
         }
     }

@@ -115,9 +115,9 @@ pub(crate) fn locate(
     let known: Vec<&Container> = containers.iter().flatten().collect();
     let mut networks = ContainerNetworks::for_containers(&known).into_iter();
     for ((host, container), located) in hosts.iter_mut().zip(&containers).zip(&mut located) {
-        if let (Some(container), Ok(Some(located))) = (container, located) {
+        if let (Some(container), Ok(Some(namespace))) = (container, located) {
             attach(host, container);
-            located.networks = networks.next().unwrap_or_default();
+            namespace.networks = networks.next().unwrap_or_default();
         }
     }
     Ok(located)
@@ -195,11 +195,11 @@ mod tests {
     #[test]
     fn exited_process_loses_its_namespace() {
         let mut child = Command::new("sleep").arg("1000").spawn().unwrap();
-        let located = ResolvedNamespace::new(Path::new(&format!("/proc/{}/ns/net", child.id())));
-        assert!(located.exists());
+        let namespace = ResolvedNamespace::new(Path::new(&format!("/proc/{}/ns/net", child.id())));
+        assert!(namespace.exists());
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(!located.exists());
+        assert!(!namespace.exists());
         assert!(ResolvedNamespace::new(Path::new("/proc/self/ns/net")).exists());
         assert!(!ResolvedNamespace::new(Path::new("/nowhere")).exists());
     }

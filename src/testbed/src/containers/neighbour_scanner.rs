@@ -29,25 +29,22 @@ pub(super) struct NeighbourScanner {
 }
 
 impl NeighbourScanner {
-    pub(super) fn note(&mut self, notice: &ContainerEvent) {
-        if let ContainerAction::Started { labels, .. } = &notice.action
+    pub(super) fn note(&mut self, event: &ContainerEvent) {
+        if let ContainerAction::Started { labels, .. } = &event.action
             && compose::region(labels) == Some(NO_REGION)
         {
-            self.left_out.insert(notice.id.clone(), false);
+            self.left_out.insert(event.id.clone(), false);
         }
     }
 
     /// Records the result of a lookup.
     pub(super) fn update(&mut self, delayed: &ProjectNodes, listed: &[Container]) {
         self.nodes.clear();
-        for resident in &delayed.residents {
-            let container = &resident.container;
+        for node in &delayed.nodes {
+            let container = &node.container;
             self.accepted.extend(container.networks.values().flatten());
-            self.nodes.extend(
-                container
-                    .pid
-                    .map(|pid| (resident.member.name.to_string(), pid)),
-            );
+            self.nodes
+                .extend(container.pid.map(|pid| (node.node.name.to_string(), pid)));
         }
         for container in listed {
             if container.pid.is_some() && compose::region(&container.labels) == Some(NO_REGION) {

@@ -47,11 +47,11 @@ enum UnmonitoredReason {
 /// Holds back new containers until they have their delays.
 ///
 /// For each lookup, the owner calls `prepare`, applies the delays, and calls `admit`, which
-/// releases the containers in `listed`. Once `guard` is an error, it stays one.
+/// releases the containers in `listed`. Once `bridge_monitor` is an error, it stays one.
 pub(super) struct NetworkAdmission {
     gate: StartGate,
-    guard: Result<BridgeMonitor, UnmonitoredReason>,
-    pub(super) ledger: RunTracker,
+    bridge_monitor: Result<BridgeMonitor, UnmonitoredReason>,
+    pub(super) runs: RunTracker,
     pub(super) neighbours: NeighbourScanner,
     /// The containers of the last lookup.
     listed: Vec<Container>,
@@ -60,7 +60,7 @@ pub(super) struct NetworkAdmission {
 }
 
 fn is_cut(path: &PathImpairments) -> bool {
-    path.all.expected_loss() >= 1.0 && path.services.is_empty()
+    path.all.expected_loss() >= 1.0 && path.ports.is_empty()
 }
 
 fn guard_error(error: impl std::fmt::Display) -> TestbedError {
@@ -74,7 +74,7 @@ impl NetworkAdmission {
         gate: StartGate,
         adoption: Option<Adoption>,
     ) -> Self {
-        let guard =
+        let bridge_monitor =
             BridgeMonitor::start(project, host_region, adoption).map_err(|error| {
                 match error.kind() {
                     io::ErrorKind::PermissionDenied => UnmonitoredReason::NotPermitted,
@@ -83,8 +83,8 @@ impl NetworkAdmission {
             });
         Self {
             gate,
-            guard,
-            ledger: RunTracker::default(),
+            bridge_monitor,
+            runs: RunTracker::default(),
             neighbours: NeighbourScanner::default(),
             listed: Vec::new(),
             last_lookup: Instant::now(),
@@ -95,9 +95,9 @@ impl NetworkAdmission {
     /// Returns `true` if a program, a packet or a new port is waiting for a lookup.
     pub(super) fn is_holding(&self) -> bool {
         let is_waiting = self
-            .guard
+            .bridge_monitor
             .as_ref()
-            .is_ok_and(|guard| guard.is_holding() || guard.has_new_ports());
+            .is_ok_and(|monitor| monitor.is_holding() || monitor.has_new_ports());
         self.gate.is_holding() || (is_waiting && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
     }
 
@@ -127,79 +127,79 @@ impl NetworkAdmission {
 
     /// Returns the reason why some packets are not counted, if any.
     fn blind_spot(&self) -> Option<String> {
-        match &self.guard {
-            Ok(guard) => {
-                let name = guard.unguarded().values().next()?;
+        match &self.bridge_monitor {
+            Ok(monitor) => {
+                let name = monitor.unguarded().values().next()?;
                 Some(UnmonitoredReason::NoBridge(name.clone()).to_string())
             }
             Err(why) => Some(why.to_string()),
         }
     }
 
-    /// Takes note of a lookup, before any delays are changed. Removes from `roster` the containers
-    /// that have no entry in the delay table. `unchanged` has the init PIDs of the nodes that keep
-    /// their agents.
+    /// Takes note of a lookup, before any delays are changed. Removes from `project_nodes` the
+    /// containers that have no entry in the delay table. `unchanged` has the init PIDs of the nodes
+    /// that keep their agents.
     pub(super) fn prepare(
         &mut self,
-        roster: &mut ProjectNodes,
+        project_nodes: &mut ProjectNodes,
         UnresolvedDelays { table, place, .. }: &UnresolvedDelays,
         unchanged: &BTreeSet<u32>,
         events: &mut Vec<MonitorEvent>,
     ) -> Result<(), TestbedError> {
         let mut uncovered = Vec::new();
-        let entries = table.entries(&roster.members());
-        for (resident, entry) in std::mem::take(&mut roster.residents)
+        let entries = table.entries(&project_nodes.nodes());
+        for (node, entry) in std::mem::take(&mut project_nodes.nodes)
             .into_iter()
             .zip(entries)
         {
             if entry.is_some() {
-                roster.residents.push(resident);
+                project_nodes.nodes.push(node);
             } else {
-                let why = missing_entry(&resident.member, table, place);
-                uncovered.push((resident, why));
+                let why = missing_entry(&node.node, table, place);
+                uncovered.push((node, why));
             }
         }
-        self.listed = std::mem::take(&mut roster.listed);
-        if let Ok(guard) = &mut self.guard {
-            guard
-                .prepare(roster, &uncovered, &self.listed, unchanged)
+        self.listed = std::mem::take(&mut project_nodes.listed);
+        if let Ok(monitor) = &mut self.bridge_monitor {
+            monitor
+                .prepare(project_nodes, &uncovered, &self.listed, unchanged)
                 .map_err(guard_error)?;
         }
         let is_blind = self.blind_spot().is_some();
-        for (resident, why) in &uncovered {
-            if self.ledger.settled.insert(run_of(resident)) && is_blind {
+        for (node, why) in &uncovered {
+            if self.runs.settled.insert(run_of(node)) && is_blind {
                 events.push(gap(
-                    resident.member.name.as_str(),
+                    node.node.name.as_str(),
                     format!("has no delays: {why}"),
                 ));
             }
         }
-        for (resident, why) in roster.obstacles() {
+        for (node, why) in project_nodes.obstacles() {
             // Its packets count as those of the namespace's owner, which hides a region of its own.
-            let is_hidden = is_blind || resident.member.region.is_some();
-            let run = run_of(resident);
-            if is_hidden && procfs::is_online(run.1) && !self.ledger.settled.contains(&run) {
+            let is_hidden = is_blind || node.node.region.is_some();
+            let run = run_of(node);
+            if is_hidden && procfs::is_online(run.1) && !self.runs.settled.contains(&run) {
                 events.push(gap(
-                    resident.member.name.as_str(),
+                    node.node.name.as_str(),
                     format!("has no delays: it {why}"),
                 ));
             }
         }
-        self.ledger
+        self.runs
             .settled
-            .extend(roster.unconnected.iter().map(run_of));
+            .extend(project_nodes.unconnected.iter().map(run_of));
         Ok(())
     }
 
     /// Returns the event for a container that has just received its delays. `is_new` means that
     /// this run of the container had none before.
-    pub(super) fn announce(&self, resident: &ProjectNode, is_new: bool) -> MonitorEvent {
-        let name = resident.member.name.as_str();
-        let pid = run_of(resident).1;
+    pub(super) fn announce(&self, node: &ProjectNode, is_new: bool) -> MonitorEvent {
+        let name = node.node.name.as_str();
+        let pid = run_of(node).1;
         let is_guarded = self
-            .guard
+            .bridge_monitor
             .as_ref()
-            .is_ok_and(|guard| !guard.unguarded().contains_key(&pid));
+            .is_ok_and(|monitor| !monitor.unguarded().contains_key(&pid));
         if !is_new {
             let cause = "briefly had no delays, because its networks changed or its agent exited; to cut \
                  it off, use `longhaul partition`";
@@ -223,16 +223,16 @@ impl NetworkAdmission {
         engines: &[Engine],
         events: &mut Vec<MonitorEvent>,
     ) -> Result<(), TestbedError> {
-        match (&mut self.guard, delayed) {
-            (Ok(guard), Some(delayed)) => {
+        match (&mut self.bridge_monitor, delayed) {
+            (Ok(monitor), Some(delayed)) => {
                 let running = self
                     .listed
                     .iter()
                     .filter_map(|container| container.pid)
                     .collect();
-                guard.admit(&running, delayed).map_err(guard_error)?;
+                monitor.admit(&running, delayed).map_err(guard_error)?;
             }
-            (Ok(_), None) => self.guard = Err(UnmonitoredReason::Cleared),
+            (Ok(_), None) => self.bridge_monitor = Err(UnmonitoredReason::Cleared),
             (
                 Err(UnmonitoredReason::NotPermitted | UnmonitoredReason::Unsupported(_)),
                 Some(delayed),
@@ -244,13 +244,13 @@ impl NetworkAdmission {
         for container in &self.listed {
             self.gate.admit(container);
         }
-        if let Ok(guard) = &mut self.guard
-            && guard.is_holding_strangers()
+        if let Ok(monitor) = &mut self.bridge_monitor
+            && monitor.is_holding_strangers()
         {
-            guard.find_strangers(engines).map_err(guard_error)?;
+            monitor.find_strangers(engines).map_err(guard_error)?;
         }
         self.last_lookup = Instant::now();
-        let missed = self.ledger.take_missed_runs();
+        let missed = self.runs.take_missed_runs();
         if self.blind_spot().is_some() {
             let cause = format!(
                 "ran and exited before its network delays could be applied; {}",
@@ -264,10 +264,14 @@ impl NetworkAdmission {
     /// Extends the total loss of paths in `rows` to the packets that the nodes do not impair.
     pub(super) fn cut<'a>(
         &mut self,
-        ConnectionSnapshot { roster, nodes, .. }: &ConnectionSnapshot,
+        ConnectionSnapshot {
+            project_nodes,
+            nodes,
+            ..
+        }: &ConnectionSnapshot,
         rows: impl IntoIterator<Item = &'a Row>,
     ) -> Result<(), TestbedError> {
-        let Ok(guard) = &mut self.guard else {
+        let Ok(monitor) = &mut self.bridge_monitor else {
             return Ok(());
         };
         let mut paths = Vec::new();
@@ -275,15 +279,15 @@ impl NetworkAdmission {
             let cut = (0..nodes.len()).filter(|to| is_cut(&row.to_node(&nodes[*to])));
             paths.extend(cut.map(|to| (from, to)));
         }
-        guard.cut(roster, &paths).map_err(guard_error)
+        monitor.cut(project_nodes, &paths).map_err(guard_error)
     }
 
     /// Stops holding programs and packets, after the delays could not be applied.
     pub(super) fn release_all(&mut self) {
         self.gate.release_all();
-        if let Ok(guard) = &mut self.guard {
+        if let Ok(monitor) = &mut self.bridge_monitor {
             // The caller reports the earlier error.
-            let _ = guard.open_all();
+            let _ = monitor.open_all();
         }
     }
 
@@ -293,8 +297,8 @@ impl NetworkAdmission {
         engines: &[Engine],
         is_final: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        let mut events = match &mut self.guard {
-            Ok(guard) => guard.step(engines, is_final).map_err(guard_error)?,
+        let mut events = match &mut self.bridge_monitor {
+            Ok(monitor) => monitor.step(engines, is_final).map_err(guard_error)?,
             Err(_) => self.neighbours.step(is_final),
         };
         if is_final && let Some(why) = self.blind_spot() {

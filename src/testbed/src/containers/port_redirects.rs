@@ -24,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct PortRedirects {
     /// The containers by the PID of their first process.
-    clients: BTreeMap<u32, RedirectTable>,
+    redirects: BTreeMap<u32, RedirectTable>,
     /// The containers whose table could not be written. The next update tries again.
     failures: Vec<(NodeName, io::Error)>,
     last_report: Option<Instant>,
@@ -32,26 +32,26 @@ pub(super) struct PortRedirects {
 
 impl PortRedirects {
     /// Adapts the tables to the running containers. Without the machine as a node there are none.
-    pub(super) fn update(&mut self, roster: &ProjectNodes, events: &mut Vec<MonitorEvent>) {
-        let Some(machine) = &roster.machine else {
+    pub(super) fn update(&mut self, project_nodes: &ProjectNodes, events: &mut Vec<MonitorEvent>) {
+        let Some(machine) = &project_nodes.machine else {
             return;
         };
         let machine = machine.addresses();
         self.failures.clear();
-        let mut before = std::mem::take(&mut self.clients);
-        for resident in &roster.residents {
-            let Some(pid) = resident.container.pid else {
+        let mut before = std::mem::take(&mut self.redirects);
+        for node in &project_nodes.nodes {
+            let Some(pid) = node.container.pid else {
                 continue;
             };
-            let name = &resident.member.name;
-            let routes = routes(roster, resident);
+            let name = &node.node.name;
+            let routes = routes(project_nodes, node);
             let client = match before.remove(&pid) {
                 Some(client) => Ok(client),
                 None if routes.is_empty() => continue,
                 None => RedirectTable::open(name, pid),
             };
             match client.and_then(|client| client.with_routes(&machine, routes)) {
-                Ok(client) => _ = self.clients.insert(pid, client),
+                Ok(client) => _ = self.redirects.insert(pid, client),
                 // The container has exited.
                 Err(_) if File::open(namespace(pid)).is_err() => {}
                 Err(error) => {
@@ -80,22 +80,22 @@ impl PortRedirects {
                 );
                 events.push(MonitorEvent::Gap(DelayGap::now(name.clone(), cause)));
             }
-            for client in self.clients.values_mut() {
+            for client in self.redirects.values_mut() {
                 client.report(events);
             }
         }
     }
 }
 
-fn routes(roster: &ProjectNodes, client: &ProjectNode) -> BTreeSet<PublishedPortRoute> {
+fn routes(project_nodes: &ProjectNodes, client: &ProjectNode) -> BTreeSet<PublishedPortRoute> {
     let mut routes = BTreeSet::new();
-    for server in &roster.residents {
-        let ports = roster
+    for server in &project_nodes.nodes {
+        let ports = project_nodes
             .published
             .get(&server.container.id)
             .into_iter()
             .flatten();
-        let peer = server.member.name.as_str();
+        let peer = server.node.name.as_str();
         routes.extend(ports.filter_map(|port| {
             PublishedPortRoute::find(&client.container, &server.container, peer, *port)
         }));

@@ -30,39 +30,39 @@ impl ComposeCli {
     }
 
     /// Fails if `delays` lack the region of this machine or of a service that `up` starts. Returns
-    /// notes on the other `members` without an entry, which may be jobs that send nothing.
+    /// notes on the other `nodes` without an entry, which may be jobs that send nothing.
     pub fn check_regions(
         &self,
-        members: &[LookupNode],
+        nodes: &[LookupNode],
         delays: &UnresolvedDelays,
     ) -> Result<Vec<String>, TestbedError> {
         let UnresolvedDelays { table, place, .. } = delays;
         let names = table.matrix().names();
-        let entries = table.entries(members);
-        let has_a_region = members
+        let entries = table.entries(nodes);
+        let has_a_region = nodes
             .iter()
-            .filter_map(|member| member.region.as_ref())
+            .filter_map(|node| node.region.as_ref())
             .any(|region| find_region(names, region).is_some());
         // A table of containers is checked once they run.
         if !has_a_region && (is_positional(names) || entries.iter().any(Option::is_some)) {
             return Ok(Vec::new());
         }
-        let mut notes = Vec::new();
-        for (member, entry) in members.iter().zip(entries) {
-            let service = member.service.as_ref();
+        let mut warnings = Vec::new();
+        for (node, entry) in nodes.iter().zip(entries) {
+            let service = node.service.as_ref();
             if entry.is_some() || service.is_some_and(|name| !self.starting.contains(name)) {
                 continue;
             }
-            if member.region.is_some() {
-                return Err(mismatch(missing_entry(member, table, place)));
+            if node.region.is_some() {
+                return Err(mismatch(missing_entry(node, table, place)));
             }
-            notes.push(format!(
+            warnings.push(format!(
                 "note: `{}` has no region, so the job fails if it uses the network or keeps \
                  running; give it a region label, or add --default-region",
-                member.name
+                node.name
             ));
         }
-        Ok(notes)
+        Ok(warnings)
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) const KIND: &str = "project";
 /// by this machine if it has a region.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ProjectNodes {
-    pub(super) residents: Vec<ProjectNode>,
+    pub(super) nodes: Vec<ProjectNode>,
     pub(super) machine: Option<LocalMachineNode>,
     /// The published ports of each container, by its ID.
     pub(super) published: BTreeMap<String, Vec<PublishedPort>>,
@@ -38,8 +38,8 @@ fn with_adopted(
     adoption: &Adoption,
     adopted: &mut BTreeSet<String>,
 ) -> Result<compose::ContainerList, TestbedError> {
-    let mut found = compose::all_running(engines)?;
-    found.retain_mut(|(_, details)| {
+    let mut containers = compose::all_running(engines)?;
+    containers.retain_mut(|(_, details)| {
         let Container {
             id, name, labels, ..
         } = &mut details.container;
@@ -55,7 +55,7 @@ fn with_adopted(
             || compose::region(labels).is_some()
             || adoption.is_new(&details.container)
     });
-    Ok(found)
+    Ok(containers)
 }
 
 impl ProjectNodes {
@@ -66,18 +66,18 @@ impl ProjectNodes {
         mut adopted: BTreeSet<String>,
         adoption: Option<&Adoption>,
     ) -> Result<Self, TestbedError> {
-        let mut found = match adoption {
+        let mut containers = match adoption {
             Some(adoption) => with_adopted(project, engines, adoption, &mut adopted)?,
             None => compose::candidates(project, engines, ContainerFilter::Running)?,
         };
         // A container that is about to be restarted is listed too.
-        found.retain(|(_, details)| details.container.pid.is_some());
+        containers.retain(|(_, details)| details.container.pid.is_some());
         // Unlike Docker, Podman lists the addresses and ports of a container for its sidecars too.
-        let ids: BTreeSet<_> = found
+        let ids: BTreeSet<_> = containers
             .iter()
             .map(|(_, details)| details.container.id.clone())
             .collect();
-        for (_, details) in &mut found {
+        for (_, details) in &mut containers {
             if details
                 .network_owner
                 .as_ref()
@@ -87,51 +87,51 @@ impl ProjectNodes {
                 details.published.clear();
             }
         }
-        let (mut residents, mut unconnected): (Vec<_>, Vec<_>) =
-            compose::residents(project, &found, &adopted)?
+        let (mut nodes, mut unconnected): (Vec<_>, Vec<_>) =
+            compose::nodes(project, &containers, &adopted)?
                 .into_iter()
-                .partition(|resident| !resident.container.networks.is_empty());
+                .partition(|node| !node.container.networks.is_empty());
         // The lock tells every command the holder's default. Sidecars keep the region of their
         // node.
         if let Some(region) =
             TestbedLock::holder_of(KIND, project).and_then(|held| held.default_region)
         {
-            let on_host = unconnected.iter_mut().filter(|resident| {
-                let Container { id, pid, .. } = &resident.container;
+            let on_host = unconnected.iter_mut().filter(|node| {
+                let Container { id, pid, .. } = &node.container;
                 adopted.contains(id)
                     && procfs::share_network(pid.unwrap_or_default(), std::process::id())
             });
-            for resident in residents.iter_mut().chain(on_host) {
-                resident.member.region.get_or_insert_with(|| region.clone());
+            for node in nodes.iter_mut().chain(on_host) {
+                node.node.region.get_or_insert_with(|| region.clone());
             }
         }
         Ok(Self {
-            published: found
+            published: containers
                 .iter()
                 .map(|(_, details)| (details.container.id.clone(), details.published.clone()))
                 .collect(),
             machine: host_region
                 .filter(|region| *region != NO_REGION)
-                .map(|region| LocalMachineNode::find(region, &residents))
+                .map(|region| LocalMachineNode::find(region, &nodes))
                 .transpose()?,
-            listed: found
+            listed: containers
                 .iter()
                 .map(|(_, details)| details.container.clone())
                 .collect(),
-            residents,
+            nodes,
             unconnected,
         })
     }
 
     /// Returns the nodes in index order.
-    pub(super) fn members(&self) -> Vec<LookupNode> {
-        let containers = self.residents.iter().map(|resident| &resident.member);
-        let machine = self.machine.iter().map(|machine| &machine.member);
+    pub(super) fn nodes(&self) -> Vec<LookupNode> {
+        let containers = self.nodes.iter().map(|node| &node.node);
+        let machine = self.machine.iter().map(|machine| &machine.node);
         containers.chain(machine).cloned().collect()
     }
 
     pub(super) fn inventory(&self, project: &str) -> Result<Inventory, TestbedError> {
-        let mut inventory = compose::inventory_of(project, &self.residents)?;
+        let mut inventory = compose::inventory_of(project, &self.nodes)?;
         inventory
             .hosts
             .extend(self.machine.as_ref().map(LocalMachineNode::host));
@@ -144,7 +144,7 @@ impl ProjectNodes {
         table: IntendedNetwork,
         source: &str,
     ) -> Result<IntendedNetwork, TestbedError> {
-        fit_members(&self.members(), table.unshared(), source)
+        fit_members(&self.nodes(), table.unshared(), source)
     }
 
     /// Returns the containers whose packets cannot be delayed, each with the reason.
@@ -152,55 +152,52 @@ impl ProjectNodes {
         let remedy = format!(
             "give it its own network, or exclude it with the label `{REGION}: {NO_REGION}`"
         );
-        let unconnected = self.unconnected.iter().filter_map(|resident| {
-            let pid = resident.container.pid.unwrap_or_default();
+        let unconnected = self.unconnected.iter().filter_map(|node| {
+            let pid = node.container.pid.unwrap_or_default();
             let container = self
-                .residents
+                .nodes
                 .iter()
                 .find(|other| procfs::share_network(pid, other.container.pid.unwrap_or_default()));
             let (owner, why) = match container {
                 Some(owner) => (
-                    Some(&owner.member),
-                    format!("shares the network of `{}`", owner.member.name),
+                    Some(&owner.node),
+                    format!("shares the network of `{}`", owner.node.name),
                 ),
                 None if procfs::share_network(pid, std::process::id()) => (
-                    self.machine.as_ref().map(|machine| &machine.member),
+                    self.machine.as_ref().map(|machine| &machine.node),
                     "uses the host network".to_owned(),
                 ),
                 None => (None, "has no address".to_owned()),
             };
             // A container that shares a node's network gets that node's delays, which is right
             // unless it asks for another region.
-            let region = &resident.member.region;
+            let region = &node.node.region;
             let is_delayed = owner.is_some_and(|owner| region.is_none() || *region == owner.region);
-            (!is_delayed).then(|| (resident, format!("{why}; {remedy}")))
+            (!is_delayed).then(|| (node, format!("{why}; {remedy}")))
         });
         unconnected.collect()
     }
 
     /// Fails if any of the project's containers cannot have its packets delayed.
     pub(super) fn check(&self) -> Result<(), TestbedError> {
-        if let Some((resident, why)) = self.obstacles().first() {
-            return Err(mismatch(format!(
-                "container `{}` {why}",
-                resident.member.name
-            )));
+        if let Some((node, why)) = self.obstacles().first() {
+            return Err(mismatch(format!("container `{}` {why}", node.node.name)));
         }
         let Some(machine) = &self.machine else {
             return Ok(());
         };
         match self
-            .residents
+            .nodes
             .iter()
-            .find(|resident| !machine.shares_subnet_with(resident))
+            .find(|node| !machine.shares_subnet_with(node))
         {
-            Some(resident) => Err(TestbedError::new(
+            Some(node) => Err(TestbedError::new(
                 ErrorKind::Unsupported,
                 format!(
                     "--host-region: this machine has no address in any network of `{}` (typical \
                      of rootless engines), so traffic through published ports cannot be \
                      identified; run the test in a container that has a region",
-                    resident.member.name
+                    node.node.name
                 ),
             )),
             None => Ok(()),

@@ -13,7 +13,7 @@ use longhaul_tc::nftables::{Table, TableFamily, TableLifetime};
 /// The containers, and the meaning of names, at one time.
 #[derive(Clone, Copy)]
 pub(super) struct ProjectView<'a> {
-    pub(super) roster: &'a ProjectNodes,
+    pub(super) project_nodes: &'a ProjectNodes,
     pub(super) scope: &'a NameScope,
     pub(super) rules: &'a Rules,
 }
@@ -67,7 +67,7 @@ impl ProjectRejections {
         }
         let select = |name| view.rules.select(name, view.scope).map_err(mismatch);
         let servers = select(node)?;
-        if servers == [view.roster.residents.len()] {
+        if servers == [view.project_nodes.nodes.len()] {
             return Err(RejectError::Machine);
         }
         if request
@@ -109,7 +109,7 @@ impl ActiveRejection {
     fn enforce(
         &mut self,
         ProjectView {
-            roster,
+            project_nodes,
             scope,
             rules,
         }: ProjectView<'_>,
@@ -125,7 +125,7 @@ impl ActiveRejection {
         });
         let mut connections = 0;
         for pid in select(self.rule.node.as_str())
-            .filter_map(|node| roster.residents.get(node)?.container.pid)
+            .filter_map(|node| project_nodes.nodes.get(node)?.container.pid)
         {
             let known = self.tables.remove(&pid);
             let result = network_namespace::open(pid).and_then(|network| {

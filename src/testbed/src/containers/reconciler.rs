@@ -74,9 +74,9 @@ pub(super) struct Reconciler {
     events: EventStreams,
     engines: Vec<Engine>,
     /// The nodes of the current connection; `None` before the first one.
-    connected: Option<ConnectionSnapshot>,
+    connections: Option<ConnectionSnapshot>,
     /// The manual changes on top of `delays`.
-    layers: RuleState,
+    rule_state: RuleState,
     server: Server,
     redirects: PortRedirects,
     job: Option<JobSettings>,
@@ -124,8 +124,8 @@ impl Reconciler {
             admission: NetworkAdmission::start(project, host_region, gate, adoption),
             events,
             engines: ENGINES.to_vec(),
-            connected: None,
-            layers: RuleState::default(),
+            connections: None,
+            rule_state: RuleState::default(),
             server,
             redirects: PortRedirects::default(),
             next_lookup: Instant::now(),
@@ -142,8 +142,10 @@ impl Reconciler {
     }
 
     /// Returns the nodes of the current connection.
-    pub(super) fn roster(&self) -> Option<&ProjectNodes> {
-        self.connected.as_ref().map(|connected| &connected.roster)
+    pub(super) fn project_nodes(&self) -> Option<&ProjectNodes> {
+        self.connections
+            .as_ref()
+            .map(|connections| &connections.project_nodes)
     }
 
     /// Returns `true` if another command has cleared the delays. In that case they are not
@@ -168,24 +170,24 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        if is_final && self.connected.is_some() {
+        if is_final && self.connections.is_some() {
             std::thread::sleep(EVENT_LATENCY);
         }
         let mut events = Vec::new();
         let mut has_changes = self.admission.is_holding();
-        for notice in self.events.take() {
-            self.admission.neighbours.note(&notice);
+        for event in self.events.take() {
+            self.admission.neighbours.note(&event);
             if let Some(job) = &self.job {
-                job.runs.note(&self.project, &notice);
+                job.runs.note(&self.project, &event);
                 has_changes |= job.adoption.is_some()
-                    && matches!(notice.action, ContainerAction::Started { .. });
+                    && matches!(event.action, ContainerAction::Started { .. });
             }
-            has_changes |= self.admission.ledger.note(&self.project, notice);
+            has_changes |= self.admission.runs.note(&self.project, event);
         }
         has_changes |= self.is_connection_current
             && (0..testbed.nodes().len())
                 .any(|node| testbed.is_lost(node) || testbed.has_exited(node));
-        if self.has_new_table && self.connected.is_some() && !self.is_cleared {
+        if self.has_new_table && self.connections.is_some() && !self.is_cleared {
             self.apply(&mut **testbed, None, &mut events)?;
         }
         self.redirects.report(is_final, &mut events);
@@ -228,52 +230,59 @@ impl Reconciler {
     ) -> Result<(), TestbedError> {
         let adopted = self
             .admission
-            .ledger
+            .runs
             .guests
             .iter()
             .filter(|_| self.host_region.is_some());
-        let mut roster = ProjectNodes::look_up(
+        let mut project_nodes = ProjectNodes::look_up(
             &self.project,
             self.host_region.as_deref(),
             &self.engines,
             adopted.cloned().collect(),
             self.job.as_ref().and_then(|job| job.adoption.as_ref()),
         )?;
-        if let Some(resident) = roster.residents.first() {
-            self.engines = vec![resident.engine];
+        if let Some(node) = project_nodes.nodes.first() {
+            self.engines = vec![node.engine];
         }
-        let unchanged = self.unchanged(&roster);
+        let unchanged = self.unchanged(&project_nodes);
         self.admission
-            .prepare(&mut roster, &self.delays, &unchanged, events)?;
-        let interfaces: Vec<_> = roster
-            .residents
+            .prepare(&mut project_nodes, &self.delays, &unchanged, events)?;
+        let interfaces: Vec<_> = project_nodes
+            .nodes
             .iter()
-            .map(|resident| procfs::interfaces(run_of(resident).1))
+            .map(|node| procfs::interfaces(run_of(node).1))
             .collect();
-        let is_current = self.connected.as_ref().is_some_and(|connected| {
-            connected.roster.residents == roster.residents
-                && connected.roster.machine == roster.machine
-                && connected.interfaces == interfaces
+        let is_current = self.connections.as_ref().is_some_and(|connections| {
+            connections.project_nodes.nodes == project_nodes.nodes
+                && connections.project_nodes.machine == project_nodes.machine
+                && connections.interfaces == interfaces
                 && (0..testbed.nodes().len()).all(|node| !testbed.is_lost(node))
         });
         self.is_connection_current = is_current;
-        self.redirects.update(&roster, events);
+        self.redirects.update(&project_nodes, events);
         if !is_current && !self.is_cleared {
-            self.reconnect(testbed, roster, interfaces, events)?;
-        } else if let Some(connected) = &mut self.connected {
-            connected.roster.unconnected = roster.unconnected;
+            self.reconnect(testbed, project_nodes, interfaces, events)?;
+        } else if let Some(connections) = &mut self.connections {
+            connections.project_nodes.unconnected = project_nodes.unconnected;
         }
-        let connected = self.connected.as_ref().filter(|_| !self.is_cleared);
-        let delayed = connected.map(|connected| &connected.roster);
+        let connected = self.connections.as_ref().filter(|_| !self.is_cleared);
+        let delayed = connected.map(|connections| &connections.project_nodes);
         self.admission.admit(delayed, &self.engines, events)
     }
 
-    /// Returns the init PIDs of the connected nodes that are in `roster` with the same interfaces.
-    fn unchanged(&self, roster: &ProjectNodes) -> BTreeSet<u32> {
-        let runs: BTreeSet<_> = roster.residents.iter().map(run_of).collect();
-        self.connected
+    /// Returns the init PIDs of the connected nodes that are in `project_nodes` with the same
+    /// interfaces.
+    fn unchanged(&self, project_nodes: &ProjectNodes) -> BTreeSet<u32> {
+        let runs: BTreeSet<_> = project_nodes.nodes.iter().map(run_of).collect();
+        self.connections
             .iter()
-            .flat_map(|old| old.roster.residents.iter().map(run_of).zip(&old.interfaces))
+            .flat_map(|old| {
+                old.project_nodes
+                    .nodes
+                    .iter()
+                    .map(run_of)
+                    .zip(&old.interfaces)
+            })
             .filter(|(run, interfaces)| {
                 runs.contains(run) && procfs::interfaces(run.1) == **interfaces
             })
@@ -281,36 +290,36 @@ impl Reconciler {
             .collect()
     }
 
-    /// Replaces the connection with a new one to the nodes of `roster`, and applies their
+    /// Replaces the connection with a new one to the nodes of `project_nodes`, and applies their
     /// impairments.
     fn reconnect(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
-        roster: ProjectNodes,
+        project_nodes: ProjectNodes,
         interfaces: Vec<BTreeSet<String>>,
         events: &mut Vec<MonitorEvent>,
     ) -> Result<(), TestbedError> {
         if testbed.statuses()?.iter().flatten().any(is_replaying) {
-            for resident in &roster.residents {
-                if self.admission.ledger.settled.insert(run_of(resident)) {
+            for node in &project_nodes.nodes {
+                if self.admission.runs.settled.insert(run_of(node)) {
                     events.push(MonitorEvent::Gap(DelayGap::now(
-                        resident.member.name.clone(),
+                        node.node.name.clone(),
                         REPLAYS.to_owned(),
                     )));
                 }
             }
             return Ok(());
         }
-        self.hand_over(&mut **testbed, &roster, &interfaces)?;
-        let inventory = roster.inventory(&self.project)?;
+        self.hand_over(&mut **testbed, &project_nodes, &interfaces)?;
+        let inventory = project_nodes.inventory(&self.project)?;
         let mut hosts = HostTestbed::connect(&inventory, &RemoteShell::Here, version(), false)?;
         if let Some((node, why)) = hosts.lost().next() {
             return Err(format!("container `{}`: {why}", inventory.hosts[node].name).into());
         }
         // Connections go by name, and must not reach a later run than the one that was listed.
-        for resident in &roster.residents {
-            if !procfs::is_online(run_of(resident).1) {
-                return Err(format!("container `{}` has just exited", resident.member.name).into());
+        for node in &project_nodes.nodes {
+            if !procfs::is_online(run_of(node).1) {
+                return Err(format!("container `{}` has just exited", node.node.name).into());
             }
         }
         if let DelayOwner::Command(holder) = &self.owner {
@@ -319,7 +328,7 @@ impl Reconciler {
         let next = ConnectionSnapshot {
             nodes: hosts.nodes().to_vec(),
             baseline: Vec::new(),
-            roster,
+            project_nodes,
             interfaces,
         };
         self.apply(&mut hosts, Some(next), events)?;
@@ -335,21 +344,24 @@ impl Reconciler {
     fn hand_over(
         &mut self,
         testbed: &mut dyn Testbed,
-        roster: &ProjectNodes,
+        project_nodes: &ProjectNodes,
         interfaces: &[BTreeSet<String>],
     ) -> Result<(), TestbedError> {
-        let Some(old) = &self.connected else {
+        let Some(old) = &self.connections else {
             return Ok(());
         };
-        let now: BTreeSet<_> = roster
-            .residents
+        let now: BTreeSet<_> = project_nodes
+            .nodes
             .iter()
             .map(run_of)
             .zip(interfaces)
             .collect();
-        let gone: Vec<NodeIndex> = (0..old.roster.residents.len())
+        let gone: Vec<NodeIndex> = (0..old.project_nodes.nodes.len())
             .filter(|node| {
-                !now.contains(&(run_of(&old.roster.residents[*node]), &old.interfaces[*node]))
+                !now.contains(&(
+                    run_of(&old.project_nodes.nodes[*node]),
+                    &old.interfaces[*node],
+                ))
             })
             .collect();
         let answers = testbed.ask(gone.iter().map(|node| (*node, Request::HandOver)).collect())?;
@@ -360,7 +372,7 @@ impl Reconciler {
             }) = answer
                 && let Request::Apply { row, .. } = *wanted
             {
-                self.layers.adopt([&row])?;
+                self.rule_state.adopt([&row])?;
             }
         }
         Ok(())
@@ -386,10 +398,10 @@ impl Reconciler {
         events: &mut Vec<MonitorEvent>,
     ) -> Result<(), TestbedError> {
         let statuses = testbed.statuses()?;
-        let Some(current) = next.as_ref().or(self.connected.as_ref()) else {
+        let Some(current) = next.as_ref().or(self.connections.as_ref()) else {
             return Ok(());
         };
-        if let Some(old) = &self.connected {
+        if let Some(old) = &self.connections {
             self.is_cleared |= old.is_cleared(current, &statuses);
             if next.is_some() && old.is_replayed(current, &statuses) {
                 let cause = "lost the delays set by a replay, because its containers changed; use \
@@ -401,10 +413,12 @@ impl Reconciler {
             return Ok(());
         }
         let baseline = self.baseline(current)?;
-        self.layers
+        self.rule_state
             .adopt(statuses.iter().flatten().map(|status| &status.row))?;
-        let scope = self.layers.scope(&current.roster, &current.nodes);
-        let rows = self.layers.rules.rows(&scope, &baseline);
+        let scope = self
+            .rule_state
+            .scope(&current.project_nodes, &current.nodes);
+        let rows = self.rule_state.rules.rows(&scope, &baseline);
         self.admission.cut(current, &rows)?;
         let requests = rows.into_iter().enumerate().map(|(node, row)| {
             let status = statuses[node]
@@ -416,26 +430,26 @@ impl Reconciler {
         });
         let mut answers = testbed.ask(requests.collect())?;
         // The containers apply the row of the machine.
-        answers.truncate(current.roster.residents.len());
-        let is_first = self.connected.is_none();
+        answers.truncate(current.project_nodes.nodes.len());
+        let is_first = self.connections.is_none();
         let mut failure = None;
         for (node, answer) in answers.into_iter().enumerate() {
-            let resident = &current.roster.residents[node];
+            let project_node = &current.project_nodes.nodes[node];
             let had_delays = statuses[node]
                 .as_ref()
                 .is_ok_and(|status| status.backend.is_some());
             match answer {
                 Ok(Response::Applied(_)) => {
-                    let is_new = self.admission.ledger.settled.insert(run_of(resident));
+                    let is_new = self.admission.runs.settled.insert(run_of(project_node));
                     let event = (!had_delays && !is_first)
-                        .then(|| self.admission.announce(resident, is_new));
+                        .then(|| self.admission.announce(project_node, is_new));
                     events.extend(event);
                 }
                 _ if testbed.has_exited(node) => {}
                 failed => {
                     failure = Some(format!(
                         "container `{}`: {}",
-                        resident.member.name,
+                        project_node.node.name,
                         failure_of(failed)
                     ));
                 }
@@ -444,7 +458,7 @@ impl Reconciler {
         if let DelayOwner::Until(until) = self.owner {
             let stay = until.saturating_duration_since(Instant::now());
             let seconds = stay.as_secs().max(1);
-            let containers = 0..current.roster.residents.len();
+            let containers = 0..current.project_nodes.nodes.len();
             testbed.ask(
                 containers
                     .map(|node| (node, Request::Detach { seconds }))
@@ -452,8 +466,8 @@ impl Reconciler {
             )?;
         }
         self.has_new_table = false;
-        self.connected = next
-            .or(self.connected.take())
+        self.connections = next
+            .or(self.connections.take())
             .map(|connected| ConnectionSnapshot {
                 baseline,
                 ..connected
@@ -470,21 +484,21 @@ impl Reconciler {
     }
 
     /// Returns each node's impairments according to the delay table, without manual changes.
-    fn baseline(&self, connected: &ConnectionSnapshot) -> Result<Vec<Row>, TestbedError> {
+    fn baseline(&self, connections: &ConnectionSnapshot) -> Result<Vec<Row>, TestbedError> {
         let UnresolvedDelays { table, place, .. } = &self.delays;
-        let members = connected.roster.members();
-        if members.len() < 2 {
-            return Ok(vec![Row::default(); members.len()]);
+        let lookup_nodes = connections.project_nodes.nodes();
+        if lookup_nodes.len() < 2 {
+            return Ok(vec![Row::default(); lookup_nodes.len()]);
         }
-        let nodes = members
+        let nodes = lookup_nodes
             .iter()
-            .zip(table.entries(&members))
-            .map(|(member, entry)| {
-                let entry = entry.ok_or_else(|| mismatch(missing_entry(member, table, place)))?;
-                Ok((member.name.clone(), entry))
+            .zip(table.entries(&lookup_nodes))
+            .map(|(node, entry)| {
+                let entry = entry.ok_or_else(|| mismatch(missing_entry(node, table, place)))?;
+                Ok((node.name.clone(), entry))
             })
             .collect::<Result<Vec<_>, TestbedError>>()?;
         let intended = table.for_nodes(&nodes).map_err(mismatch)?.unshared();
-        Ok(intended.to_rows(&connected.nodes))
+        Ok(intended.to_rows(&connections.nodes))
     }
 }

@@ -33,19 +33,19 @@ impl RuleState {
         Ok(())
     }
 
-    /// Returns the scope of `roster`, and remembers its members.
-    pub(super) fn scope(&mut self, roster: &ProjectNodes, nodes: &[Node]) -> NameScope {
-        let mut members = roster.members();
-        for (member, resident) in members.iter_mut().zip(&roster.residents) {
-            *member = self.lasting_member(resident);
-            if !compose::is_one_off(&resident.container.labels) {
+    /// Returns the scope of `project_nodes`, and remembers its members.
+    pub(super) fn scope(&mut self, project_nodes: &ProjectNodes, nodes: &[Node]) -> NameScope {
+        let mut lookup_nodes = project_nodes.nodes();
+        for (member, node) in lookup_nodes.iter_mut().zip(&project_nodes.nodes) {
+            *member = self.lasting_member(node);
+            if !compose::is_one_off(&node.container.labels) {
                 self.seen
-                    .insert(resident.container.name.clone(), member.clone());
+                    .insert(node.container.name.clone(), member.clone());
             }
         }
         NameScope {
             nodes: nodes.to_vec(),
-            members,
+            members: lookup_nodes,
             absent: self.seen.values().chain(&self.services).cloned().collect(),
             ..NameScope::default()
         }
@@ -56,20 +56,20 @@ impl RuleState {
     fn lasting_member(
         &self,
         ProjectNode {
-            member, container, ..
+            node, container, ..
         }: &ProjectNode,
     ) -> LookupNode {
-        let mut member = member.clone();
-        if member.service.as_deref() == Some(member.name.as_str()) {
+        let mut node = node.clone();
+        if node.service.as_deref() == Some(node.name.as_str()) {
             let earlier = self
                 .seen
                 .get(&container.name)
                 .map(|known| known.name.clone());
             let numbered = compose::number(container)
                 .filter(|number| *number > 1)
-                .and_then(|number| format!("{}-{number}", member.name).parse().ok());
-            member.name = numbered.or(earlier).unwrap_or(member.name);
+                .and_then(|number| format!("{}-{number}", node.name).parse().ok());
+            node.name = numbered.or(earlier).unwrap_or(node.name);
         }
-        member
+        node
     }
 }

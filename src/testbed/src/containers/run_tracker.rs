@@ -20,10 +20,10 @@ pub(super) struct RunTracker {
     pub(super) guests: BTreeSet<String>,
 }
 
-pub(super) fn run_of(resident: &ProjectNode) -> ContainerRun {
+pub(super) fn run_of(node: &ProjectNode) -> ContainerRun {
     (
-        resident.container.id.clone(),
-        resident.container.pid.unwrap_or_default(),
+        node.container.id.clone(),
+        node.container.pid.unwrap_or_default(),
     )
 }
 

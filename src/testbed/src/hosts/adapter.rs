@@ -32,7 +32,7 @@ pub struct InventorySelection {
 
 impl InventorySelection {
     /// Returns the program used to reach the hosts.
-    pub fn caller(&self) -> RemoteShell {
+    pub fn shell(&self) -> RemoteShell {
         RemoteShell::Ssh(self.ssh())
     }
 
@@ -126,7 +126,7 @@ impl TestbedSelection for InventorySelection {
             option: "--hosts …",
             noun: "host",
         };
-        connect_target(identity, &self.inventory, self.caller(), self.push, |_| {
+        connect_target(identity, &self.inventory, self.shell(), self.push, |_| {
             Box::new(self.clone())
         })
     }
@@ -144,14 +144,14 @@ impl TestbedSelection for InventorySelection {
         if !dry_run {
             DelayRecord::end(&self.inventory.testbed)?;
         }
-        sweep_hosts(&self.inventory, &self.caller(), self.push, dry_run).map(Some)
+        sweep_hosts(&self.inventory, &self.shell(), self.push, dry_run).map(Some)
     }
 }
 
 impl TestbedAdapter for InventorySelection {
     fn fit(&self, table: IntendedNetwork, place: &str) -> Result<IntendedNetwork, TestbedError> {
         match self.regional_members() {
-            Some(members) => fit_members(&members, table, place),
+            Some(nodes) => fit_members(&nodes, table, place),
             None => Ok(table),
         }
     }
@@ -209,11 +209,11 @@ impl TestbedAdapter for InventorySelection {
     ) -> Result<OperationReport, TestbedError> {
         let report = keep_for(testbed, identity, stay)?;
         if self.has_containers() {
-            let task = WatchTarget::Inventory {
+            let target = WatchTarget::Inventory {
                 inventory: self.inventory.clone(),
                 ssh: self.ssh(),
             };
-            container_watcher::start(task, stay)?;
+            container_watcher::start(target, stay)?;
         }
         Ok(report)
     }
@@ -224,16 +224,16 @@ impl TestbedAdapter for InventorySelection {
 pub fn connect_target(
     identity: TestbedIdentity,
     inventory: &Inventory,
-    caller: RemoteShell,
+    shell: RemoteShell,
     push: bool,
     adapter: impl FnOnce(&HostTestbed) -> Box<dyn TestbedAdapter>,
 ) -> Result<ConnectedTestbed, TestbedError> {
-    let hosts = HostTestbed::connect(inventory, &caller, version(), push)?;
+    let hosts = HostTestbed::connect(inventory, &shell, version(), push)?;
     let adapter = adapter(&hosts);
     let inventory = inventory.clone();
     let connector = Arc::new(move || {
         Ok(
-            Box::new(HostTestbed::connect(&inventory, &caller, version(), push)?)
+            Box::new(HostTestbed::connect(&inventory, &shell, version(), push)?)
                 as Box<dyn Testbed>,
         )
     });
@@ -248,11 +248,11 @@ pub fn connect_target(
 /// Removes all longhaul state from the hosts of an inventory.
 pub fn sweep_hosts(
     inventory: &Inventory,
-    caller: &RemoteShell,
+    shell: &RemoteShell,
     push: bool,
     dry_run: bool,
 ) -> Result<CleanupReport, TestbedError> {
-    let cleanups = clean_all(inventory, caller, version(), push, dry_run)?;
+    let cleanups = clean_all(inventory, shell, version(), push, dry_run)?;
     let names = inventory.hosts.iter().map(|host| host.name.to_string());
     Ok(CleanupReport {
         nodes: names.zip(cleanups).collect(),

@@ -35,7 +35,7 @@ impl SessionStarter {
         &self,
         node: NodeIndex,
         renew: bool,
-        timeline: MonotonicClock,
+        clock: MonotonicClock,
     ) -> Result<Session, TestbedError> {
         let choice = AgentChoice {
             version: &self.version,
@@ -48,7 +48,7 @@ impl SessionStarter {
             args.push("--keep-awake".to_owned());
         }
         let call = self.ssh.agent(host, choice, &args);
-        let session = Session::start(call, node, self.incoming.clone(), timeline);
+        let session = Session::start(call, node, self.incoming.clone(), clock);
         session.map_err(|error| self.ssh.failed(&error))
     }
 }
@@ -95,7 +95,7 @@ impl HostTestbed {
     ) -> bool {
         let is_unknown =
             matches!(answer, Ok(Response::Failed(why)) if why.code == FailureCode::UnknownRequest);
-        let is_other = self.agents[node]
+        let is_other = self.agent_versions[node]
             .as_ref()
             .is_some_and(|agent| agent.version != PeerVersion::own().version);
         is_other && (is_unknown || self.refusal(node, request).is_some())
@@ -105,16 +105,16 @@ impl HostTestbed {
     fn renew(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         self.end_sessions(nodes);
         for node in nodes {
-            self.links[*node] =
-                HostConnection::Up(self.starter.start(*node, true, self.timeline)?);
+            self.connections[*node] =
+                HostConnection::Up(self.starter.start(*node, true, self.clock)?);
         }
         for (node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {
-                Ok(hello) => self.agents[*node] = Some(hello.program),
+                Ok(hello) => self.agent_versions[*node] = Some(hello.program),
                 Err(why) => self.lose(*node, &why),
             }
         }
-        if self.reservations > 0 {
+        if self.lock_depth > 0 {
             // If another command took the lock first, the next request fails with an error that
             // names that command.
             self.try_lock(nodes)?;
@@ -126,7 +126,7 @@ impl HostTestbed {
     /// their successors.
     pub(super) fn end_sessions(&mut self, nodes: &[NodeIndex]) {
         for node in nodes {
-            if let HostConnection::Up(session) = &mut self.links[*node] {
+            if let HostConnection::Up(session) = &mut self.connections[*node] {
                 session.close();
             }
         }

@@ -34,12 +34,12 @@ impl HostTestbed {
             .zip(&is_address)
             .filter_map(|(request, is_address)| (!is_address).then_some(request))
             .collect();
-        let mut answers = self.ask_agents(remote)?.into_iter();
+        let mut responses = self.ask_agents(remote)?.into_iter();
         let mut all: NodeResponses = local
             .into_iter()
             .map(|local| {
                 local
-                    .or_else(|| answers.next())
+                    .or_else(|| responses.next())
                     .unwrap_or_else(|| Err("the agent did not respond".to_owned()))
             })
             .collect();
@@ -75,8 +75,8 @@ fn answer(request: &Request) -> Result<Response, String> {
 
 /// Copies the agents' backend into the answers of address-only nodes, so that they are not
 /// reported as using a different one.
-fn adopt_backend(answers: &mut NodeResponses, is_address: &[bool]) {
-    let known = answers
+fn adopt_backend(responses: &mut NodeResponses, is_address: &[bool]) {
+    let known = responses
         .iter()
         .zip(is_address)
         .filter(|(_, is_address)| !**is_address)
@@ -85,7 +85,7 @@ fn adopt_backend(answers: &mut NodeResponses, is_address: &[bool]) {
             _ => None,
         });
     let Some(known) = known else { return };
-    for (answer, &is_address) in answers.iter_mut().zip(is_address) {
+    for (answer, &is_address) in responses.iter_mut().zip(is_address) {
         if let Ok(Response::Applied(applied)) = answer
             && is_address
         {

@@ -51,10 +51,10 @@ impl HostTestbed {
             attach(&self.nodes, machine, &row, &mut requests);
         }
         let asked: Vec<NodeIndex> = requests.iter().map(|(node, _)| *node).collect();
-        let mut answers = self.ask_nodes(requests)?;
-        let copies = detach(&asked, &mut answers);
-        let mut added = answers.split_off(count).into_iter();
-        match own.map(|own| &mut answers[own]) {
+        let mut responses = self.ask_nodes(requests)?;
+        let copies = detach(&asked, &mut responses);
+        let mut added = responses.split_off(count).into_iter();
+        match own.map(|own| &mut responses[own]) {
             Some(Ok(Response::Status(status))) => {
                 **status = assemble(&self.nodes, machine, &copies);
             }
@@ -67,7 +67,7 @@ impl HostTestbed {
             }
             _ => {}
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     /// Returns the running nodes that get no request of some kind.
@@ -88,24 +88,25 @@ impl HostTestbed {
         let others = self.without(requests, |request| {
             is_apply(request) || *request == Request::Clear
         });
-        let answers =
+        let responses =
             self.ask_agents(others.iter().map(|node| (*node, Request::Status)).collect())?;
-        let repeated = others
-            .into_iter()
-            .zip(answers)
-            .filter_map(|(node, answer)| match answer {
-                Ok(Response::Status(status)) if status.backend.is_some() => {
-                    let backend = same_backend(&status);
-                    Some((
-                        node,
-                        Request::Apply {
-                            row: status.row,
-                            backend,
-                        },
-                    ))
-                }
-                _ => None,
-            });
+        let repeated =
+            others
+                .into_iter()
+                .zip(responses)
+                .filter_map(|(node, answer)| match answer {
+                    Ok(Response::Status(status)) if status.backend.is_some() => {
+                        let backend = same_backend(&status);
+                        Some((
+                            node,
+                            Request::Apply {
+                                row: status.row,
+                                backend,
+                            },
+                        ))
+                    }
+                    _ => None,
+                });
         Ok(repeated.collect())
     }
 }
@@ -138,10 +139,10 @@ fn attach(nodes: &[Node], machine: NodeIndex, machine_row: &Row, requests: &mut 
 }
 
 /// Takes the copies of the machine's row out of the containers' statuses.
-fn detach(asked: &[NodeIndex], answers: &mut NodeResponses) -> Vec<(NodeIndex, Row)> {
+fn detach(asked: &[NodeIndex], responses: &mut NodeResponses) -> Vec<(NodeIndex, Row)> {
     asked
         .iter()
-        .zip(answers)
+        .zip(responses)
         .filter_map(|(node, answer)| match answer {
             Ok(Response::Status(status)) => Some((*node, status.row.incoming.take()?.row)),
             _ => None,

@@ -62,9 +62,10 @@ impl HostTestbed {
         // Check this before looking for exits, because an exiting container also loses its
         // interface.
         let mut disconnected = self.disconnected()?;
-        let ended: Vec<NodeIndex> = (0..self.links.len())
+        let ended: Vec<NodeIndex> = (0..self.connections.len())
             .filter(|node| {
-                self.local.has_ended(*node) && matches!(self.links[*node], HostConnection::Up(_))
+                self.local.has_ended(*node)
+                    && matches!(self.connections[*node], HostConnection::Up(_))
             })
             .collect();
         disconnected.retain(|node| !ended.contains(node));
@@ -98,22 +99,22 @@ impl HostTestbed {
     /// Returns the containers that have lost the interface or an address that they had when their
     /// session started.
     fn disconnected(&mut self) -> Result<Vec<NodeIndex>, TestbedError> {
-        if self.checked.elapsed() < CHECK_INTERVAL {
+        if self.checked_at.elapsed() < CHECK_INTERVAL {
             return Ok(Vec::new());
         }
-        let asked: Vec<NodeIndex> = (0..self.links.len())
+        let asked: Vec<NodeIndex> = (0..self.connections.len())
             .filter(|node| {
                 self.local.may_reconnect(*node)
-                    && matches!(self.links[*node], HostConnection::Up(_))
+                    && matches!(self.connections[*node], HostConnection::Up(_))
             })
             .collect();
         let request = serde_json::to_value(Request::Hello)?;
         let requests = asked.iter().map(|node| (*node, request.clone())).collect();
         let answers = self.ask_values(requests, CHECK_INTERVAL)?;
-        self.checked = Instant::now();
+        self.checked_at = Instant::now();
         let gone = asked.into_iter().zip(answers).filter_map(|(node, answer)| {
             let response = longhaul_core::json::from_value(answer.ok()?.value).ok()?;
-            has_left(self.places[node].as_ref()?, &response).then_some(node)
+            has_left(self.interfaces[node].as_ref()?, &response).then_some(node)
         });
         Ok(gone.collect())
     }
@@ -172,9 +173,9 @@ impl HostTestbed {
         &mut self,
         without: &BTreeSet<NodeIndex>,
     ) -> Result<BTreeMap<NodeIndex, NodeStatus>, TestbedError> {
-        let asked: Vec<NodeIndex> = (0..self.links.len())
+        let asked: Vec<NodeIndex> = (0..self.connections.len())
             .filter(|node| {
-                !without.contains(node) && matches!(self.links[*node], HostConnection::Up(_))
+                !without.contains(node) && matches!(self.connections[*node], HostConnection::Up(_))
             })
             .collect();
         let requests = asked.iter().map(|node| (*node, Request::Status)).collect();
@@ -202,7 +203,7 @@ impl HostTestbed {
         };
         // Keep the old namespaces of the other nodes, so that an exit in the meantime is still
         // noticed.
-        for node in (0..self.links.len()).filter(|node| !outage.is_missing(*node)) {
+        for node in (0..self.connections.len()).filter(|node| !outage.is_missing(*node)) {
             local.keep(node, &self.local);
             inventory.hosts[node] = self.starter.inventory.hosts[node].clone();
         }
@@ -260,7 +261,7 @@ impl HostTestbed {
         events: &mut ContainerChanges,
     ) -> Result<(), TestbedError> {
         let joined = self.rejoin(back, outage, events)?;
-        self.nodes = node_list::build(&self.starter.inventory, &self.places)?;
+        self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
         // The lock keeps the rules from changing between reading and applying them.
         self.reserve()?;
         let restored = self.restore_rows(&joined, outage, events);
@@ -277,18 +278,18 @@ impl HostTestbed {
         events: &mut ContainerChanges,
     ) -> Result<Vec<NodeIndex>, TestbedError> {
         for node in back {
-            self.links[*node] =
-                HostConnection::Up(self.starter.start(*node, false, self.timeline)?);
+            self.connections[*node] =
+                HostConnection::Up(self.starter.start(*node, false, self.clock)?);
         }
         for node in &outage.missing {
-            self.places[*node] = None;
+            self.interfaces[*node] = None;
         }
         let mut joined = Vec::new();
         for (node, hello) in back.iter().zip(self.handshake(back)?) {
             match hello {
                 Ok(hello) => {
-                    self.agents[*node] = Some(hello.program);
-                    self.places[*node] = Some(hello.place);
+                    self.agent_versions[*node] = Some(hello.program);
+                    self.interfaces[*node] = Some(hello.place);
                     outage.missing.remove(node);
                     joined.push(*node);
                 }
@@ -335,9 +336,9 @@ impl HostTestbed {
         }
         let requests = self.requests(&restarted, &current, outage)?;
         let asked: Vec<NodeIndex> = requests.iter().map(|(node, _)| *node).collect();
-        let answers = self.ask_agents(requests);
+        let responses = self.ask_agents(requests);
         let mut failed = BTreeMap::new();
-        for (node, answer) in asked.into_iter().zip(answers?) {
+        for (node, answer) in asked.into_iter().zip(responses?) {
             let why = match answer {
                 Ok(Response::Failed(why)) => why.message,
                 Err(why) => why,

@@ -41,7 +41,7 @@ impl HostTestbed {
                 answers[*index]
                     .as_ref()
                     .ok()
-                    .and_then(|answer| failure(&answer.value))
+                    .and_then(|response| failure(&response.value))
                     .is_some_and(|failure| failure.code == FailureCode::UnknownRequest)
             })
             .collect();
@@ -88,7 +88,7 @@ impl HostTestbed {
 
     /// Returns why a request cannot be sent to this agent, or `None` if the agent supports it.
     pub(super) fn refusal(&self, node: NodeIndex, request: &Request) -> Option<String> {
-        self.agents[node]
+        self.agent_versions[node]
             .as_ref()
             .and_then(|agent| agent.refusal(request, UPGRADE_ADVICE))
     }
@@ -96,7 +96,7 @@ impl HostTestbed {
     /// Returns the reason to refuse a request if a container has joined a second network while its
     /// keeper (the agent's daemon) impairs only one interface. Clearing is still allowed.
     fn undelayed_network(&self, node: NodeIndex, request: &Request) -> Option<String> {
-        let interface = &self.places.get(node)?.as_ref()?.interface;
+        let interface = &self.interfaces.get(node)?.as_ref()?.interface;
         let is_partial =
             self.starter.inventory.hosts[node].has_all_interfaces() && interface != ALL_INTERFACES;
         let is_harmless = request.protocol().is_none() && *request != Request::Status;
@@ -110,9 +110,9 @@ impl HostTestbed {
 
     /// Parses an agent's answer, converting the error responses of older agents into current
     /// messages.
-    fn read(&self, node: NodeIndex, answer: TimedResponse) -> Result<Response, String> {
-        let agent = self.agents[node].as_ref();
-        match longhaul_core::json::from_value(answer.value) {
+    fn read(&self, node: NodeIndex, timed_response: TimedResponse) -> Result<Response, String> {
+        let agent = self.agent_versions[node].as_ref();
+        match longhaul_core::json::from_value(timed_response.value) {
             Ok(Response::Failed(why)) => Ok(Response::Failed(match agent {
                 Some(agent) => agent.explain(why, UPGRADE_ADVICE),
                 None => why,

@@ -45,7 +45,7 @@ pub(super) struct LockConflict {
 impl HostTestbed {
     /// Locks every connected host.
     pub(super) fn lock_all(&mut self) -> Result<(), TestbedError> {
-        let mut order: Vec<NodeIndex> = (0..self.links.len()).collect();
+        let mut order: Vec<NodeIndex> = (0..self.connections.len()).collect();
         order.sort_by(|a, b| self.nodes[*a].name.cmp(&self.nodes[*b].name));
         let deadline = Instant::now() + TIMEOUT;
         let mut held = 0;
@@ -118,7 +118,7 @@ impl HostTestbed {
     /// agents that do not support this.
     pub(super) fn hold_all(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
         let request = serde_json::to_value(HoldRequest::Hold(holder.clone()))?;
-        let nodes: Vec<NodeIndex> = (0..self.links.len())
+        let nodes: Vec<NodeIndex> = (0..self.connections.len())
             .filter(|node| self.speaks(*node, hold_request::PROTOCOL))
             .collect();
         let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
@@ -141,7 +141,7 @@ impl HostTestbed {
     /// Returns `true` if the agent of a host understands this session protocol.
     #[doc(hidden)]
     pub fn speaks(&self, node: NodeIndex, protocol: u32) -> bool {
-        self.agents[node]
+        self.agent_versions[node]
             .as_ref()
             .is_some_and(|agent| agent.protocols.newest >= protocol)
     }

@@ -12,15 +12,15 @@ pub(super) struct LocalNamespaces {
     /// The hosts as listed in the inventory.
     hosts: Vec<Host>,
     /// For each host, its local network namespace, if any, or the reason why it is missing.
-    located: Vec<Result<Option<ResolvedNamespace>, String>>,
+    namespace: Vec<Result<Option<ResolvedNamespace>, String>>,
 }
 
 impl LocalNamespaces {
     /// Looks up the inventory's containers, and replaces each with its network namespace.
     pub(super) fn find(inventory: &mut Inventory) -> Result<Self, TestbedError> {
         let hosts = inventory.hosts.clone();
-        let located = locate(&mut inventory.hosts, true)?;
-        Ok(Self { hosts, located })
+        let namespace = locate(&mut inventory.hosts, true)?;
+        Ok(Self { hosts, namespace })
     }
 
     /// Looks up the network namespaces of the same hosts again.
@@ -34,24 +34,24 @@ impl LocalNamespaces {
 
     /// Resets a host's namespace to the one in `before`, ignoring any change since.
     pub(super) fn keep(&mut self, node: NodeIndex, before: &Self) {
-        self.located[node].clone_from(&before.located[node]);
+        self.namespace[node].clone_from(&before.namespace[node]);
     }
 
     /// Like [`find`](Self::find), but does not look up addresses.
     pub(super) fn find_places(inventory: &mut Inventory) -> Result<Self, TestbedError> {
         let hosts = inventory.hosts.clone();
-        let located = locate(&mut inventory.hosts, false)?;
-        Ok(Self { hosts, located })
+        let namespace = locate(&mut inventory.hosts, false)?;
+        Ok(Self { hosts, namespace })
     }
 
     /// Fails if the host's container or network namespace was not found.
     pub(super) fn check(&self, node: NodeIndex) -> Result<(), String> {
-        let located = self.located[node].as_ref();
-        located.map(|_| ()).map_err(Clone::clone)
+        let namespace = self.namespace[node].as_ref();
+        namespace.map(|_| ()).map_err(Clone::clone)
     }
 
     fn located(&self, node: NodeIndex) -> Option<&ResolvedNamespace> {
-        self.located[node].as_ref().ok()?.as_ref()
+        self.namespace[node].as_ref().ok()?.as_ref()
     }
 
     /// Returns `true` if the host is local and still has the same network namespace.
@@ -61,7 +61,8 @@ impl LocalNamespaces {
 
     /// Returns `true` if the host is local and has lost its network namespace.
     pub(super) fn has_ended(&self, node: NodeIndex) -> bool {
-        self.located(node).is_some_and(|located| !located.exists())
+        self.located(node)
+            .is_some_and(|namespace| !namespace.exists())
     }
 
     /// Returns `true` if the host is a container whose interface and addresses are chosen by its

@@ -104,24 +104,24 @@ struct TimedResponse {
 pub struct HostTestbed {
     nodes: Vec<Node>,
     /// The interface and addresses that each responding host reported.
-    places: Vec<Option<InterfaceInfo>>,
-    links: Vec<HostConnection>,
+    interfaces: Vec<Option<InterfaceInfo>>,
+    connections: Vec<HostConnection>,
     /// The boot ID of each host's kernel; empty if unknown.
-    boots: Vec<String>,
+    boot_ids: Vec<String>,
     /// The version of each host's agent, if the handshake succeeded.
-    agents: Vec<Option<PeerVersion>>,
+    agent_versions: Vec<Option<PeerVersion>>,
     incoming: Receiver<(NodeIndex, SessionEvent)>,
-    timeline: MonotonicClock,
+    clock: MonotonicClock,
     last_id: u64,
     /// Number of nested operations that currently hold the lock on the hosts.
-    reservations: usize,
+    lock_depth: usize,
     starter: SessionStarter,
     local: LocalNamespaces,
     /// State for restoring delays; set from a container's exit until all containers run again.
     outage: Option<ContainerOutage>,
     reboots: RebootRecovery,
     /// Time of the last check of the containers' interfaces.
-    checked: Instant,
+    checked_at: Instant,
 }
 
 impl HostTestbed {
@@ -132,11 +132,11 @@ impl HostTestbed {
     /// An unresponsive host does not fail the connection, only later requests to it.
     pub fn connect(
         inventory: &Inventory,
-        caller: &RemoteShell,
+        shell: &RemoteShell,
         version: &str,
         push: bool,
     ) -> Result<Self, TestbedError> {
-        let ssh = SshCommandBuilder::new(caller);
+        let ssh = SshCommandBuilder::new(shell);
         let mut found = inventory.clone();
         let local = LocalNamespaces::find(&mut found)?;
         let pushed = if push {
@@ -147,14 +147,14 @@ impl HostTestbed {
         let (sender, incoming) = channel();
         let mut hosts = Self {
             nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
-            places: Vec::new(),
-            links: Vec::new(),
-            boots: Vec::new(),
-            agents: Vec::new(),
+            interfaces: Vec::new(),
+            connections: Vec::new(),
+            boot_ids: Vec::new(),
+            agent_versions: Vec::new(),
             incoming,
-            timeline: MonotonicClock::start(),
+            clock: MonotonicClock::start(),
             last_id: 0,
-            reservations: 0,
+            lock_depth: 0,
             starter: SessionStarter {
                 inventory: found,
                 ssh,
@@ -165,7 +165,7 @@ impl HostTestbed {
             local,
             outage: None,
             reboots: RebootRecovery::default(),
-            checked: Instant::now(),
+            checked_at: Instant::now(),
         };
         for (node, pushed) in pushed.into_iter().enumerate() {
             let is_reached = if hosts.has_agent(node) {
@@ -174,20 +174,20 @@ impl HostTestbed {
                 Err(NO_AGENT.to_owned())
             };
             let link = match is_reached {
-                Ok(()) => HostConnection::Up(hosts.starter.start(node, false, hosts.timeline)?),
+                Ok(()) => HostConnection::Up(hosts.starter.start(node, false, hosts.clock)?),
                 Err(why) => HostConnection::Lost(why),
             };
-            hosts.links.push(link);
+            hosts.connections.push(link);
         }
-        hosts.places = hosts.handshake_all()?;
-        hosts.nodes = node_list::build(&hosts.starter.inventory, &hosts.places)?;
+        hosts.interfaces = hosts.handshake_all()?;
+        hosts.nodes = node_list::build(&hosts.starter.inventory, &hosts.interfaces)?;
         Ok(hosts)
     }
 
     /// Performs the handshake with all hosts. Returns the interface and addresses of each.
     fn handshake_all(&mut self) -> Result<Vec<Option<InterfaceInfo>>, TestbedError> {
         let mut places = Vec::new();
-        let all: Vec<NodeIndex> = (0..self.links.len()).collect();
+        let all: Vec<NodeIndex> = (0..self.connections.len()).collect();
         for (node, hello) in self.handshake(&all)?.into_iter().enumerate() {
             let (boot, agent, place) = match hello {
                 Ok(hello) => (hello.boot, Some(hello.program), Some(hello.place)),
@@ -196,8 +196,8 @@ impl HostTestbed {
                     (String::new(), None, None)
                 }
             };
-            self.boots.push(boot);
-            self.agents.push(agent);
+            self.boot_ids.push(boot);
+            self.agent_versions.push(agent);
             places.push(place);
         }
         Ok(places)
@@ -205,7 +205,7 @@ impl HostTestbed {
 
     /// Returns the unreachable hosts, each with the reason.
     pub fn lost(&self) -> impl Iterator<Item = (NodeIndex, &str)> {
-        self.links
+        self.connections
             .iter()
             .enumerate()
             .filter_map(|(node, link)| match link {
@@ -217,21 +217,24 @@ impl HostTestbed {
 
     /// Marks a host as lost and closes its session.
     fn lose(&mut self, node: NodeIndex, why: &str) {
-        if let HostConnection::Up(mut session) =
-            std::mem::replace(&mut self.links[node], HostConnection::Lost(why.to_owned()))
-        {
+        if let HostConnection::Up(mut session) = std::mem::replace(
+            &mut self.connections[node],
+            HostConnection::Lost(why.to_owned()),
+        ) {
             session.close();
         }
     }
 
     /// Reaps a session that the host has ended, and returns the reason.
     fn remove(&mut self, node: NodeIndex) -> String {
-        let why =
-            match std::mem::replace(&mut self.links[node], HostConnection::Lost(String::new())) {
-                HostConnection::Up(session) => session.remove(),
-                HostConnection::Lost(why) => why,
-            };
-        self.links[node] = HostConnection::Lost(why.clone());
+        let why = match std::mem::replace(
+            &mut self.connections[node],
+            HostConnection::Lost(String::new()),
+        ) {
+            HostConnection::Up(session) => session.remove(),
+            HostConnection::Lost(why) => why,
+        };
+        self.connections[node] = HostConnection::Lost(why.clone());
         why
     }
 
@@ -240,8 +243,8 @@ impl HostTestbed {
         self.last_id += 1;
         let id = self.last_id;
         let line = serde_json::to_string(&RequestMessage { id, request })?;
-        let asked_ns = self.timeline.now_ns();
-        if let HostConnection::Up(session) = &self.links[node] {
+        let asked_ns = self.clock.now_ns();
+        if let HostConnection::Up(session) = &self.connections[node] {
             tracing::debug!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
             session.send(line);
         }
@@ -258,7 +261,7 @@ impl HostTestbed {
         // Maps each request ID to the index of its answer, the host, and the send time.
         let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
         for (index, (node, request)) in requests.into_iter().enumerate() {
-            if let HostConnection::Lost(why) = &self.links[node] {
+            if let HostConnection::Lost(why) = &self.connections[node] {
                 answers.insert(index, Err(why.clone()));
                 continue;
             }
@@ -283,12 +286,12 @@ impl HostTestbed {
                     waiting.remove(&line.id);
                     let ms = at_ns.saturating_sub(asked_ns) as f64 / 1e6;
                     tracing::debug!(host = %self.nodes[node].name, id = line.id, ms, "answer");
-                    let answer = TimedResponse {
+                    let response = TimedResponse {
                         value: line.response,
                         asked_ns,
                         answered_ns: at_ns,
                     };
-                    answers.insert(index, Ok(answer));
+                    answers.insert(index, Ok(response));
                 }
                 Ok((node, SessionEvent::Ended)) => {
                     let why = self.remove(node);
@@ -303,7 +306,7 @@ impl HostTestbed {
         for (cancel, (index, node, _)) in waiting {
             let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
             answers.insert(index, Err(why));
-            if let HostConnection::Up(session) = &self.links[node] {
+            if let HostConnection::Up(session) = &self.connections[node] {
                 session.send(serde_json::to_string(&CancelMessage { cancel })?);
             }
         }
@@ -325,7 +328,7 @@ impl Testbed for HostTestbed {
     }
 
     fn interface(&self, node: NodeIndex) -> Option<&str> {
-        Some(&self.places.get(node)?.as_ref()?.interface)
+        Some(&self.interfaces.get(node)?.as_ref()?.interface)
     }
 
     fn machine(&self) -> Option<NodeIndex> {
@@ -358,45 +361,45 @@ impl Testbed for HostTestbed {
             }
             // One host at a time, as concurrent answers would delay each other.
             for (node, readings) in readings.iter_mut().enumerate() {
-                let answer = self.ask_values(vec![(node, ready.clone())], RESPONSE_TIMEOUT)?;
-                let Some(Ok(answer)) = answer.into_iter().next() else {
+                let response = self.ask_values(vec![(node, ready.clone())], RESPONSE_TIMEOUT)?;
+                let Some(Ok(response)) = response.into_iter().next() else {
                     continue;
                 };
                 if let Ok(Response::Ready { now_realtime_ns }) =
-                    longhaul_core::json::from_value(answer.value)
+                    longhaul_core::json::from_value(response.value)
                 {
                     readings.push(ClockReading {
-                        asked_ns: answer.asked_ns,
-                        answered_ns: answer.answered_ns,
+                        asked_ns: response.asked_ns,
+                        answered_ns: response.answered_ns,
                         theirs_ns: now_realtime_ns,
                     });
                 }
             }
         }
-        let hosts = self
-            .boots
-            .iter()
-            .zip(&readings)
-            .enumerate()
-            .map(|(node, (boot, readings))| HostClock {
-                boot: if self.has_agent(node) {
-                    boot.clone()
-                } else {
-                    // A node without an agent has no readable clock, so only round-trip times are
-                    // known.
-                    NO_AGENT.to_owned()
-                },
-                clock: RemoteClock::from_readings(readings),
-            });
+        let hosts =
+            self.boot_ids
+                .iter()
+                .zip(&readings)
+                .enumerate()
+                .map(|(node, (boot, readings))| HostClock {
+                    boot: if self.has_agent(node) {
+                        boot.clone()
+                    } else {
+                        // A node without an agent has no readable clock, so only round-trip times
+                        // are known.
+                        NO_AGENT.to_owned()
+                    },
+                    clock: RemoteClock::from_readings(readings),
+                });
         Ok(NodeClocks::from_hosts(hosts.collect()))
     }
 
     fn now_ns(&self) -> u64 {
-        self.timeline.now_ns()
+        self.clock.now_ns()
     }
 
     fn is_lost(&self, node: NodeIndex) -> bool {
-        matches!(self.links[node], HostConnection::Lost(_))
+        matches!(self.connections[node], HostConnection::Lost(_))
             && self.has_agent(node)
             && !self
                 .outage
@@ -431,10 +434,10 @@ impl Testbed for HostTestbed {
     }
 
     fn reserve(&mut self) -> Result<(), TestbedError> {
-        if self.reservations == 0 {
+        if self.lock_depth == 0 {
             self.lock_all()?;
         }
-        self.reservations += 1;
+        self.lock_depth += 1;
         Ok(())
     }
 
@@ -456,13 +459,13 @@ impl Testbed for HostTestbed {
     }
 
     fn is_down(&self, node: NodeIndex) -> bool {
-        matches!(&self.links[node], HostConnection::Lost(why) if ssh_diagnosis::is_down(why))
+        matches!(&self.connections[node], HostConnection::Lost(why) if ssh_diagnosis::is_down(why))
     }
 
     fn release(&mut self) {
-        self.reservations = self.reservations.saturating_sub(1);
-        if self.reservations == 0 {
-            self.unlock(&(0..self.links.len()).collect::<Vec<_>>());
+        self.lock_depth = self.lock_depth.saturating_sub(1);
+        if self.lock_depth == 0 {
+            self.unlock(&(0..self.connections.len()).collect::<Vec<_>>());
         }
     }
 
@@ -476,13 +479,13 @@ impl Testbed for HostTestbed {
 
 impl Drop for HostTestbed {
     fn drop(&mut self) {
-        for link in &mut self.links {
+        for link in &mut self.connections {
             if let HostConnection::Up(session) = link {
                 session.close();
             }
         }
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        for link in &mut self.links {
+        for link in &mut self.connections {
             if let HostConnection::Up(session) = link {
                 session.wait_until(deadline);
             }

@@ -10,28 +10,28 @@ use crate::inventory::{Host, Inventory};
 use longhaul_agent::protocol::InterfaceInfo;
 use longhaul_core::topology::Node;
 
-/// Returns the nodes in inventory order. `places` holds what each responding host reported.
+/// Returns the nodes in inventory order. `interfaces` holds what each responding host reported.
 pub(super) fn build(
     inventory: &Inventory,
-    places: &[Option<InterfaceInfo>],
+    interfaces: &[Option<InterfaceInfo>],
 ) -> Result<Vec<Node>, TestbedError> {
     let mut nodes = Vec::new();
-    for (host, place) in inventory.hosts.iter().zip(places) {
+    for (host, place) in inventory.hosts.iter().zip(interfaces) {
         let addresses = match place {
-            Some(place) if host.addresses.is_empty() && place.addresses.is_empty() => {
+            Some(interface) if host.addresses.is_empty() && interface.addresses.is_empty() => {
                 return Err(format!(
                     "interface {} of host `{}` has no address that other hosts can reach; list \
                      the host's addresses in the inventory",
-                    place.interface, host.name
+                    interface.interface, host.name
                 )
                 .into());
             }
-            Some(place) if host.addresses.is_empty() => &place.addresses,
+            Some(interface) if host.addresses.is_empty() => &interface.addresses,
             _ => &host.addresses,
         };
         nodes.push(node(host, addresses));
     }
-    check_owners(&nodes, places)?;
+    check_owners(&nodes, interfaces)?;
     Ok(nodes)
 }
 
@@ -84,14 +84,14 @@ fn bits(address: IpAddr) -> u128 {
 
 /// Fails if a host has an address that belongs to another node, as the delays would then apply to
 /// the wrong paths.
-fn check_owners(nodes: &[Node], places: &[Option<InterfaceInfo>]) -> Result<(), TestbedError> {
+fn check_owners(nodes: &[Node], interfaces: &[Option<InterfaceInfo>]) -> Result<(), TestbedError> {
     for (owner, node) in nodes.iter().enumerate() {
         for address in node.addresses() {
-            if let Some(on) = (0..places.len()).find(|on| {
+            if let Some(on) = (0..interfaces.len()).find(|on| {
                 *on != owner
-                    && places[*on]
+                    && interfaces[*on]
                         .as_ref()
-                        .is_some_and(|place| place.addresses.contains(&address))
+                        .is_some_and(|interface| interface.addresses.contains(&address))
             }) {
                 return Err(format!(
                     "the inventory assigns `{address}` to host `{}`, but it belongs to host `{}`; \

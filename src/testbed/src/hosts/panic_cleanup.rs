@@ -38,12 +38,12 @@ pub enum CleanupOutcome {
 /// the inventory's order.
 pub fn clean_all(
     inventory: &Inventory,
-    caller: &RemoteShell,
+    shell: &RemoteShell,
     version: &str,
     push: bool,
     dry_run: bool,
 ) -> Result<Vec<CleanupOutcome>, TestbedError> {
-    let ssh = &SshCommandBuilder::new(caller);
+    let ssh = &SshCommandBuilder::new(shell);
     let mut inventory = inventory.clone();
     let local = LocalNamespaces::find_places(&mut inventory)?;
     let pushed = if push {

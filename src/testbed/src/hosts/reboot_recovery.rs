@@ -31,7 +31,7 @@ pub(super) struct RebootRecovery {
     rows: BTreeMap<NodeIndex, (Row, BackendChoice)>,
     /// The nodes with the addresses that `rows` refers to.
     nodes: Vec<Node>,
-    awaited: BTreeMap<NodeIndex, LostHost>,
+    lost_hosts: BTreeMap<NodeIndex, LostHost>,
 }
 
 /// A lost host.
@@ -81,32 +81,32 @@ impl HostTestbed {
             .collect();
         let mut events = Vec::new();
         for (node, was_unreachable) in lost {
-            let mut awaited = self.reboots.awaited.remove(&node).unwrap_or(LostHost {
+            let mut lost_hosts = self.reboots.lost_hosts.remove(&node).unwrap_or(LostHost {
                 was_unreachable,
                 poll: None,
                 next_poll: Instant::now() + POLL_INTERVAL,
                 reported: None,
             });
-            if self.is_back(node, &mut awaited) {
+            if self.is_back(node, &mut lost_hosts) {
                 let Err(error) = self.readmit(node) else {
                     events.push((node, ContainerChange::Reconnected));
                     continue;
                 };
                 self.end_sessions(&[node]);
                 let why = error.to_string();
-                self.links[node] = HostConnection::Lost(why.clone());
-                if awaited.reported.replace(why.clone()).as_ref() != Some(&why) {
+                self.connections[node] = HostConnection::Lost(why.clone());
+                if lost_hosts.reported.replace(why.clone()).as_ref() != Some(&why) {
                     events.push((node, ContainerChange::Failed(why)));
                 }
             }
-            self.reboots.awaited.insert(node, awaited);
+            self.reboots.lost_hosts.insert(node, lost_hosts);
         }
         events
     }
 
-    fn is_back(&self, node: NodeIndex, awaited: &mut LostHost) -> bool {
-        let Some(poll) = &mut awaited.poll else {
-            if Instant::now() >= awaited.next_poll {
+    fn is_back(&self, node: NodeIndex, lost_hosts: &mut LostHost) -> bool {
+        let Some(poll) = &mut lost_hosts.poll else {
+            if Instant::now() >= lost_hosts.next_poll {
                 let mut command = self
                     .starter
                     .ssh
@@ -115,7 +115,7 @@ impl HostTestbed {
                     .stdin(Stdio::null())
                     .stdout(Stdio::piped())
                     .stderr(Stdio::null());
-                awaited.poll = command.process_group(0).spawn().ok();
+                lost_hosts.poll = command.process_group(0).spawn().ok();
             }
             return false;
         };
@@ -123,30 +123,30 @@ impl HostTestbed {
             return false;
         };
         let stdout = poll.stdout.take().filter(|_| status.success());
-        awaited.poll = None;
-        awaited.next_poll = Instant::now() + POLL_INTERVAL;
+        lost_hosts.poll = None;
+        lost_hosts.next_poll = Instant::now() + POLL_INTERVAL;
         let Some(mut stdout) = stdout else {
-            awaited.was_unreachable = true;
+            lost_hosts.was_unreachable = true;
             return false;
         };
         // A single read, as a lingering ssh master connection may keep the pipe open.
         let mut output = vec![0; 1 << 16];
         let has_rebooted = stdout.read(&mut output).is_ok_and(|length| {
-            length > 0 && !String::from_utf8_lossy(&output[..length]).contains(&self.boots[node])
+            length > 0 && !String::from_utf8_lossy(&output[..length]).contains(&self.boot_ids[node])
         });
-        awaited.was_unreachable |= has_rebooted;
-        awaited.was_unreachable
+        lost_hosts.was_unreachable |= has_rebooted;
+        lost_hosts.was_unreachable
     }
 
     fn readmit(&mut self, node: NodeIndex) -> Result<(), TestbedError> {
-        self.links[node] = HostConnection::Up(self.starter.start(node, false, self.timeline)?);
+        self.connections[node] = HostConnection::Up(self.starter.start(node, false, self.clock)?);
         for hello in self.handshake(&[node])? {
             let hello = hello?;
-            self.boots[node] = hello.boot;
-            self.agents[node] = Some(hello.program);
-            self.places[node] = Some(hello.place);
+            self.boot_ids[node] = hello.boot;
+            self.agent_versions[node] = Some(hello.program);
+            self.interfaces[node] = Some(hello.place);
         }
-        self.nodes = node_list::build(&self.starter.inventory, &self.places)?;
+        self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
         self.reserve()?;
         let restored = self.restore_host(node);
         self.release();
@@ -188,8 +188,8 @@ impl HostTestbed {
                 ));
             }
         }
-        let mut answers = self.ask_agents(requests)?.into_iter();
-        match answers.find(|answer| !matches!(answer, Ok(Response::Applied(_)))) {
+        let mut responses = self.ask_agents(requests)?.into_iter();
+        match responses.find(|answer| !matches!(answer, Ok(Response::Applied(_)))) {
             Some(failed) => Err(failure_of(failed).message.into()),
             None => Ok(()),
         }

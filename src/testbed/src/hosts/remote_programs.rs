@@ -28,7 +28,7 @@ pub struct RemoteProgramConnections {
     names: Vec<String>,
     sessions: Vec<Option<Session>>,
     incoming: Receiver<(NodeIndex, SessionEvent)>,
-    places: Vec<TrialPaths>,
+    paths: Vec<TrialPaths>,
     /// The node of each program, by program ID.
     nodes: BTreeMap<u64, NodeIndex>,
     ready: Vec<u64>,
@@ -36,17 +36,17 @@ pub struct RemoteProgramConnections {
     reporting: Vec<NodeIndex>,
     /// The last reported state of each program.
     states: BTreeMap<u64, StateReport>,
-    ends: BTreeMap<u64, ProgramExit>,
+    exits: BTreeMap<u64, ProgramExit>,
 }
 
 impl RemoteProgramConnections {
     /// Connects to each node's program supervisor by running `calls`, one command per node.
     pub fn connect(calls: Vec<Command>, names: Vec<String>) -> Result<Self, TestbedError> {
         let (sender, incoming) = channel();
-        let timeline = MonotonicClock::start();
+        let clock = MonotonicClock::start();
         let mut sessions = Vec::new();
         for (node, call) in calls.into_iter().enumerate() {
-            let session = Session::start(call, node, sender.clone(), timeline)
+            let session = Session::start(call, node, sender.clone(), clock)
                 .map_err(|error| format!("cannot connect to {}: {error}", names[node]))?;
             sessions.push(Some(session));
         }
@@ -54,14 +54,14 @@ impl RemoteProgramConnections {
             names,
             sessions,
             incoming,
-            places: Vec::new(),
+            paths: Vec::new(),
             nodes: BTreeMap::new(),
             ready: Vec::new(),
             reporting: Vec::new(),
             states: BTreeMap::new(),
-            ends: BTreeMap::new(),
+            exits: BTreeMap::new(),
         };
-        programs.places = programs.answers(|response| match response {
+        programs.paths = programs.answers(|response| match response {
             LauncherMessage::Here(place) => Some(place),
             _ => None,
         })?;
@@ -70,12 +70,12 @@ impl RemoteProgramConnections {
 
     /// Returns the directories that the trial uses on each node.
     pub fn places(&self) -> &[TrialPaths] {
-        &self.places
+        &self.paths
     }
 
     /// Returns the directories that the trial uses on the node that runs program `id`.
     pub fn place(&self, id: u64) -> &TrialPaths {
-        &self.places[self.nodes[&id]]
+        &self.paths[self.nodes[&id]]
     }
 
     /// Creates the trial's directories on each node, and lets its programs resolve the host `names`
@@ -131,7 +131,7 @@ impl RemoteProgramConnections {
     pub fn end(&mut self, id: u64) -> Result<Option<ProgramExit>, TestbedError> {
         self.drain_events()?;
         let node = self.nodes[&id];
-        match (self.ends.get(&id), &self.sessions[node]) {
+        match (self.exits.get(&id), &self.sessions[node]) {
             (None, None) => Err(format!("lost the connection to {}", self.names[node]).into()),
             (end, _) => Ok(end.cloned()),
         }
@@ -189,7 +189,7 @@ impl RemoteProgramConnections {
         match longhaul_core::json::from_slice(&line) {
             Ok(LauncherMessage::Ready(id)) => self.ready.push(id),
             Ok(LauncherMessage::Ended(end)) => {
-                self.ends.insert(end.id, end);
+                self.exits.insert(end.id, end);
             }
             Ok(LauncherMessage::Failed(why)) => {
                 return Err(format!("{}: {why}", self.names[node]).into());
@@ -208,7 +208,7 @@ impl RemoteProgramConnections {
 
     fn lost(&self, node: NodeIndex, why: &str) -> TestbedError {
         let name = &self.names[node];
-        if self.places.is_empty() {
+        if self.paths.is_empty() {
             let advice = "to run programs, the node needs the full `longhaul` binary of this release; on \
                  hosts, --push copies it";
             return format!("{name}: {why}; {advice}").into();

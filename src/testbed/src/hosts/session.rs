@@ -58,7 +58,7 @@ impl Session {
         mut call: Command,
         node: NodeIndex,
         incoming: Sender<(NodeIndex, SessionEvent)>,
-        timeline: MonotonicClock,
+        clock: MonotonicClock,
     ) -> io::Result<Self> {
         let mut child = call
             // Only this process handles Ctrl-C, as it still needs the session to clean up.
@@ -75,7 +75,7 @@ impl Session {
         {
             let kept = Arc::clone(&stderr_tail);
             thread("write", move || write_all(stdin, &received))?;
-            thread("read", move || read_all(stdout, node, &incoming, timeline))?;
+            thread("read", move || read_all(stdout, node, &incoming, clock))?;
             thread("said", move || {
                 collect_tail(stderr, &kept);
                 drop(stderr_open);
@@ -155,7 +155,7 @@ fn read_all(
     stdout: ChildStdout,
     node: NodeIndex,
     incoming: &Sender<(NodeIndex, SessionEvent)>,
-    timeline: MonotonicClock,
+    clock: MonotonicClock,
 ) {
     let mut reader = BufReader::new(stdout);
     loop {
@@ -164,7 +164,7 @@ fn read_all(
         if line.pop() != Some(b'\n') || read.is_err() {
             break;
         }
-        let at_ns = timeline.now_ns();
+        let at_ns = clock.now_ns();
         if incoming
             .send((node, SessionEvent::Line { line, at_ns }))
             .is_err()

@@ -56,12 +56,12 @@ enum HostTransport {
 
 impl SshCommandBuilder {
     /// Creates the command builder. For ssh, this runs the program to query its version.
-    pub(super) fn new(caller: &RemoteShell) -> Self {
+    pub(super) fn new(shell: &RemoteShell) -> Self {
         let here = vec!["longhaul-agent".to_owned()];
-        let (RemoteShell::Ssh(program) | RemoteShell::Exec(program)) = caller else {
+        let (RemoteShell::Ssh(program) | RemoteShell::Exec(program)) = shell else {
             return Self::with_transport(&here, HostTransport::Here);
         };
-        let transport = match caller {
+        let transport = match shell {
             RemoteShell::Ssh(_) => HostTransport::Ssh(neutral_options(&version(program))),
             _ => HostTransport::Exec,
         };

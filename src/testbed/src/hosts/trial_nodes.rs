@@ -19,11 +19,11 @@ pub type AgentLauncher = Box<dyn Fn(&[&str]) -> Command + Send>;
 /// session. See [`HostTestbed::connect`](super::HostTestbed::connect) for `version` and `push`.
 pub fn starts(
     inventory: &Inventory,
-    caller: &RemoteShell,
+    shell: &RemoteShell,
     version: &str,
     push: bool,
 ) -> Vec<AgentLauncher> {
-    let ssh = SshCommandBuilder::new(caller);
+    let ssh = SshCommandBuilder::new(shell);
     inventory
         .hosts
         .iter()
@@ -56,9 +56,9 @@ pub(super) fn connect(
     }
     list.inventory.hosts = hosts;
     Ok(TrialNodes {
-        target: list.connect(ConnectPurpose::Apply)?,
+        testbed: list.connect(ConnectPurpose::Apply)?,
         launcher: ProgramLauncher::Remote {
-            starts: starts(&list.inventory, &list.caller(), version(), list.push),
+            launchers: starts(&list.inventory, &list.shell(), version(), list.push),
             mark: Some(MARK),
         },
     })

@@ -10,7 +10,7 @@ const HEAD: &str = "apiVersion: longhaul/v1\ntestbed: edge\n";
 const TWO: &str =
     "hosts:\n  - {name: a, addresses: [10.0.0.1]}\n  - {name: b, addresses: [10.0.0.2]}\n";
 
-fn complaint(text: &str) -> String {
+fn error(text: &str) -> String {
     parse("hosts.yaml", text).unwrap_err().to_string()
 }
 
@@ -182,7 +182,7 @@ fn errors_include_location_and_fix() {
         ),
     ];
     for (text, expected) in cases {
-        assert_message(&complaint(&text), &format!("hosts.yaml:{expected}"));
+        assert_message(&error(&text), &format!("hosts.yaml:{expected}"));
     }
 }
 
@@ -200,7 +200,7 @@ fn malformed_yaml_reports_location() {
         (String::new(), "1:1", ""),
         ("a: [".to_owned(), "1:", ""),
     ] {
-        let message = complaint(&text);
+        let message = error(&text);
         assert!(
             message.starts_with(&format!("hosts.yaml:{location}")) && message.contains(part),
             "{message}\nof\n{text}"

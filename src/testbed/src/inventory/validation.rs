@@ -30,10 +30,10 @@ type ValidationError = (YamlLocation, String);
 pub fn parse(file: &str, text: &str) -> Result<Inventory, InventoryError> {
     FileKind::Inventory
         .parse::<InventoryDocument>(text.as_bytes())
-        .map_err(|complaint| (complaint.spot, complaint.words))
+        .map_err(|error| (error.spot, error.words))
         .and_then(|document| inventory(&document))
-        .map_err(|(spot, message)| {
-            let (line, column) = spot.position();
+        .map_err(|(location, message)| {
+            let (line, column) = location.position();
             InventoryError {
                 file: file.to_owned(),
                 line,

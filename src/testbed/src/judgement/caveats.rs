@@ -51,8 +51,8 @@ impl std::iter::Sum for EmulationFaults {
 }
 
 /// Returns the caveats on a measurement, one line each; empty if there are none.
-pub fn caveats(measured: &MeasurementData, faults: EmulationFaults) -> Vec<String> {
-    let reports = &measured.reports;
+pub fn caveats(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<String> {
+    let reports = &measurement.reports;
     let refusal = reports
         .iter()
         .find_map(|report| report.first_refusal.as_deref());
@@ -83,26 +83,26 @@ pub fn caveats(measured: &MeasurementData, faults: EmulationFaults) -> Vec<Strin
             ),
         ),
         (
-            overtaken(&measured.collected.samples).len() as u64,
+            overtaken(&measurement.collected.samples).len() as u64,
             "probes were overtaken by later probes on the same path, due to jitter, reordering, \
              or a reduced delay"
                 .to_owned(),
         ),
         (
-            measured.apart.len() as u64,
+            measurement.apart.len() as u64,
             "paths are left out, as their containers have no network in common".to_owned(),
         ),
         (
-            measured.collected.backwards,
+            measurement.collected.backwards,
             "packets arrived before they were sent: clocks are out of sync".to_owned(),
         ),
     ]
     .into_iter()
     .filter(|(count, _)| *count > 0)
     .map(|(count, what)| format!("note: {}", pluralize(count, &what)))
-    .chain(late_note(measured))
-    .chain(agentless_note(measured.addresses.len()))
-    .chain(clock_notes(&measured.clocks, &measured.addresses))
+    .chain(late_note(measurement))
+    .chain(agentless_note(measurement.addresses.len()))
+    .chain(clock_notes(&measurement.clocks, &measurement.addresses))
     .collect()
 }
 
@@ -187,8 +187,8 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Stri
 }
 
 /// Returns a note if the machine was overloaded, which may have inflated the measured delays.
-fn late_note(measured: &MeasurementData) -> Option<String> {
-    let latest = measured.latest(|lateness| lateness.max);
+fn late_note(measurement: &MeasurementData) -> Option<String> {
+    let latest = measurement.latest(|lateness| lateness.max);
     (latest > LATE).then(|| {
         let latest = Span::from_millis(latest.as_nanos() / 1_000_000);
         format!("note: probes were sent up to {latest} late: this machine is too busy")

@@ -19,19 +19,19 @@ type PacketRatioKind = (
 /// confidence interval seems to contradict the verdict.
 pub(super) fn bounds_notes(
     expected: &BTreeMap<(NodeIndex, NodeIndex), ExpectedStats>,
-    beyond: &ImpairmentCheck,
+    check: &ImpairmentCheck,
 ) -> Vec<String> {
     let kinds: [PacketRatioKind; 3] = [
-        ("loss", beyond.lost, |path| path.lost, |all| all.lost),
+        ("loss", check.lost, |path| path.lost, |all| all.lost),
         (
             "duplicates",
-            beyond.doubled,
+            check.doubled,
             |path| path.doubled,
             |all| all.doubled,
         ),
         (
             "reordering",
-            beyond.ahead,
+            check.ahead,
             |path| path.ahead,
             |all| all.ahead,
         ),
@@ -39,7 +39,7 @@ pub(super) fn bounds_notes(
     kinds
         .into_iter()
         .filter_map(|(what, total, of_path, intended)| {
-            let single: Vec<(MeasuredFraction, f64)> = beyond
+            let single: Vec<(MeasuredFraction, f64)> = check
                 .paths
                 .iter()
                 .filter_map(|path| {
@@ -89,11 +89,11 @@ mod tests {
             high: 0.548_63,
             judgement: RangeVerdict::Inside,
         };
-        let beyond = ImpairmentCheck {
+        let check = ImpairmentCheck {
             lost: Some(lost),
             ..ImpairmentCheck::default()
         };
-        bounds_notes(&BTreeMap::new(), &beyond)
+        bounds_notes(&BTreeMap::new(), &check)
     }
 
     #[test]

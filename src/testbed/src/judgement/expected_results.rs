@@ -143,7 +143,7 @@ impl ExpectedResults {
         &self,
         matrix: &DelayMatrix,
         samples: &[ProbeSample],
-        measured: &MeasurementData,
+        measurement: &MeasurementData,
         late: &[u64],
         tolerance: Tolerance,
     ) -> (DelayComparison, ImpairmentCheck) {
@@ -159,48 +159,48 @@ impl ExpectedResults {
             expected
         };
         let mut comparison =
-            compare_expected(&measured.clocks, matrix, expected, samples, tolerance)
+            compare_expected(&measurement.clocks, matrix, expected, samples, tolerance)
                 .with_late_packets(late);
         comparison.each_probe = self.each_probe;
-        comparison.latest = measured.latest(|lateness| lateness.max);
-        let missing = MissingNodes::new(measured.missing.clone());
+        comparison.latest = measurement.latest(|lateness| lateness.max);
+        let missing = MissingNodes::new(measurement.missing.clone());
         let mut losing = BTreeSet::new();
         let mut judged = BTreeMap::new();
         for (path, expected) in &self.beyond {
             // Missing nodes and socket overflows give no evidence on losses and duplicates.
-            if measured.collected.unread.contains(path) {
+            if measurement.collected.unread.contains(path) {
                 losing.extend((expected.lost.most > 0.0).then_some(*path));
-            } else if !missing.concerns(path.0, path.1) && !measured.apart.contains(path) {
-                judged.insert(*path, observable(&measured.clocks, *path, *expected));
+            } else if !missing.concerns(path.0, path.1) && !measurement.apart.contains(path) {
+                judged.insert(*path, observable(&measurement.clocks, *path, *expected));
             }
         }
-        add_lost_replies(&mut judged, &measured.addresses);
+        add_lost_replies(&mut judged, &measurement.addresses);
         let mut stalled = self.stalled.clone();
-        if measured.clocks.basis() == ComparisonBasis::RoundTrip {
+        if measurement.clocks.basis() == ComparisonBasis::RoundTrip {
             stalled.extend(self.stalled.iter().map(|(from, to)| (*to, *from)));
         }
         comparison = comparison.with_unread(&losing).without_paths(&stalled);
         comparison = comparison
-            .without_senders(&measured.addresses)
-            .without_paths(&measured.apart)
+            .without_senders(&measurement.addresses)
+            .without_paths(&measurement.apart)
             .without(missing);
-        let beyond = beyond(&judged, samples, &measured.collected.copies);
-        if beyond.verdict() == Verdict::Fail {
+        let check = beyond(&judged, samples, &measurement.collected.copies);
+        if check.verdict() == Verdict::Fail {
             comparison.verdict = Verdict::Fail;
         }
-        (comparison, beyond)
+        (comparison, check)
     }
 
     /// Declares that the nodes are a lab that was started for `intended`. Its TCP settings were
     /// read back then, and its large packets have the size of the file's MTU.
     #[doc(hidden)]
-    pub fn confirm_lab(&mut self, intended: &IntendedNetwork, beyond: &ImpairmentCheck) {
+    pub fn confirm_lab(&mut self, intended: &IntendedNetwork, check: &ImpairmentCheck) {
         self.coverage.cover_all(NetworkProperty::Tcp);
         if intended
             .mtu()
             .is_some_and(|mtu| mtu.bytes() <= MAX_CHECKED_MTU)
         {
-            for path in beyond.large.iter().filter(|path| path.problems.is_empty()) {
+            for path in check.large.iter().filter(|path| path.problems.is_empty()) {
                 self.coverage
                     .cover(NetworkProperty::Mtu, PropertyOwner::Node(path.from));
             }
@@ -217,23 +217,23 @@ impl ExpectedResults {
     pub fn unjudged(
         &self,
         comparison: &DelayComparison,
-        beyond: &ImpairmentCheck,
+        check: &ImpairmentCheck,
     ) -> Vec<UnverifiedProperty> {
         let mut coverage = self.coverage.clone();
-        let skipped = beyond.large.iter().filter(|path| !path.tried);
+        let skipped = check.large.iter().filter(|path| !path.tried);
         coverage.ask_paths(
             NetworkProperty::LargePackets,
             skipped.map(|path| (path.from, path.to)),
         );
         coverage.ask_cut_delays(comparison);
-        coverage.cover_probed(&self.network, beyond);
-        coverage.cover_rates(&self.network, &beyond.rates);
-        coverage.unjudged()
+        coverage.cover_probed(&self.network, check);
+        coverage.cover_rates(&self.network, &check.rates);
+        coverage.unverified()
     }
 
     /// Returns notes on the path properties that were not verified, and caveats on the measured
     /// values.
-    pub fn notes(&self, comparison: &DelayComparison, beyond: &ImpairmentCheck) -> Vec<String> {
+    pub fn notes(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<String> {
         let shifted = comparison
             .paths
             .iter()
@@ -249,10 +249,9 @@ impl ExpectedResults {
                 (!tolerance.allows(path.intended_median, chance)).then_some(chance)
             })
             .collect();
-        let mut notes =
-            Vec::from_iter(UnverifiedProperty::line(&self.unjudged(comparison, beyond)));
+        let mut notes = Vec::from_iter(UnverifiedProperty::line(&self.unjudged(comparison, check)));
         notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
-        notes.extend(bounds_notes(&self.beyond, beyond));
+        notes.extend(bounds_notes(&self.beyond, check));
         if shifted > 0 {
             let what = "paths are judged against the expected median";
             let paths = pluralize(shifted, what);
@@ -371,7 +370,7 @@ mod tests {
                 interval: Span::from_millis(8),
                 ..MeasureOptions::default()
             };
-            let expectation = ExpectedResults::new(&matrix, |_, _| impairment.clone(), probes);
+            let expected = ExpectedResults::new(&matrix, |_, _| impairment.clone(), probes);
             let nothing = MeasurementData::from_report(ProbeReport::default());
             let tolerance = Tolerance {
                 relative: 0.05,
@@ -388,9 +387,8 @@ mod tests {
                     rtt: None,
                 })
                 .collect();
-            let (comparison, beyond) =
-                expectation.judge(&matrix, &samples, &nothing, &[], tolerance);
-            expectation.notes(&comparison, &beyond)
+            let (comparison, check) = expected.judge(&matrix, &samples, &nothing, &[], tolerance);
+            expected.notes(&comparison, &check)
         };
         assert!(
             notes(10)

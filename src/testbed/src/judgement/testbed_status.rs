@@ -78,7 +78,7 @@ impl TestbedStatus {
     }
 
     /// Returns the nodes that are missing from a measurement.
-    pub fn missing(&self, measured: &MeasurementData) -> MissingNodes {
-        MissingNodes::new(measured.missing.clone()).and_unknown(self.silent.clone())
+    pub fn missing(&self, measurement: &MeasurementData) -> MissingNodes {
+        MissingNodes::new(measurement.missing.clone()).and_unknown(self.silent.clone())
     }
 }

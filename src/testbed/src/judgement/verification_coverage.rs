@@ -188,12 +188,12 @@ impl VerificationCoverage {
         }
     }
 
-    fn ask(&mut self, property: NetworkProperty, place: PropertyOwner) {
-        self.open.entry(property).or_default().insert(place);
+    fn ask(&mut self, property: NetworkProperty, owner: PropertyOwner) {
+        self.open.entry(property).or_default().insert(owner);
     }
 
     fn ask_path(&mut self, from: NodeIndex, to: NodeIndex, intent: &PathImpairments) {
-        let place = PropertyOwner::Path(from, to);
+        let owner = PropertyOwner::Path(from, to);
         let intent = &intent.clone().map(without_route);
         let shares = intent.all.shares();
         // Each field is taken out, so that one that is unknown here is left over.
@@ -205,7 +205,7 @@ impl VerificationCoverage {
         let reorder = rest.reorder.take();
         let queue = rest.queue.take();
         if let Some(rate) = rest.rate.take() {
-            self.ask_limiter(NetworkProperty::Rate, place, rate, queue);
+            self.ask_limiter(NetworkProperty::Rate, owner, rate, queue);
         }
         if let Some(link) = rest.uplink.take() {
             self.ask_link(NetworkProperty::Uplink, from, link);
@@ -258,12 +258,12 @@ impl VerificationCoverage {
                 NetworkProperty::Seed,
                 rest.seed.take().is_some() && is_random,
             ),
-            (NetworkProperty::Services, !intent.services.is_empty()),
+            (NetworkProperty::Services, !intent.ports.is_empty()),
             (NetworkProperty::Exceptions, !intent.except.is_empty()),
             (NetworkProperty::Other, rest != Impairment::default()),
         ];
         for (property, _) in properties.into_iter().filter(|(_, is_set)| *is_set) {
-            self.ask(property, place);
+            self.ask(property, owner);
         }
     }
 
@@ -279,7 +279,7 @@ impl VerificationCoverage {
     fn ask_limiter(
         &mut self,
         property: NetworkProperty,
-        place: PropertyOwner,
+        owner: PropertyOwner,
         rate: Rate,
         queue: Option<QueueConfig>,
     ) {
@@ -290,19 +290,19 @@ impl VerificationCoverage {
             } else {
                 property
             },
-            place,
+            owner,
         );
         match queue {
-            Some(queue) if queue.is_managed() => self.ask(NetworkProperty::Discipline, place),
-            Some(_) => self.ask(NetworkProperty::Queue, place),
+            Some(queue) if queue.is_managed() => self.ask(NetworkProperty::Discipline, owner),
+            Some(_) => self.ask(NetworkProperty::Queue, owner),
             None => {}
         }
     }
 
     /// Records that a check has judged a property.
-    pub(super) fn cover(&mut self, property: NetworkProperty, place: PropertyOwner) {
+    pub(super) fn cover(&mut self, property: NetworkProperty, owner: PropertyOwner) {
         if let Some(places) = self.open.get_mut(&property) {
-            places.remove(&place);
+            places.remove(&owner);
         }
     }
 
@@ -312,9 +312,9 @@ impl VerificationCoverage {
 
     /// Covers the effects that probes have measured. Those with too few probes are reported by
     /// [`ImpairmentCheck::not_judged`], with the number that they need.
-    pub(super) fn cover_probed(&mut self, network: &NetworkImpairments, beyond: &ImpairmentCheck) {
+    pub(super) fn cover_probed(&mut self, network: &NetworkImpairments, check: &ImpairmentCheck) {
         let nodes = network.paths.len().isqrt();
-        for found in &beyond.paths {
+        for found in &check.paths {
             let Some(intent) = network.paths.get(found.from * nodes + found.to) else {
                 continue;
             };
@@ -355,7 +355,7 @@ impl VerificationCoverage {
             };
             let uplink = intent.all.uplink.map(|link| link.rate);
             let downlink = network.downlinks.get(&path.to).map(|link| link.rate);
-            for (property, place, rate) in [
+            for (property, owner, rate) in [
                 (
                     NetworkProperty::Rate,
                     PropertyOwner::Path(path.from, path.to),
@@ -373,7 +373,7 @@ impl VerificationCoverage {
                 ),
             ] {
                 if rate == Some(path.intended) {
-                    self.cover(property, place);
+                    self.cover(property, owner);
                 }
             }
         }
@@ -407,7 +407,7 @@ impl VerificationCoverage {
     }
 
     /// Returns the properties that no check has covered.
-    pub fn unjudged(&self) -> Vec<UnverifiedProperty> {
+    pub fn unverified(&self) -> Vec<UnverifiedProperty> {
         self.open
             .iter()
             .filter(|(_, places)| !places.is_empty())
@@ -459,7 +459,7 @@ mod tests {
         let mut coverage = VerificationCoverage::default();
         coverage.ask_network(&network);
         coverage.cover_rates(&network, rates);
-        UnverifiedProperty::line(&coverage.unjudged())
+        UnverifiedProperty::line(&coverage.unverified())
             .unwrap_or_default()
             .replace("not judged: ", "")
     }

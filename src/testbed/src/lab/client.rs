@@ -69,17 +69,17 @@ impl Lab {
         Self::start_with(name, names, source, environment, None)
     }
 
-    /// Like [`start`](Self::start), but connects the lab to the host's network if `outside` is
+    /// Like [`start`](Self::start), but connects the lab to the host's network if `host_access` is
     /// given.
     pub fn start_with(
         name: &str,
         names: &[NodeName],
         source: &str,
         environment: Vec<(String, String)>,
-        outside: Option<HostNetworkAccess>,
+        host_access: Option<HostNetworkAccess>,
     ) -> Result<Self, TestbedError> {
         let options = LabOptions {
-            outside,
+            outside: host_access,
             ..LabOptions::default()
         };
         Self::start_with_options(name, names, source, environment, options)

@@ -26,9 +26,9 @@ pub(super) fn quiet_ipv6() -> Result<(), TestbedError> {
         let path = format!("/proc/sys/net/ipv6/conf/default/{setting}");
         match fs::write(&path, "0") {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                let failure = NamespaceSetupError::from_io(SetupStep::WriteSysctl, &source);
-                if failure.is_denied() {
-                    return Err(refused(failure));
+                let error = NamespaceSetupError::from_io(SetupStep::WriteSysctl, &source);
+                if error.is_denied() {
+                    return Err(refused(error));
                 }
                 return Err(system(format!("cannot write {path}"))(source));
             }

@@ -58,14 +58,15 @@ pub(super) type NodeCleanupFn = dyn Fn() + Sync;
 
 /// Runs a holder and returns its exit code. Standard input is a socket to the client that started
 /// it.
-pub fn main(rescue: &NodeCleanupFn) -> i32 {
+pub fn main(cleanup: &NodeCleanupFn) -> i32 {
     close_inherited_files();
     let Ok(client) = io::stdin().as_fd().try_clone_to_owned() else {
         return 2;
     };
     let client = UnixStream::from(client);
-    let facts = SystemSettings::read();
-    hold(&client, rescue, &facts).unwrap_or_else(|error| announce_failure(&client, error, &facts))
+    let settings = SystemSettings::read();
+    hold(&client, cleanup, &settings)
+        .unwrap_or_else(|error| announce_failure(&client, error, &settings))
 }
 
 /// Closes inherited descriptors, so that a detached lab does not keep a script's pipes or locks
@@ -80,8 +81,8 @@ fn announce(mut client: &UnixStream, result: &StartResult) {
     let _ = write_json(&mut client, result);
 }
 
-fn announce_failure(client: &UnixStream, error: TestbedError, facts: &SystemSettings) -> i32 {
-    let error = explain(error, facts);
+fn announce_failure(client: &UnixStream, error: TestbedError, settings: &SystemSettings) -> i32 {
+    let error = explain(error, settings);
     let message = error.to_string();
     let result = match error.kind() {
         ErrorKind::NoUserNamespaces => StartResult::Refused { message },
@@ -93,8 +94,8 @@ fn announce_failure(client: &UnixStream, error: TestbedError, facts: &SystemSett
 
 fn hold(
     client: &UnixStream,
-    rescue: &NodeCleanupFn,
-    facts: &SystemSettings,
+    cleanup: &NodeCleanupFn,
+    settings: &SystemSettings,
 ) -> Result<i32, TestbedError> {
     let _ = setsid();
     raise_file_limit();
@@ -135,11 +136,11 @@ fn hold(
             folder: entry.folder(),
             outer: &outer,
             own_user_namespace,
-            rescue,
+            cleanup,
         };
         match process.run(client, listener, &signals) {
             Ok(()) => 0,
-            Err(error) => announce_failure(client, error, facts),
+            Err(error) => announce_failure(client, error, settings),
         }
     })?;
     Ok(supervise(inner, &signals, &watch))
@@ -226,7 +227,7 @@ struct InnerLabProcess<'a> {
     folder: &'a Path,
     outer: &'a ProcessHandle,
     own_user_namespace: bool,
-    rescue: &'a NodeCleanupFn,
+    cleanup: &'a NodeCleanupFn,
 }
 
 impl InnerLabProcess<'_> {
@@ -283,7 +284,7 @@ impl InnerLabProcess<'_> {
         let host = NodeNetworks {
             nodes: networks,
             own_user_namespace: self.own_user_namespace,
-            rescue: self.rescue,
+            cleanup: self.cleanup,
         };
         let nonblocking = FcntlArg::F_SETFL(OFlag::O_NONBLOCK);
         fcntl(signals.as_fd(), nonblocking)
@@ -383,7 +384,7 @@ pub fn set_own_name(name: &'static str) {
 struct NodeNetworks<'a> {
     nodes: Arc<[OwnedFd]>,
     own_user_namespace: bool,
-    rescue: &'a NodeCleanupFn,
+    cleanup: &'a NodeCleanupFn,
 }
 
 impl NodeOperations for NodeNetworks<'_> {
@@ -409,7 +410,7 @@ impl NodeOperations for NodeNetworks<'_> {
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 if setns(self.nodes[node].as_fd(), CloneFlags::CLONE_NEWNET).is_ok() {
-                    (self.rescue)();
+                    (self.cleanup)();
                 }
             });
         });

@@ -90,19 +90,19 @@ pub(super) fn allow_namespaces() -> Result<(), TestbedError> {
     if matches!(waitpid(child, None), Ok(WaitStatus::Exited(_, 0))) {
         return Ok(());
     }
-    let facts = SystemSettings::read();
-    enter_user_namespace(0, 0).map_err(|failure| diagnose(failure, &facts).one_line().into())
+    let settings = SystemSettings::read();
+    enter_user_namespace(0, 0).map_err(|error| diagnose(error, &settings).one_line().into())
 }
 
 /// Converts a failed namespace operation into an error that [`explain`] can diagnose later.
-pub(super) fn refused(failure: NamespaceSetupError) -> TestbedError {
-    TestbedError(Box::new(failure))
+pub(super) fn refused(error: NamespaceSetupError) -> TestbedError {
+    TestbedError(Box::new(error))
 }
 
 /// Adds the cause and a remedy to an error from [`refused`]. Other errors are returned unchanged.
-pub(super) fn explain(error: TestbedError, facts: &SystemSettings) -> TestbedError {
+pub(super) fn explain(error: TestbedError, settings: &SystemSettings) -> TestbedError {
     match error.0.downcast::<NamespaceSetupError>() {
-        Ok(failure) => TestbedError::new(ErrorKind::NoUserNamespaces, diagnose(*failure, facts)),
+        Ok(failure) => TestbedError::new(ErrorKind::NoUserNamespaces, diagnose(*failure, settings)),
         Err(other) => TestbedError(other),
     }
 }
@@ -204,8 +204,8 @@ pub fn name_host(name: &str) {
         Ok(()) => {
             let _ = sethostname(name);
         }
-        Err(failure) => {
-            let reason = diagnose(failure, &SystemSettings::read()).one_line();
+        Err(error) => {
+            let reason = diagnose(error, &SystemSettings::read()).one_line();
             let _ = writeln!(
                 io::stderr(),
                 "note: cannot set the node's host name, so it keeps the machine's: {reason}"

@@ -103,9 +103,9 @@ fn make_bridge(switch: &mut Connection) -> Result<Link, TestbedError> {
     // The first request shows whether this process may configure its network at all.
     if let Err(error) = switch.execute_one(link::create_plain(BRIDGE, InfoKind::Bridge)) {
         let errno = Errno::from_raw(error.errno().unwrap_or(0));
-        let failure = NamespaceSetupError::new(SetupStep::CreateInterface, errno);
-        return Err(if failure.is_denied() {
-            refused(failure)
+        let namespace_setup_error = NamespaceSetupError::new(SetupStep::CreateInterface, errno);
+        return Err(if namespace_setup_error.is_denied() {
+            refused(namespace_setup_error)
         } else {
             error.into()
         });

@@ -108,8 +108,8 @@ pub fn start_in_project(
             .select(from, &scope)
             .is_ok_and(|nodes| nodes.contains(&here))
     {
-        let member = &scope.members[here];
-        let name = member.service.as_deref().unwrap_or(member.name.as_str());
+        let node = &scope.members[here];
+        let name = node.service.as_deref().unwrap_or(node.name.as_str());
         return Err(format!("connections from here take the paths of `{name}`, not of `{from}`; name `{name}` as the client").into());
     }
     forwards

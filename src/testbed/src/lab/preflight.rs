@@ -20,13 +20,13 @@ use longhaul_tc::namespaces::{NamespaceSetupError, SetupStep, SystemSettings};
 /// Call only while the process has one thread.
 pub fn preflight() -> Result<LabFeatures, TestbedError> {
     require_proc()?;
-    let facts = SystemSettings::read();
+    let settings = SystemSettings::read();
     let folder = tempfile::tempdir().map_err(system("cannot create a temporary folder"))?;
     let files = folder.path();
     let (reader, writer) = io::pipe().map_err(system("cannot create a pipe"))?;
-    let child = fork_child(move || match build_in_child(files, &writer, &facts) {
+    let child = fork_child(move || match build_in_child(files, &writer, &settings) {
         Ok(()) => 0,
-        Err(error) => report(&writer, Err(error), &facts),
+        Err(error) => report(&writer, Err(error), &settings),
     })?;
     let report = io::read_to_string(reader);
     if let Ok(WaitStatus::Signaled(_, Signal::SIGSYS, _)) = waitpid(child, None) {
@@ -51,8 +51,8 @@ pub(super) fn require_proc() -> Result<(), TestbedError> {
     match fs::metadata("/proc/self") {
         Ok(_) => Ok(()),
         Err(error) => {
-            let failure = NamespaceSetupError::from_io(SetupStep::OpenProc, &error);
-            Err(explain(refused(failure), &SystemSettings::read()))
+            let error = NamespaceSetupError::from_io(SetupStep::OpenProc, &error);
+            Err(explain(refused(error), &SystemSettings::read()))
         }
     }
 }
@@ -62,7 +62,7 @@ pub(super) fn require_proc() -> Result<(), TestbedError> {
 fn build_in_child(
     folder: &Path,
     writer: &PipeWriter,
-    facts: &SystemSettings,
+    settings: &SystemSettings,
 ) -> Result<(), TestbedError> {
     let nodes = feature_checks::nodes();
     let name_files = name_service::write_all(folder, &nodes, None)
@@ -73,7 +73,7 @@ fn build_in_child(
         name_service::mount_all(&name_files);
         let features = network::build(&nodes, &LabOptions::default(), None)
             .and_then(|networks| feature_checks::run(&nodes, &networks));
-        report(writer, features, facts)
+        report(writer, features, settings)
     })?;
     let _ = waitpid(init, None);
     Ok(())
@@ -83,8 +83,8 @@ fn build_in_child(
 fn report(
     writer: &PipeWriter,
     result: Result<LabFeatures, TestbedError>,
-    facts: &SystemSettings,
+    settings: &SystemSettings,
 ) -> i32 {
-    let result = result.map_err(|error| explain(error, facts).to_string());
+    let result = result.map_err(|error| explain(error, settings).to_string());
     i32::from(serde_json::to_writer(writer, &result).is_err())
 }

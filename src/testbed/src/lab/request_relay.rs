@@ -42,7 +42,7 @@ pub(super) trait NodeOperations {
 ///
 /// Clients choose their request IDs independently, so the relay renumbers each request and restores
 /// the ID in the response. When a client disconnects, its entries in `pending` are cancelled, and
-/// when an agent exits, they fail. An agent is never restarted: its node is cleared, and `journal`
+/// when an agent exits, they fail. An agent is never restarted: its node is cleared, and `gap_log`
 /// records the gap.
 pub(super) struct RequestRelay<'a> {
     info: LabInfo,
@@ -54,16 +54,16 @@ pub(super) struct RequestRelay<'a> {
     agents: Vec<Option<SupervisedProcess>>,
     /// The reason for each agent's exit, such as `has ended`.
     exit_reasons: BTreeMap<NodeIndex, String>,
-    journal: DelayGapLog,
+    gap_log: DelayGapLog,
     evidence: Option<EvidenceCollector>,
     /// Requests that agents have yet to answer, by the relay's request ID.
     pending: BTreeMap<u64, PendingRequest>,
     next_request: u64,
-    turns: LockQueue,
+    lock_queue: LockQueue,
     /// How long an agent, or a client that holds the lab's lock, may be silent.
     lease: Duration,
     /// The origin of every `LeaseTime`.
-    clock: Instant,
+    epoch: Instant,
     /// Time of the next check for silent agents and an expired lab lock.
     next_check: LeaseTime,
     is_out_of_files: bool,
@@ -125,13 +125,13 @@ impl<'a> RequestRelay<'a> {
             next_client: FIRST_CLIENT + 1,
             agents,
             exit_reasons: BTreeMap::new(),
-            journal: DelayGapLog::default(),
+            gap_log: DelayGapLog::default(),
             evidence,
             pending: BTreeMap::new(),
             next_request: 0,
-            turns: LockQueue::default(),
+            lock_queue: LockQueue::default(),
             lease,
-            clock: Instant::now(),
+            epoch: Instant::now(),
             next_check: LeaseTime::ZERO,
             is_out_of_files: false,
             detached: false,
@@ -175,7 +175,7 @@ impl<'a> RequestRelay<'a> {
                 files.push((PollSource::Agent(node), agent.lines.poll_fd(true)));
             }
         }
-        ready(files, self.next_check.saturating_sub(self.clock.elapsed()))
+        ready(files, self.next_check.saturating_sub(self.epoch.elapsed()))
     }
 
     fn accept(&mut self) {
@@ -201,7 +201,7 @@ impl<'a> RequestRelay<'a> {
         };
         let written = lines.flush();
         let (requests, end) = lines.read_lines();
-        self.turns.touch(client, self.clock.elapsed());
+        self.lock_queue.touch(client, self.epoch.elapsed());
         for request in requests {
             match longhaul_core::json::from_slice(&request) {
                 Ok(line) => self.handle(client, line),
@@ -221,7 +221,7 @@ impl<'a> RequestRelay<'a> {
     fn drop_client(&mut self, client: u64) {
         self.clients.remove(&client);
         self.is_out_of_files = false;
-        self.turns.leave(client, self.clock.elapsed());
+        self.lock_queue.leave(client, self.epoch.elapsed());
         self.grant_lock();
         for (cancel, pending) in self.take_pending(|pending| pending.client == client) {
             if let Some(agent) = &mut self.agents[pending.node] {
@@ -235,7 +235,7 @@ impl<'a> RequestRelay<'a> {
     fn handle(&mut self, client: u64, line: ClientMessage) {
         let response = match line.ask {
             LabRequest::Info => LabResponse::Info(self.info.clone()),
-            LabRequest::Gaps => LabResponse::Gaps(self.journal.gaps().to_vec()),
+            LabRequest::Gaps => LabResponse::Gaps(self.gap_log.gaps().to_vec()),
             LabRequest::Evidence => {
                 LabResponse::Evidence(self.evidence.as_mut().map(EvidenceCollector::report))
             }
@@ -258,11 +258,12 @@ impl<'a> RequestRelay<'a> {
                 },
             },
             LabRequest::Reserve => {
-                self.turns.reserve(client, line.id, self.clock.elapsed());
+                self.lock_queue
+                    .reserve(client, line.id, self.epoch.elapsed());
                 return self.grant_lock();
             }
             LabRequest::Release => {
-                self.turns.leave(client, self.clock.elapsed());
+                self.lock_queue.leave(client, self.epoch.elapsed());
                 self.grant_lock();
                 LabResponse::Done
             }
@@ -285,7 +286,7 @@ impl<'a> RequestRelay<'a> {
         node: NodeIndex,
         request: serde_json::Value,
     ) -> Result<(), String> {
-        if is_modifying(&request) && !self.turns.permits(client) {
+        if is_modifying(&request) && !self.lock_queue.permits(client) {
             return Err(
                 "another command is changing this lab; try again when it has finished".to_owned(),
             );
@@ -337,14 +338,14 @@ impl<'a> RequestRelay<'a> {
         let Some(agent) = self.agents[node].as_mut() else {
             return;
         };
-        let (responses, has_ended) = agent.read(self.clock.elapsed(), self.lease);
+        let (responses, has_ended) = agent.read(self.epoch.elapsed(), self.lease);
         for response in responses {
             let Ok(line) =
                 longhaul_core::json::from_slice::<ResponseMessage<serde_json::Value>>(&response)
             else {
                 continue;
             };
-            self.journal
+            self.gap_log
                 .observe(&self.info.nodes[node].name, &line.response);
             if let Some(PendingRequest { client, id, .. }) = self.pending.remove(&line.id) {
                 let response = line.response;
@@ -358,7 +359,7 @@ impl<'a> RequestRelay<'a> {
 
     /// Pings silent agents, kills unresponsive ones, and expires an idle client's lock.
     fn check_leases(&mut self) {
-        let now = self.clock.elapsed();
+        let now = self.epoch.elapsed();
         if now < self.next_check {
             return;
         }
@@ -382,7 +383,7 @@ impl<'a> RequestRelay<'a> {
             .values()
             .map(|pending| pending.client)
             .collect();
-        self.turns
+        self.lock_queue
             .expire(self.lease, now, |client| busy.contains(&client));
         self.grant_lock();
     }
@@ -392,7 +393,7 @@ impl<'a> RequestRelay<'a> {
         if let Some(evidence) = &mut self.evidence {
             evidence.commit();
         }
-        while let Some((client, id)) = self.turns.take_grant() {
+        while let Some((client, id)) = self.lock_queue.take_grant() {
             self.respond(client, id, LabResponse::Done);
         }
     }
@@ -406,7 +407,7 @@ impl<'a> RequestRelay<'a> {
         self.host.agent_died(node);
         self.exit_reasons.insert(node, what.to_owned());
         let name = &self.info.nodes[node].name;
-        self.journal
+        self.gap_log
             .record(name, format!("has lost its delays: its agent {what}"));
         let message = format!("the agent of node `{name}` {what}; its delays are removed");
         for (_, pending) in self.take_pending(|pending| pending.node == node) {

@@ -51,7 +51,7 @@ pub struct ConnectedTestbed {
 pub struct NodeListing {
     pub nodes: Vec<Node>,
     pub statuses: Vec<Result<NodeStatus, String>>,
-    pub survey: AdapterStatus,
+    pub status: AdapterStatus,
 }
 
 impl ConnectedTestbed {
@@ -252,7 +252,7 @@ impl ConnectedTestbed {
     /// reason. A node that did not answer has no status.
     pub fn undelayed<'a>(
         &self,
-        survey: &AdapterStatus,
+        adapter_status: &AdapterStatus,
         statuses: impl IntoIterator<Item = Option<&'a NodeStatus>>,
     ) -> BTreeMap<NodeIndex, String> {
         let statuses: Vec<Option<&NodeStatus>> = statuses.into_iter().collect();
@@ -271,7 +271,7 @@ impl ConnectedTestbed {
             .filter(|(node, _)| self.testbed.has_agent(*node))
             .filter_map(|(node, status)| Some((node, has_delays(status?))))
             .collect();
-        if !survey.expects_delays && delayed.iter().all(|(_, is_delayed)| !is_delayed) {
+        if !adapter_status.expects_delays && delayed.iter().all(|(_, is_delayed)| !is_delayed) {
             return BTreeMap::new();
         }
         delayed
@@ -306,7 +306,7 @@ impl ConnectedTestbed {
         Ok(NodeListing {
             nodes,
             statuses,
-            survey,
+            status: survey,
         })
     }
 
@@ -319,17 +319,17 @@ impl ConnectedTestbed {
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let testbed = &mut *self.testbed;
-        let changed = self
+        let outcome = self
             .adapter
             .change(testbed, &self.identity, change, regions)?;
-        let Some((delay, converge)) = changed.convergence() else {
-            return Ok(changed);
+        let Some((delay, converge)) = outcome.convergence() else {
+            return Ok(outcome);
         };
         std::thread::sleep(delay.as_duration());
         let later = self
             .adapter
             .change(testbed, &self.identity, &converge, regions)?;
-        Ok(changed.followed_by(later))
+        Ok(outcome.followed_by(later))
     }
 
     /// Returns the `set` rules and partitions in force.

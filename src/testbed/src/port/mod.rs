@@ -113,7 +113,7 @@ pub trait TestbedSelection {
     fn objects(
         &self,
         _delays: &UnresolvedDelays,
-        _lifetime: DelayExpiry,
+        _expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
         Err(TestbedError::new(
             ErrorKind::Unsupported,

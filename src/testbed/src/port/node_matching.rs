@@ -60,32 +60,32 @@ pub fn in_order(
 }
 
 /// Expands a delay table between regions or services into one between the testbed's nodes
-/// (`members`). A table that already covers exactly these nodes, by name or position, is returned
-/// unchanged.
+/// (`lookup_nodes`). A table that already covers exactly these nodes, by name or position, is
+/// returned unchanged.
 pub fn fit_members(
-    members: &[LookupNode],
+    lookup_nodes: &[LookupNode],
     table: IntendedNetwork,
     source: &str,
 ) -> Result<IntendedNetwork, TestbedError> {
     let names = table.matrix().names();
-    let names_a_region = members
+    let names_a_region = lookup_nodes
         .iter()
-        .filter_map(|member| member.region.as_ref())
+        .filter_map(|node| node.region.as_ref())
         .any(|region| find_region(names, region).is_some());
-    let is_by_name =
-        names.len() == members.len() && members.iter().all(|member| names.contains(&member.name));
+    let is_by_name = names.len() == lookup_nodes.len()
+        && lookup_nodes.iter().all(|node| names.contains(&node.name));
     if is_by_name || (is_positional(names) && !names_a_region) {
         return Ok(table);
     }
     if names_a_region {
         refuse_node_settings(&table, source)?;
     }
-    let nodes = members
+    let nodes = lookup_nodes
         .iter()
-        .zip(table.entries(members))
-        .map(|(member, entry)| {
-            let entry = entry.ok_or_else(|| mismatch(missing_entry(member, &table, source)))?;
-            Ok((member.name.clone(), entry))
+        .zip(table.entries(lookup_nodes))
+        .map(|(node, entry)| {
+            let entry = entry.ok_or_else(|| mismatch(missing_entry(node, &table, source)))?;
+            Ok((node.name.clone(), entry))
         })
         .collect::<Result<Vec<_>, TestbedError>>()?;
     table.for_nodes(&nodes).map_err(mismatch)
@@ -110,9 +110,9 @@ pub fn refuse_node_settings(table: &IntendedNetwork, source: &str) -> Result<(),
     Ok(())
 }
 
-/// Returns an error message that explains why `table` has no entry for the node `member`.
-pub(crate) fn missing_entry(member: &LookupNode, table: &IntendedNetwork, source: &str) -> String {
-    let name = &member.name;
+/// Returns an error message that explains why `table` has no entry for the node `node`.
+pub(crate) fn missing_entry(node: &LookupNode, table: &IntendedNetwork, source: &str) -> String {
+    let name = &node.name;
     let known: Vec<&str> = table
         .matrix()
         .names()
@@ -121,7 +121,7 @@ pub(crate) fn missing_entry(member: &LookupNode, table: &IntendedNetwork, source
         .map(NodeName::as_str)
         .collect();
     let known = known.join(", ");
-    match &member.region {
+    match &node.region {
         Some(region) => {
             format!("`{name}` is in region `{region}`, but {source} has only the regions {known}")
         }
@@ -135,20 +135,20 @@ pub(crate) fn missing_entry(member: &LookupNode, table: &IntendedNetwork, source
 
 /// Groups the nodes by region, so that commands can accept region names. A region with the same
 /// name as a node is omitted, so that the name refers to the node.
-pub fn regions_of(members: &[LookupNode]) -> Regions {
-    let mut names: Vec<&str> = members
+pub fn regions_of(nodes: &[LookupNode]) -> Regions {
+    let mut names: Vec<&str> = nodes
         .iter()
-        .filter_map(|member| member.region.as_deref())
-        .filter(|name| members.iter().all(|member| member.name.as_str() != *name))
+        .filter_map(|node| node.region.as_deref())
+        .filter(|name| nodes.iter().all(|node| node.name.as_str() != *name))
         .collect();
     names.sort_unstable();
     names.dedup();
-    let homes: Vec<NodeIndex> = members
+    let homes: Vec<NodeIndex> = nodes
         .iter()
-        .map(|member| {
+        .map(|node| {
             names
                 .iter()
-                .position(|name| Some(*name) == member.region.as_deref())
+                .position(|name| Some(*name) == node.region.as_deref())
                 .unwrap_or(names.len())
         })
         .collect();

@@ -12,7 +12,7 @@ use longhaul_core::topology::NodeIndex;
 
 /// The nodes that trials run on.
 pub struct TrialNodes {
-    pub target: ConnectedTestbed,
+    pub testbed: ConnectedTestbed,
     pub launcher: ProgramLauncher,
 }
 
@@ -22,7 +22,7 @@ impl TrialNodes {
             .map(|node| lab.namespaces(node))
             .collect::<Result<_, _>>()?;
         Ok(Self {
-            target: lab.into(),
+            testbed: lab.into(),
             launcher: ProgramLauncher::Local(namespaces),
         })
     }
@@ -39,7 +39,7 @@ pub enum ProgramLauncher {
     Local(Vec<NodeNamespaces>),
     /// The nodes are reached through a program such as `ssh`.
     Remote {
-        starts: Vec<AgentLauncher>,
+        launchers: Vec<AgentLauncher>,
         /// Marker line that separates any login shell output from the program's own output.
         mark: Option<&'static str>,
     },
@@ -63,21 +63,21 @@ impl ProgramLauncher {
                 place_in(&mut command, &namespaces[node])?;
                 Ok(LaunchCommand::Local(command))
             }
-            Self::Remote { starts, mark } => {
+            Self::Remote { launchers, mark } => {
                 let mut all = vec!["play", "--"];
                 all.extend(args.iter().map(String::as_str));
-                Ok(LaunchCommand::Remote(starts[node](&all), *mark))
+                Ok(LaunchCommand::Remote(launchers[node](&all), *mark))
             }
         }
     }
 
     /// Returns the command and marker line of each node's file server, or `None` for local nodes.
     pub fn file_servers(&self) -> Option<Vec<(Command, Option<&'static str>)>> {
-        let Self::Remote { starts, mark } = self else {
+        let Self::Remote { launchers, mark } = self else {
             return None;
         };
         Some(
-            starts
+            launchers
                 .iter()
                 .map(|start| (start(&["files"]), *mark))
                 .collect(),
@@ -86,11 +86,11 @@ impl ProgramLauncher {
 
     /// Returns the command of each node's program supervisor, or `None` for local nodes.
     pub fn stewards(&self) -> Option<Vec<Command>> {
-        let Self::Remote { starts, .. } = self else {
+        let Self::Remote { launchers, .. } = self else {
             return None;
         };
         Some(
-            starts
+            launchers
                 .iter()
                 .map(|start| start(&[STEWARD_COMMAND]))
                 .collect(),

@@ -33,7 +33,7 @@ pub struct RuleEdit<'a> {
     /// The rules so far, unless an agent has newer ones.
     pub known: Rules,
     /// Adapts the computed rows to the testbed. It cannot open a partition.
-    pub finish: Option<RowFinalizer>,
+    pub finalizer: Option<RowFinalizer>,
 }
 
 /// The result of `Target::change`.
@@ -69,7 +69,7 @@ impl<'a> RuleEdit<'a> {
             regions,
             scope,
             known: Rules::default(),
-            finish: None,
+            finalizer: None,
         }
     }
 
@@ -94,7 +94,10 @@ impl<'a> RuleEdit<'a> {
                 .map_err(mismatch)?;
             (rules.rows(scope, before), paths)
         };
-        if let Some(finish) = self.finish.filter(|_| has_lost_rules || !rules.is_empty()) {
+        if let Some(finish) = self
+            .finalizer
+            .filter(|_| has_lost_rules || !rules.is_empty())
+        {
             finish(&scope.nodes, &mut rows);
             for (from, to) in rules.cut_paths(scope) {
                 rows[from].cut(&scope.nodes, (from, to), before[from].as_applied());
@@ -229,7 +232,7 @@ pub fn change_rules(
             // A rollback must not end the replay either.
             status.row.rules = Some(earlier.for_replay(&edit.scope, *node).into());
         }
-        let applied = write(testbed, &statuses, &rows)?;
+        let outcome = write(testbed, &statuses, &rows)?;
         let rows: Vec<(Row, Row)> = before.into_iter().zip(rows).collect();
         let backends = statuses
             .iter()
@@ -240,18 +243,18 @@ pub fn change_rules(
                 .is_ok()
         };
         paths.retain(|(from, to)| is_present(from) && is_present(to));
-        let changed = RuleEditOutcome {
+        let outcome = RuleEditOutcome {
             leaks: Vec::new(),
             nodes: edit.scope.nodes.clone(),
             paths: Vec::new(),
             pending: unreachable_nodes::pending_paths(edit, earlier, is_present),
             notes: unreachable_nodes::notes(testbed),
-            operations: applied.iter().map(|applied| applied.operations).sum(),
-            backend_note: backend_note(backends, &applied),
+            operations: outcome.iter().map(|outcome| outcome.operations).sum(),
+            backend_note: backend_note(backends, &outcome),
             rows,
             rules,
         };
-        Ok(changed.selecting(&paths))
+        Ok(outcome.selecting(&paths))
     })
 }
 

@@ -61,10 +61,10 @@ pub struct MeasurementOutcome {
     pub measurement: Measurement,
     /// The samples, minus the unimpaired baseline delay if that was requested.
     pub samples: Vec<ProbeSample>,
-    pub expectation: ExpectedResults,
+    pub expected: ExpectedResults,
     pub comparison: DelayComparison,
     /// Intended and measured loss, duplication and jitter.
-    pub beyond: ImpairmentCheck,
+    pub check: ImpairmentCheck,
     /// The verdicts on shared links, if they were filled.
     pub links: Vec<LinkVerdict>,
 }
@@ -270,26 +270,25 @@ impl VerificationInput<'_> {
 
     fn judge(&self, options: MeasureOptions, measurement: Measurement) -> MeasurementOutcome {
         let matrix = self.intended.matrix();
-        let measured = &measurement.measured;
-        let mut samples = measured.collected.samples.clone();
+        let data = &measurement.measured;
+        let mut samples = data.collected.samples.clone();
         if self.subtract_base {
             let base = BaselineMatrix::from_samples(matrix.len(), &self.base.collected.samples);
             samples = subtract_base(&samples, &base);
         }
-        let mut expectation = ExpectedResults::from_intended(self.intended, options);
+        let mut expected = ExpectedResults::from_intended(self.intended, options);
         if self.subtract_base {
-            expectation = expectation.with_subtracted_base();
+            expected = expected.with_subtracted_base();
         }
         let late = &measurement.late;
-        let (comparison, beyond) =
-            expectation.judge(matrix, &samples, measured, late, self.tolerance);
+        let (comparison, check) = expected.judge(matrix, &samples, data, late, self.tolerance);
         MeasurementOutcome {
             interval: options.interval,
             measurement,
             samples,
-            expectation,
+            expected,
             comparison,
-            beyond,
+            check,
             links: Vec::new(),
         }
     }
@@ -319,15 +318,15 @@ impl Measurement {
         listener: &MeasurementListener<'_>,
     ) -> Result<Self, OperationError> {
         let started = Instant::now();
-        let measured = in_turns_among(testbed, among, options, what, listener)?;
+        let measurement = in_turns_among(testbed, among, options, what, listener)?;
         let took = started.elapsed();
-        let known = TestbedStatus::query(testbed)?;
+        let status = TestbedStatus::query(testbed)?;
         Ok(Self {
-            measured,
+            measured: measurement,
             took,
-            late: known.late_since(before),
-            faults: known.faults_since(before),
-            known,
+            late: status.late_since(before),
+            faults: status.faults_since(before),
+            known: status,
         })
     }
 
@@ -503,14 +502,14 @@ mod tests {
     #[test]
     fn partial_repeat_keeps_earlier_anomalies() {
         let measurement = |count: u64, late| {
-            let mut measured = late_by(count);
-            let collected = &mut measured.collected;
+            let mut measurement = late_by(count);
+            let collected = &mut measurement.collected;
             collected.duplicates = count;
             collected.backwards = 2 * count;
             collected.unexpected = 3 * count;
             collected.unheard = 4 * count;
             Measurement {
-                measured,
+                measured: measurement,
                 took: Duration::from_secs(count),
                 known: TestbedStatus {
                     statuses: vec![],

@@ -42,17 +42,17 @@ pub fn check_large(
     intended: &IntendedNetwork,
     ipv6: bool,
 ) -> Result<Vec<LargePacketResult>, OperationError> {
-    let mut present = testbed.present()?;
-    let indices = present.places().to_vec();
+    let mut reachable = testbed.present()?;
+    let indices = reachable.places().to_vec();
     let has_agent: Vec<bool> = (0..indices.len())
-        .map(|node| present.has_agent(node))
+        .map(|node| reachable.has_agent(node))
         .collect();
-    let apart = present.testbed().paths_apart();
+    let apart = reachable.testbed().paths_apart();
     let selected = select(intended, &indices, |(from, to)| {
         has_agent[from] && has_agent[to] && !apart.contains(&(from, to))
     });
     run(intended, &indices, selected, |paths| {
-        present.testbed().send_large(ipv6, paths, &[])
+        reachable.testbed().send_large(ipv6, paths, &[])
     })
 }
 
@@ -134,7 +134,7 @@ fn judge(
 fn loss(intended: &IntendedNetwork, (from, to): NodePair) -> f64 {
     let intent = intended.path_intent(from, to).map(|path| path.collapsed());
     intent
-        .services
+        .ports
         .iter()
         .map(|(_, service)| service.expected_lost().most.min(MAX_LOSS))
         .fold(intent.all.expected_lost().most, f64::max)
@@ -155,7 +155,7 @@ fn method(intended: &IntendedNetwork, (from, to): NodePair) -> LargePacketTestMo
     let intent = intended.path_intent(from, to).map(|path| path.collapsed());
     let burst = BURST * u64::from(intended.mtu().map_or(1_500, Mtu::bytes));
     let drops_bursts = limiters(intended, (from, to)).any(|(link, _)| link.queue.is_managed() || link.room() < burst)
-        || intent.services.iter().any(|(_, service)| service.has_memory())
+        || intent.ports.iter().any(|(_, service)| service.has_memory())
         || !matches!(intent.all.loss, LossModel::None | LossModel::Random(_))
         || intent.all.corrupt != CorrelatedProbability::default()
         // TCP retransmits segments that were overtaken, which would count as loss.

@@ -47,12 +47,12 @@ pub fn check_rates(
     intended: &IntendedNetwork,
     ipv6: bool,
 ) -> Result<Vec<PathRateResult>, OperationError> {
-    let mut present = testbed.present()?;
-    let indices = present.places().to_vec();
+    let mut reachable = testbed.present()?;
+    let indices = reachable.places().to_vec();
     let nodes: Vec<NodeIndex> = (0..indices.len())
-        .filter(|node| present.has_agent(*node))
+        .filter(|node| reachable.has_agent(*node))
         .collect();
-    let apart = present.testbed().paths_apart();
+    let apart = reachable.testbed().paths_apart();
     let streams = streams(&nodes, |from, to| {
         narrowest(intended, (indices[from], indices[to])).filter(|_| !apart.contains(&(from, to)))
     });
@@ -63,9 +63,9 @@ pub fn check_rates(
             .iter()
             .map(|(path, link)| order(intended, (indices[path.0], indices[path.1]), *link))
             .collect();
-        let before = TestbedStatus::query(present.testbed())?;
-        let reports = present.testbed().send_large(ipv6, &paths, &orders)?;
-        let after = TestbedStatus::query(present.testbed())?;
+        let before = TestbedStatus::query(reachable.testbed())?;
+        let reports = reachable.testbed().send_large(ipv6, &paths, &orders)?;
+        let after = TestbedStatus::query(reachable.testbed())?;
         for (((from, to), link), report) in round.into_iter().zip(reports) {
             let path = (indices[from], indices[to]);
             let problem = report.problems.first();

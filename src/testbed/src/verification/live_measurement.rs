@@ -27,9 +27,9 @@ const MAX_QUEUEING: Span = Span::from_millis(30_000);
 pub struct LiveMeasurement {
     pub applied: DelayMatrix,
     pub statuses: Vec<NodeStatus>,
-    pub expectation: ExpectedResults,
+    pub expected: ExpectedResults,
     pub comparison: DelayComparison,
-    pub beyond: ImpairmentCheck,
+    pub check: ImpairmentCheck,
     /// True if some paths cannot be measured: those of nodes without an agent, and those between
     /// containers without a common network.
     pub is_partial: bool,
@@ -82,21 +82,21 @@ pub struct LiveSettings<'a> {
 
 /// Measures every path. Nodes that match the selection but lack their delays fail the measurement.
 pub fn measure_in_force(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     settings: LiveSettings<'_>,
 ) -> Result<LiveMeasurement, TestbedError> {
-    if target.nodes().len() < 2 {
+    if testbed.nodes().len() < 2 {
         let message =
-            format!("{target} has only one available node, so there is no path to measure");
+            format!("{testbed} has only one available node, so there is no path to measure");
         return Err(TestbedError::new(ErrorKind::NoNodes, message));
     }
-    let mut before = TestbedStatus::query(target.testbed())?;
-    let survey = target.survey()?;
-    let undelayed = target.undelayed(&survey, before.answers());
+    let mut before = TestbedStatus::query(testbed.testbed())?;
+    let status = testbed.survey()?;
+    let undelayed = testbed.undelayed(&status, before.answers());
     before.silent.extend(undelayed);
-    let applied = applied_matrix(target.nodes(), &before.statuses)?;
+    let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
     let options = (settings.options)(&applied);
-    let network = applied_network(&applied, target.nodes(), &before.statuses, options.ipv6);
+    let network = applied_network(&applied, testbed.nodes(), &before.statuses, options.ipv6);
     let pacing = Pacing {
         network: &network,
         tolerance: settings.tolerance,
@@ -105,57 +105,57 @@ pub fn measure_in_force(
     let options = pacing.allow_for_slow_links(options);
     let has_delays = !lacks_delays(&before.statuses);
     let real = if has_delays {
-        RealDelays::recorded(target)
+        RealDelays::recorded(testbed)
     } else {
         RealDelays::default()
     };
-    let mut expectation = ExpectedResults::from_network(&applied, network.clone(), options);
+    let mut expected = ExpectedResults::from_network(&applied, network.clone(), options);
     if !real.is_empty() {
-        expectation = expectation.with_subtracted_base();
+        expected = expected.with_subtracted_base();
     }
     let judge = LiveJudge {
         applied: &applied,
-        expectation: &expectation,
+        expected: &expected,
         real: &real,
         pacing: &pacing,
         // The paths of a lab have no latency of their own.
-        judges_delays: has_delays || target.testbed().keeps_delays(),
+        judges_delays: has_delays || testbed.testbed().keeps_delays(),
     };
-    let (measurement, comparison, beyond) =
-        judge.measure(target.testbed(), options, &before, &settings.listener)?;
+    let (measurement, comparison, check) =
+        judge.measure(testbed.testbed(), options, &before, &settings.listener)?;
     let mut comparison = comparison.without(before.missing(&measurement.measured));
     if (settings.listener.is_interrupted)() {
         comparison = comparison.cut_short();
     }
     let mut notes = caveats(&measurement.measured, measurement.faults);
-    notes.extend(judge.notes(&comparison, target.has_real_network()));
+    notes.extend(judge.notes(&comparison, testbed.has_real_network()));
     if comparison.verdict != Verdict::Pass {
         notes.extend(pacing.crowding_note(options));
     }
-    for (node, why) in &survey.absent {
+    for (node, why) in &status.absent {
         comparison.verdict = Verdict::Fail;
         notes.push(format!("missing: `{node}`: {why}"));
     }
     let mut details = Vec::from_iter(drops_note(&measurement.known.statuses));
-    details.extend(survey.notes);
-    let stopped = survey.stopped.iter();
+    details.extend(status.notes);
+    let stopped = status.stopped.iter();
     details.extend(stopped.map(|(node, why)| format!("note: `{node}` is left out: {why}")));
-    details.extend(expectation.notes(&comparison, &beyond));
+    details.extend(expected.notes(&comparison, &check));
     if !has_delays && judge.judges_delays {
         details.push("note: no delays are applied, so the paths are compared with 0 ms".to_owned());
     }
-    let measured = &measurement.measured;
+    let data = &measurement.measured;
     Ok(LiveMeasurement {
-        is_partial: !measured.addresses.is_empty() || !measured.apart.is_empty(),
+        is_partial: !data.addresses.is_empty() || !data.apart.is_empty(),
         judges_delays: judge.judges_delays,
         has_changed: have_rows_changed(&before, &measurement.known),
         dropped: measurement.faults.dropped,
         later_statuses: measurement.known.statuses,
         applied,
         statuses: before.statuses,
-        expectation,
+        expected,
         comparison,
-        beyond,
+        check,
         notes,
         details,
     })
@@ -174,7 +174,7 @@ fn have_rows_changed(before: &TestbedStatus, after: &TestbedStatus) -> bool {
 /// Everything that the probes of a running testbed are judged by.
 struct LiveJudge<'a> {
     applied: &'a DelayMatrix,
-    expectation: &'a ExpectedResults,
+    expected: &'a ExpectedResults,
     real: &'a RealDelays,
     pacing: &'a Pacing<'a>,
     judges_delays: bool,
@@ -224,17 +224,17 @@ impl LiveJudge<'_> {
     fn judge(&self, measurement: &Measurement) -> (DelayComparison, ImpairmentCheck) {
         let Measurement { measured, late, .. } = measurement;
         let samples = self.real.subtracted_from(&measured.collected.samples);
-        let (comparison, beyond) = (self.expectation).judge(
+        let (comparison, check) = (self.expected).judge(
             self.applied,
             &samples,
             measured,
             late,
             self.pacing.tolerance,
         );
-        if self.judges_delays || beyond.verdict() == Verdict::Fail {
-            (comparison, beyond)
+        if self.judges_delays || check.verdict() == Verdict::Fail {
+            (comparison, check)
         } else {
-            (comparison.judging_only_reachability(), beyond)
+            (comparison.judging_only_reachability(), check)
         }
     }
 
@@ -352,7 +352,7 @@ fn intent_toward(row: &Row, address: IpAddr) -> PathImpairments {
         {
             match selector.service {
                 ProtocolPorts::All => intent.all = path.impairment.clone(),
-                service => intent.services.push((service, path.impairment.clone())),
+                service => intent.ports.push((service, path.impairment.clone())),
             }
         }
     }

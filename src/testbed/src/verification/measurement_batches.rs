@@ -59,15 +59,15 @@ pub(super) fn in_turns_among(
         };
         let schedule = options.schedule(nodes).as_duration();
         let rest = schedule.saturating_sub(turn.schedule(nodes).as_duration());
-        let measured = testbed.measure_among(among, turn, &|started| {
-            (listener.begins)(started.run);
+        let measurement = testbed.measure_among(among, turn, &|start| {
+            (listener.begins)(start.run);
             if number == 0 {
-                (listener.steps)(what, started.takes + rest);
+                (listener.steps)(what, start.takes + rest);
             }
         })?;
         all = Some(match all {
-            Some(earlier) => earlier.and(measured, sent),
-            None => measured,
+            Some(earlier) => earlier.and(measurement, sent),
+            None => measurement,
         });
         sent += probes;
         if (listener.is_interrupted)() {

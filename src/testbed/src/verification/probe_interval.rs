@@ -106,23 +106,23 @@ impl IntervalController {
 
     /// Adapts the interval to the result of the part that [`next`](Self::next) returned. Returns
     /// `false` if the machine was too busy and the part must be repeated.
-    pub(super) fn learn(&mut self, part: &BatchTiming) -> bool {
+    pub(super) fn learn(&mut self, timing: &BatchTiming) -> bool {
         let [slow_above, repeat_above] = LATE_PACKETS;
-        let is_bad = part.late_packets > repeat_above || part.unheard > MAX_UNHEARD;
+        let is_bad = timing.late_packets > repeat_above || timing.unheard > MAX_UNHEARD;
         // The ratio of the actual to the planned duration.
-        let needed = 1.0 + part.late.as_nanos() as f64 / part.planned.as_nanos().max(1) as f64;
+        let needed = 1.0 + timing.late.as_nanos() as f64 / timing.planned.as_nanos().max(1) as f64;
         let factor = if is_bad {
             needed * SLOWER
-        } else if part.late_packets > slow_above {
+        } else if timing.late_packets > slow_above {
             (needed * EASIER).min(SLOWER)
         } else {
             FASTER
         };
-        let interval = Span::from_millis_f64((part.interval.as_millis_f64() * factor).ceil())
+        let interval = Span::from_millis_f64((timing.interval.as_millis_f64() * factor).ceil())
             .unwrap_or(*self.bounds.end());
         self.interval = interval.clamp(*self.bounds.start(), *self.bounds.end());
-        let may_repeat = self.repeats > 0 && self.interval > part.interval;
-        let is_settled = self.interval == *self.bounds.start() && self.interval == part.interval;
+        let may_repeat = self.repeats > 0 && self.interval > timing.interval;
+        let is_settled = self.interval == *self.bounds.start() && self.interval == timing.interval;
         let sent = self.left.min(self.each);
         self.each = if is_settled { SETTLED_PROBES } else { PROBES };
         if is_bad && may_repeat {
@@ -165,9 +165,9 @@ mod tests {
         let mut took = 0.0;
         let mut counted = 0;
         while let Some((probes, interval)) = pace.next() {
-            let part = part(interval, probes, needs(took));
-            took += (part.planned.as_nanos() + part.late.as_nanos()) as f64 / 1e9;
-            if pace.learn(&part) {
+            let timing = part(interval, probes, needs(took));
+            took += (timing.planned.as_nanos() + timing.late.as_nanos()) as f64 / 1e9;
+            if pace.learn(&timing) {
                 counted += probes;
             }
         }

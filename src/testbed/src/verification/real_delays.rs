@@ -58,40 +58,40 @@ impl RealDelays {
     }
 
     /// Measures and stores the latency between hosts, unless they have delays already.
-    pub fn record(target: &mut ConnectedTestbed) -> Result<(), TestbedError> {
-        if !target.has_real_network() || target.has_delays()? {
+    pub fn record(testbed: &mut ConnectedTestbed) -> Result<(), TestbedError> {
+        if !testbed.has_real_network() || testbed.has_delays()? {
             return Ok(());
         }
-        Self::forget(target);
+        Self::forget(testbed);
         let options = MeasureOptions {
-            ipv6: target.nodes().iter().any(|node| node.ipv4.is_none()),
+            ipv6: testbed.nodes().iter().any(|node| node.ipv4.is_none()),
             ..OPTIONS
         };
         // Delays can be applied to hosts that cannot be probed. `measure` says if this is missing.
-        let Ok(measured) = target.testbed().measure(options, &|_| ()) else {
+        let Ok(measured) = testbed.testbed().measure(options, &|_| ()) else {
             return Ok(());
         };
-        let found = Self::from_samples(target.nodes(), &measured.collected.samples);
+        let found = Self::from_samples(testbed.nodes(), &measured.collected.samples);
         if !found.is_empty() {
             make_root()?;
-            storage::write(&path_of(target), serde_json::json!(found).to_string())
+            storage::write(&path_of(testbed), serde_json::json!(found).to_string())
                 .map_err(|error| format!("{error}: {}", error.error))?;
         }
         Ok(())
     }
 
     /// Returns what [`record`](Self::record) has stored for the same hosts.
-    pub fn recorded(target: &ConnectedTestbed) -> Self {
-        let is_trusted = target.has_real_network() && check_root(&root()).is_ok();
-        let bytes = fs::read(path_of(target)).ok().filter(|_| is_trusted);
+    pub fn recorded(testbed: &ConnectedTestbed) -> Self {
+        let is_trusted = testbed.has_real_network() && check_root(&root()).is_ok();
+        let bytes = fs::read(path_of(testbed)).ok().filter(|_| is_trusted);
         let stored = bytes.and_then(|bytes| longhaul_core::json::from_slice::<Self>(&bytes).ok());
         stored
-            .filter(|stored| stored.nodes == target.nodes())
+            .filter(|stored| stored.nodes == testbed.nodes())
             .unwrap_or_default()
     }
 
-    pub(crate) fn forget(target: &ConnectedTestbed) {
-        if target.has_real_network() && fs::remove_file(path_of(target)).is_ok() {
+    pub(crate) fn forget(testbed: &ConnectedTestbed) {
+        if testbed.has_real_network() && fs::remove_file(path_of(testbed)).is_ok() {
             remove_root(&root());
         }
     }
@@ -119,10 +119,10 @@ impl RealDelays {
 }
 
 /// The `@` keeps the file distinct from any lab name.
-fn path_of(target: &ConnectedTestbed) -> PathBuf {
+fn path_of(testbed: &ConnectedTestbed) -> PathBuf {
     root().join(format!(
         "latency@{}",
-        target.identity.name.replace('/', "_")
+        testbed.identity.name.replace('/', "_")
     ))
 }
 

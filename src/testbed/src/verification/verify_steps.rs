@@ -40,7 +40,7 @@ pub struct VerifySettings<'a> {
 /// The result of [`verify`].
 pub struct VerifyOutcome {
     /// The nodes on which delays were applied, in node order, each with its result.
-    pub applied: Vec<(NodeIndex, ApplyOutcome)>,
+    pub apply_outcomes: Vec<(NodeIndex, ApplyOutcome)>,
     /// Capabilities of the first reachable node's kernel.
     pub abilities: KernelCapabilities,
     /// The results for the paths before any delay was applied.
@@ -51,17 +51,17 @@ pub struct VerifyOutcome {
 }
 
 /// Locks the nodes until the connection ends, and fails if one of them has delays already.
-pub fn require_untouched(target: &mut ConnectedTestbed) -> Result<(), TestbedError> {
-    target.testbed().reserve()?;
-    let statuses = TestbedStatus::query(target.testbed())?.statuses;
+pub fn require_untouched(testbed: &mut ConnectedTestbed) -> Result<(), TestbedError> {
+    testbed.testbed().reserve()?;
+    let statuses = TestbedStatus::query(testbed.testbed())?.statuses;
     let Some(busy) = statuses.iter().position(|status| status.backend.is_some()) else {
         return Ok(());
     };
     let message = format!(
         "{} `{}` already has delays; remove them with `longhaul clear {}`, or check them with `longhaul measure`",
-        target.identity.noun,
-        target.nodes()[busy].name,
-        target.identity.option
+        testbed.identity.noun,
+        testbed.nodes()[busy].name,
+        testbed.identity.option
     );
     Err(TestbedError::new(ErrorKind::Held, message))
 }
@@ -71,21 +71,21 @@ pub fn require_untouched(target: &mut ConnectedTestbed) -> Result<(), TestbedErr
 ///
 /// Returns `None` if it was interrupted before the delays were applied.
 pub fn verify<E: From<TestbedError>>(
-    target: &mut ConnectedTestbed,
+    testbed: &mut ConnectedTestbed,
     intended: &IntendedNetwork,
     settings: &VerifySettings<'_>,
     before_measuring: impl FnOnce() -> Result<(), E>,
 ) -> Result<Option<VerifyOutcome>, E> {
-    let bare = Baseline::measure(target.testbed(), intended.matrix(), settings)?;
+    let bare = Baseline::measure(testbed.testbed(), intended.matrix(), settings)?;
     if (settings.listener.is_interrupted)() {
         return Ok(None);
     }
     (settings.progress)("apply the matrix");
-    let applied = apply_where_present(target.testbed(), intended, &settings.backends)?;
+    let apply_outcomes = apply_where_present(testbed.testbed(), intended, &settings.backends)?;
     before_measuring()?;
-    let mut outcome = measure_delays(target.testbed(), intended, settings, &bare)?;
-    let survey = target.survey()?;
-    let mut notes = survey.notes;
+    let mut outcome = measure_delays(testbed.testbed(), intended, settings, &bare)?;
+    let status = testbed.survey()?;
+    let mut notes = status.notes;
     notes.extend(bare.real.note());
     if outcome.comparison.verdict != Verdict::Pass && intended.beyond_delay().is_some() {
         let pacing = Pacing {
@@ -98,20 +98,20 @@ pub fn verify<E: From<TestbedError>>(
             ..settings.probes
         }));
     }
-    for (node, why) in survey.absent {
+    for (node, why) in status.absent {
         outcome.comparison.verdict = Verdict::Fail;
         notes.push(format!("missing: `{node}`: {why}"));
     }
-    let samples = &bare.measured.collected.samples;
+    let samples = &bare.measurement.collected.samples;
     Ok(Some(VerifyOutcome {
         base: compare_by(
-            &bare.measured.clocks,
+            &bare.measurement.clocks,
             &bare.matrix,
             samples,
             settings.tolerance,
         ),
         abilities: bare.abilities,
-        applied,
+        apply_outcomes,
         outcome,
         notes,
     }))
@@ -122,7 +122,7 @@ struct Baseline {
     abilities: KernelCapabilities,
     matrix: DelayMatrix,
     options: MeasureOptions,
-    measured: MeasurementData,
+    measurement: MeasurementData,
     /// The latency that is subtracted although the user has not asked for that.
     real: RealDelays,
 }
@@ -155,7 +155,7 @@ impl Baseline {
             interval: fastest(testbed, settings, false),
             ..settings.probes
         };
-        let measured = in_turns(
+        let measurement = in_turns(
             testbed,
             options,
             "measure without delays",
@@ -164,13 +164,13 @@ impl Baseline {
         let real = if testbed.keeps_delays() || settings.subtract_base {
             RealDelays::default()
         } else {
-            RealDelays::from_samples(testbed.nodes(), &measured.collected.samples)
+            RealDelays::from_samples(testbed.nodes(), &measurement.collected.samples)
         };
         Ok(Self {
             abilities,
             matrix,
             options,
-            measured,
+            measurement,
             real,
         })
     }
@@ -200,7 +200,7 @@ fn measure_delays(
         ..settings.probes
     };
     if !settings.is_interval_fixed {
-        options.interval = pace(options, bare.options, nodes, &bare.measured);
+        options.interval = pace(options, bare.options, nodes, &bare.measurement);
     }
     if nodes > MANY_NODES {
         // The baseline measurement has already resolved all neighbours, and warm-up probes would
@@ -208,13 +208,13 @@ fn measure_delays(
         options.warm_up = 0;
     }
     let real = (!bare.real.is_empty()).then(|| {
-        let mut real = bare.measured.clone();
+        let mut real = bare.measurement.clone();
         real.collected.samples.clone_from(&bare.real.samples);
         real
     });
     let verification = VerificationInput {
         intended,
-        base: real.as_ref().unwrap_or(&bare.measured),
+        base: real.as_ref().unwrap_or(&bare.measurement),
         tolerance: settings.tolerance,
         subtract_base: settings.subtract_base || real.is_some(),
         is_interval_fixed: settings.is_interval_fixed,
@@ -238,19 +238,19 @@ pub fn verify_applied(
     let mut outcome = verification.measure(testbed, options)?;
     if !outcome.comparison.interrupted {
         progress("send large packets");
-        outcome.beyond.large = check_large(testbed, intended, options.ipv6)?;
+        outcome.check.large = check_large(testbed, intended, options.ipv6)?;
         if let Some(takes) = rates_take(intended) {
             let seconds = takes.as_secs().max(1);
             progress(&format!("measure the link rates (about {seconds} s)"));
-            outcome.beyond.rates = check_rates(testbed, intended, options.ipv6)?;
+            outcome.check.rates = check_rates(testbed, intended, options.ipv6)?;
         }
         outcome.links = check_links(testbed, intended, options.ipv6)?;
-        outcome.expectation.cover_links(&outcome.links);
+        outcome.expected.cover_links(&outcome.links);
     }
     if outcome.links.iter().any(LinkVerdict::is_wrong) {
         outcome.comparison.verdict = Verdict::Fail;
     }
-    outcome.comparison.verdict = outcome.comparison.verdict.max(outcome.beyond.verdict());
+    outcome.comparison.verdict = outcome.comparison.verdict.max(outcome.check.verdict());
     Ok(outcome)
 }
 
@@ -265,11 +265,11 @@ fn apply_where_present(
     for row in &mut rows {
         row.paths.retain(|path| !path.selectors.is_empty());
     }
-    let mut present = testbed.present()?;
-    let rows = present.among(rows);
-    let backends = present.among(backends.to_vec());
-    let applied = present.testbed().apply(rows, &backends)?;
-    Ok(present.places().iter().copied().zip(applied).collect())
+    let mut reachable = testbed.present()?;
+    let rows = reachable.among(rows);
+    let backends = reachable.among(backends.to_vec());
+    let applied = reachable.testbed().apply(rows, &backends)?;
+    Ok(reachable.places().iter().copied().zip(applied).collect())
 }
 
 /// Applies delays that are already in node order.

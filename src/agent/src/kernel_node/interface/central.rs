@@ -21,7 +21,7 @@ impl ShapedInterface {
         }
         let central = self
             .central()
-            .filter(|_| mode.chosen.backend == Backend::Userspace);
+            .filter(|_| mode.decision.backend == Backend::Userspace);
         Ok(central.and_then(|central| central.for_row(row)))
     }
 

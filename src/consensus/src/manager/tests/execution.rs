@@ -151,7 +151,7 @@ fn failed_migration_rolls_back_without_retry() {
     let mut world = World::new(&[MigrationStage::Check]);
     // Run long enough for snapshots to be taken, so that the managers restart from them.
     world.run(15);
-    assert!(world.manager().consensus.snapshot().index > 0);
+    assert!(world.manager().raft.snapshot().index > 0);
     (0..3).for_each(|node| world.crash(node, 1));
     world.run(5);
     world.assert_settled();

@@ -82,7 +82,7 @@ impl MaintenanceTask {
         self.proxy.set_routes(routes);
         self.config = in_force;
         // The instance file may have changed meanwhile.
-        self.list = instances(&self.config).unwrap_or(list);
+        self.instances = instances(&self.config).unwrap_or(list);
         self.next_maintenance.clear();
         self.sync_instances();
     }

@@ -36,8 +36,8 @@ fn pace(
 ) {
     // The default timer slack of 50 µs would show up as lateness.
     let _ = prctl::set_timerslack(1);
-    for slot in source.slots() {
-        let at = start + slot.at.since(Moment::START);
+    for request in source.slots() {
+        let at = start + request.at.since(Moment::START);
         let left = at.since(clock.now()).saturating_sub(SPIN);
         if left > Span::ZERO {
             thread::sleep(left.as_duration());
@@ -45,7 +45,7 @@ fn pace(
         while clock.now() < at {
             std::hint::spin_loop();
         }
-        if to.send(ScheduledRequest { at, ..slot }).is_err() {
+        if to.send(ScheduledRequest { at, ..request }).is_err() {
             break;
         }
     }

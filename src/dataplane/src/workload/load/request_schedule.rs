@@ -62,11 +62,11 @@ impl RequestSchedule {
         let mut heap: BinaryHeap<Reverse<ScheduledRequest>> =
             clients.iter().map(|client| Reverse(client.next)).collect();
         std::iter::from_fn(move || {
-            let Reverse(slot) = heap.pop()?;
-            let client = &mut clients[slot.client as usize];
+            let Reverse(request) = heap.pop()?;
+            let client = &mut clients[request.client as usize];
             client.next.at += schedule.arrivals.next(schedule.pace, &mut client.stream);
             heap.push(Reverse(client.next));
-            (slot.at < Moment::START + schedule.duration).then_some(slot)
+            (request.at < Moment::START + schedule.duration).then_some(request)
         })
     }
 }
@@ -89,28 +89,31 @@ mod tests {
     #[test]
     fn requests_are_ordered_and_match_rate() {
         for arrivals in [ArrivalProcess::Fixed, ArrivalProcess::Poisson] {
-            let slots: Vec<ScheduledRequest> = schedule(arrivals).slots().collect();
-            assert!(slots.windows(2).all(|pair| pair[0].at <= pair[1].at));
-            assert!(slots.last().unwrap().at < Moment::from_millis(100_000));
-            let count = slots.len();
+            let requests: Vec<ScheduledRequest> = schedule(arrivals).slots().collect();
+            assert!(requests.windows(2).all(|pair| pair[0].at <= pair[1].at));
+            assert!(requests.last().unwrap().at < Moment::from_millis(100_000));
+            let count = requests.len();
             assert!((98_501..101_500).contains(&count), "{count}");
-            let own = slots.iter().filter(|slot| slot.client == 3).count();
+            let own = requests
+                .iter()
+                .filter(|request| request.client == 3)
+                .count();
             assert!((4_700..5_300).contains(&own), "{own}");
         }
     }
 
     #[test]
     fn fixed_arrivals_are_evenly_spaced_and_offset_per_client() {
-        let slots: Vec<ScheduledRequest> = schedule(ArrivalProcess::Fixed).slots().collect();
-        let own: Vec<Moment> = slots
+        let requests: Vec<ScheduledRequest> = schedule(ArrivalProcess::Fixed).slots().collect();
+        let own: Vec<Moment> = requests
             .iter()
-            .filter(|slot| slot.client == 3)
-            .map(|slot| slot.at)
+            .filter(|request| request.client == 3)
+            .map(|request| request.at)
             .collect();
         let gap = Span::from_millis(20);
         assert!(own.windows(2).all(|pair| pair[1].since(pair[0]) == gap));
         let firsts: std::collections::BTreeSet<Moment> =
-            slots[..20].iter().map(|slot| slot.at).collect();
+            requests[..20].iter().map(|request| request.at).collect();
         assert_eq!(firsts.len(), 20);
     }
 

@@ -21,7 +21,7 @@ const MAX_CLIENTS: u32 = 100_000;
 /// An explicit list of requests in chronological order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestTrace {
-    slots: Arc<[ScheduledRequest]>,
+    requests: Arc<[ScheduledRequest]>,
     /// Names of the request kinds; empty if the trace has none.
     kinds: Arc<[Arc<str>]>,
 }
@@ -57,23 +57,23 @@ pub enum TraceError {
 
 impl RequestTrace {
     /// Creates a trace, sorting the requests by time.
-    pub fn new(slots: Vec<ScheduledRequest>) -> Self {
-        Self::with_kinds(slots, &[])
+    pub fn new(requests: Vec<ScheduledRequest>) -> Self {
+        Self::with_kinds(requests, &[])
     }
 
     /// Creates a trace whose requests refer to `kinds` by index, sorting them by time.
-    pub fn with_kinds(mut slots: Vec<ScheduledRequest>, kinds: &[Arc<str>]) -> Self {
-        slots.sort();
+    pub fn with_kinds(mut requests: Vec<ScheduledRequest>, kinds: &[Arc<str>]) -> Self {
+        requests.sort();
         Self {
-            slots: slots.into(),
+            requests: requests.into(),
             kinds: kinds.into(),
         }
     }
 
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "renamed to `with_kinds`")]
-    pub fn of_kinds(slots: Vec<ScheduledRequest>, kinds: &[Arc<str>]) -> Self {
-        Self::with_kinds(slots, kinds)
+    pub fn of_kinds(requests: Vec<ScheduledRequest>, kinds: &[Arc<str>]) -> Self {
+        Self::with_kinds(requests, kinds)
     }
 
     /// Parses a table with the columns `at_ms,client,work_ms` and one request per row.
@@ -93,15 +93,15 @@ impl RequestTrace {
             return Err(TraceError::NoApplication);
         }
         let kinds = if table.request.is_some() { kinds } else { &[] };
-        let mut slots = Vec::new();
+        let mut requests = Vec::new();
         for row in rows {
             let line = usize::try_from(row.line).unwrap_or(usize::MAX);
-            slots.push(table.slot(&row, kinds)?.ok_or_else(|| TraceError::Line {
+            requests.push(table.slot(&row, kinds)?.ok_or_else(|| TraceError::Line {
                 line,
                 text: text.lines().nth(line - 1).unwrap_or_default().to_owned(),
             })?);
         }
-        Ok(Self::with_kinds(slots, kinds))
+        Ok(Self::with_kinds(requests, kinds))
     }
 
     /// Formats the trace for [`parse`](Self::parse), with nanosecond precision.
@@ -112,28 +112,28 @@ impl RequestTrace {
             format!(",{REQUEST}")
         };
         std::iter::once(format!("{}{more}\n", COLUMNS.join(",")))
-            .chain(self.slots.iter().map(|slot| self.csv_row(slot)))
+            .chain(self.requests.iter().map(|request| self.csv_row(request)))
             .collect()
     }
 
-    fn csv_row(&self, slot: &ScheduledRequest) -> String {
-        let work = slot
+    fn csv_row(&self, request: &ScheduledRequest) -> String {
+        let work = request
             .work
             .map_or_else(String::new, |work| format_ms(work.as_nanos()));
-        let kind = slot
+        let kind = request
             .request
             .and_then(|kind| self.kinds.get(kind as usize))
             .map_or_else(String::new, |kind| format!(",{}", quoted(kind)));
         format!(
             "{},{},{work}{kind}\n",
-            format_ms(slot.at.as_nanos()),
-            slot.client
+            format_ms(request.at.as_nanos()),
+            request.client
         )
     }
 
     /// Returns the requests in chronological order.
     pub fn slots(&self) -> &[ScheduledRequest] {
-        &self.slots
+        &self.requests
     }
 
     /// Returns `true` if the trace specifies each request's kind.
@@ -166,9 +166,9 @@ struct TraceColumns<'s> {
 impl<'s> TraceColumns<'s> {
     /// Recognizes the output of `longhaul load --csv`, so that it can be replayed. The recorded
     /// outcomes are ignored.
-    fn from_records(sheet: &'s Sheet<'s>, columns: &HeaderRow) -> Option<Self> {
+    fn from_records(sheet: &'s Sheet<'s>, header: &HeaderRow) -> Option<Self> {
         let [at, client, lateness, request] = ["intended_ms", "client", "lateness_ms", REQUEST]
-            .map(|name| columns.all().iter().position(|column| column.text == name));
+            .map(|name| header.all().iter().position(|column| column.text == name));
         lateness?;
         Some(Self {
             sheet,
@@ -176,7 +176,7 @@ impl<'s> TraceColumns<'s> {
             client: client?,
             work: None,
             request,
-            width: columns.all().len(),
+            width: header.all().len(),
         })
     }
 
@@ -185,9 +185,9 @@ impl<'s> TraceColumns<'s> {
     fn new(
         sheet: &'s Sheet<'s>,
         line: u64,
-        columns: &HeaderRow,
+        header: &HeaderRow,
     ) -> Result<Option<Self>, TraceError> {
-        if let Some(table) = Self::from_records(sheet, columns) {
+        if let Some(table) = Self::from_records(sheet, header) {
             return Ok(Some(table));
         }
         let fields = [
@@ -197,15 +197,15 @@ impl<'s> TraceColumns<'s> {
             ColumnMeaning::Request,
         ];
         let (Some(at), Some(client)) = (
-            columns.find(ColumnMeaning::Time),
-            columns.find(ColumnMeaning::From),
+            header.find(ColumnMeaning::Time),
+            header.find(ColumnMeaning::From),
         ) else {
             return Ok(None);
         };
-        columns
+        header
             .check(&fields)
             .map_err(|(_, problem)| error_in(line, &problem))?;
-        columns
+        header
             .check_unnamed(sheet)
             .map_err(|error| error_in(error.line, &error.problem))?;
         let mut stated = None;
@@ -227,11 +227,11 @@ impl<'s> TraceColumns<'s> {
             sheet,
             at: timed(at)?,
             client: client.place,
-            work: columns.find(ColumnMeaning::Work).map(timed).transpose()?,
-            request: columns
+            work: header.find(ColumnMeaning::Work).map(timed).transpose()?,
+            request: header
                 .find(ColumnMeaning::Request)
                 .map(|column| column.place),
-            width: columns.all().len(),
+            width: header.all().len(),
         }))
     }
 
@@ -291,9 +291,9 @@ impl RequestSource {
         match self {
             Self::Drawn(schedule) => schedule.clients,
             Self::Traced(trace) => trace
-                .slots
+                .requests
                 .iter()
-                .map(|slot| slot.client + 1)
+                .map(|request| request.client + 1)
                 .max()
                 .unwrap_or(0),
         }
@@ -303,7 +303,7 @@ impl RequestSource {
     pub fn expected(&self) -> f64 {
         match self {
             Self::Drawn(schedule) => schedule.expected(),
-            Self::Traced(trace) => trace.slots.len() as f64,
+            Self::Traced(trace) => trace.requests.len() as f64,
         }
     }
 
@@ -313,7 +313,7 @@ impl RequestSource {
             Self::Drawn(schedule) => Box::new(schedule.slots()),
             Self::Traced(trace) => {
                 let trace = trace.clone();
-                Box::new((0..trace.slots.len()).map(move |index| trace.slots[index]))
+                Box::new((0..trace.requests.len()).map(move |index| trace.requests[index]))
             }
         }
     }
@@ -338,7 +338,7 @@ mod tests {
         trace
             .slots()
             .iter()
-            .map(|slot| (slot.at, slot.client))
+            .map(|request| (request.at, request.client))
             .collect()
     }
 
@@ -397,7 +397,11 @@ mod tests {
     fn parses_request_kinds() {
         let kinds = ["read", "post"].map(Arc::from);
         let trace = parse_with_kinds("2,0,,post\n1,0,5, read", &kinds).unwrap();
-        let requests: Vec<_> = trace.slots().iter().map(|slot| slot.request).collect();
+        let requests: Vec<_> = trace
+            .slots()
+            .iter()
+            .map(|request| request.request)
+            .collect();
         assert_eq!(requests, [Some(0), Some(1)]);
         assert!(trace.has_kinds());
         let without = RequestTrace::parse("at_ms,client,work_ms\n1,0,", &kinds).unwrap();

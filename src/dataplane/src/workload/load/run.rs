@@ -143,23 +143,25 @@ async fn send(
                 None
             }
         };
-        let Some(mut slot) = slot else { break };
-        slot.request = slot.request.or_else(|| draw.as_mut().map(|draw| draw()));
+        let Some(mut scheduled) = slot else { break };
+        scheduled.request = scheduled
+            .request
+            .or_else(|| draw.as_mut().map(|draw| draw()));
         while let Some(Ok(record)) = under_way.try_join_next() {
             records.push(record);
         }
         if under_way.len() >= options.in_flight {
             records.push(new_record(
                 &options,
-                slot,
+                scheduled,
                 clock.now(),
                 RequestOutcome::NotSent,
             ));
             continue;
         }
         let options = Arc::clone(&options);
-        let connections = Arc::clone(&clients[slot.client as usize]);
-        under_way.spawn(async move { request(&options, &connections, clock, slot).await });
+        let connections = Arc::clone(&clients[scheduled.client as usize]);
+        under_way.spawn(async move { request(&options, &connections, clock, scheduled).await });
     }
     let mut drain_timeout = pin!(tokio::time::sleep(DRAIN_TIMEOUT));
     loop {
@@ -186,17 +188,17 @@ async fn stopped(stop: &AtomicBool) {
 
 fn new_record(
     options: &LoadOptions,
-    slot: ScheduledRequest,
+    scheduled: ScheduledRequest,
     begun: Moment,
-    ending: RequestOutcome,
+    outcome: RequestOutcome,
 ) -> RequestLogEntry {
-    let request = options.mix.as_ref().zip(slot.request);
+    let request = options.mix.as_ref().zip(scheduled.request);
     RequestLogEntry {
-        client: slot.client,
-        intended: slot.at,
+        client: scheduled.client,
+        intended: scheduled.at,
         begun,
         latency: Span::ZERO,
-        ending,
+        ending: outcome,
         instance: None,
         processing: None,
         request: request.and_then(|(mix, kind)| mix.name(kind)),
@@ -207,11 +209,11 @@ async fn request(
     options: &LoadOptions,
     connections: &ConnectionPool,
     clock: Clock,
-    slot: ScheduledRequest,
+    request: ScheduledRequest,
 ) -> RequestLogEntry {
-    let deadline = slot.at + options.timeout;
-    let mut record = new_record(options, slot, clock.now(), RequestOutcome::TimedOut);
-    let exchanged = exchange(options, connections, clock, slot, &mut record);
+    let deadline = request.at + options.timeout;
+    let mut record = new_record(options, request, clock.now(), RequestOutcome::TimedOut);
+    let exchanged = exchange(options, connections, clock, request, &mut record);
     match tokio::time::timeout_at(clock.instant(deadline).into(), exchanged).await {
         Ok(Ok(status)) => record.ending = RequestOutcome::Answered(status),
         Ok(Err(error)) => record.ending = RequestOutcome::Failed(error.to_string()),
@@ -219,7 +221,7 @@ async fn request(
     }
     record.latency = match record.ending {
         RequestOutcome::TimedOut => options.timeout,
-        _ => clock.now().since(slot.at),
+        _ => clock.now().since(request.at),
     };
     record
 }
@@ -228,7 +230,7 @@ async fn exchange(
     options: &LoadOptions,
     connections: &ConnectionPool,
     clock: Clock,
-    slot: ScheduledRequest,
+    scheduled: ScheduledRequest,
     record: &mut RequestLogEntry,
 ) -> Result<u16, SendError> {
     let Some(mut lease) = connections.acquire().await else {
@@ -239,10 +241,10 @@ async fn exchange(
     *request.method_mut() = options.method.clone();
     *request.uri_mut() = options.uri.clone();
     request.headers_mut().clone_from(&options.headers);
-    if let (Some(mix), Some(kind)) = (&options.mix, slot.request) {
+    if let (Some(mix), Some(kind)) = (&options.mix, scheduled.request) {
         mix.apply_kind(kind, &mut request);
     }
-    if let Some(work) = slot.work
+    if let Some(work) = scheduled.work
         && let Ok(work) = HeaderValue::try_from(work.to_string())
     {
         request.headers_mut().insert(WORK_HEADER, work);

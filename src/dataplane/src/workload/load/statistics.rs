@@ -243,13 +243,13 @@ mod tests {
     use super::*;
     use longhaul_core::units::Moment;
 
-    fn record(client: u32, ms: u64, latency: u64, ending: RequestOutcome) -> RequestLogEntry {
+    fn record(client: u32, ms: u64, latency: u64, outcome: RequestOutcome) -> RequestLogEntry {
         RequestLogEntry {
             client,
             intended: Moment::from_millis(ms),
             begun: Moment::from_millis(ms + 1),
             latency: Span::from_millis(latency),
-            ending,
+            ending: outcome,
             instance: None,
             processing: Some(Span::from_millis(latency / 2)),
             request: None,

@@ -93,10 +93,10 @@ mod tests {
         let requests: Vec<_> = (0..100)
             .map(|second| at(second, !(50..55).contains(&second)))
             .collect();
-        let quality = quality(&requests, &QOS).unwrap();
-        assert_eq!((quality.share, quality.worst_window), (0.95, 0.5));
+        let qos = quality(&requests, &QOS).unwrap();
+        assert_eq!((qos.share, qos.worst_window), (0.95, 0.5));
         // Of the 90 windows, those ending at 51 s to 62 s contain two or more bad requests.
-        let kept = quality.windows_kept;
+        let kept = qos.windows_kept;
         assert!((kept - 78.0 / 90.0).abs() < 1e-12, "{kept}");
     }
 

@@ -92,17 +92,16 @@ mod tests {
 
     #[test]
     fn full_queue_rejects_without_side_effects() {
-        let mut station = station(1, 1);
+        let mut queue = station(1, 1);
         assert!(
-            station.arrive(Moment::START, None).is_ok()
-                && station.arrive(Moment::START, None).is_ok()
+            queue.arrive(Moment::START, None).is_ok() && queue.arrive(Moment::START, None).is_ok()
         );
-        assert_eq!(station.arrive(Moment::START, None), Err(QueueFull));
-        station.leave();
+        assert_eq!(queue.arrive(Moment::START, None), Err(QueueFull));
+        queue.leave();
         assert_eq!(
-            station.arrive(Moment::from_millis(10), None).unwrap().0,
+            queue.arrive(Moment::from_millis(10), None).unwrap().0,
             Moment::from_millis(30)
         );
-        assert_eq!(station.taken(), 2);
+        assert_eq!(queue.taken(), 2);
     }
 }

@@ -71,9 +71,9 @@ pub enum ServiceError {
 
 struct SyntheticService {
     clock: Clock,
-    alarms: PreciseTimers,
-    burner: Option<CpuWorkerPool>,
-    station: Mutex<CoreQueue>,
+    timers: PreciseTimers,
+    cpu_pool: Option<CpuWorkerPool>,
+    queue: Mutex<CoreQueue>,
     overhead: Mutex<CpuOverheadEstimator>,
     asked_work: bool,
     metrics: Metrics,
@@ -91,18 +91,18 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
             .map_err(|error| ServiceError::Listen(options.listen, error))?;
         let service = Arc::new(SyntheticService::new(options, clock)?);
         let driver = Arc::clone(&service);
-        let (stopper, stop) = ShutdownSender::new();
-        tokio::spawn(async move { driver.alarms.run().await });
+        let (shutdown, shutdown_receiver) = ShutdownSender::new();
+        tokio::spawn(async move { driver.timers.run().await });
         tokio::spawn(async move {
             signalled.await;
-            stopper.stop();
+            shutdown.stop();
         });
         ready(listener.local_addr()?)?;
         Ok(HttpListener {
             bounds: options.bounds,
             clock,
         }
-        .serve(listener, stop, move |request, _| {
+        .serve(listener, shutdown_receiver, move |request, _| {
             Arc::clone(&service).answer(request)
         })
         .await?)
@@ -112,14 +112,14 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
 impl SyntheticService {
     fn new(options: &ServiceOptions, clock: Clock) -> io::Result<Self> {
         let stream = RandomStreams::new(options.seed).stream("service", 0);
-        let burner = (options.work == ServiceTimeMode::Cpu)
+        let cpu_pool = (options.work == ServiceTimeMode::Cpu)
             .then(|| CpuWorkerPool::start(options.cores))
             .transpose()?;
         Ok(Self {
             clock,
-            alarms: PreciseTimers::new(clock)?,
-            burner,
-            station: Mutex::new(CoreQueue::new(
+            timers: PreciseTimers::new(clock)?,
+            cpu_pool,
+            queue: Mutex::new(CoreQueue::new(
                 options.cores,
                 options.queue,
                 options.time,
@@ -148,11 +148,11 @@ impl SyntheticService {
             .headers()
             .get(CALLER_HEADER)
             .map_or(&b""[..], HeaderValue::as_bytes);
-        let exchanged = self.metrics.exchanged(caller);
+        let bytes = self.metrics.exchanged(caller);
         let has_body = request.method() != Method::HEAD;
-        let response = self.answer_counted(request, &exchanged).await;
+        let response = self.answer_counted(request, &bytes).await;
         if has_body {
-            exchanged.sent.inc_by(response.body().size_hint().lower());
+            bytes.sent.inc_by(response.body().size_hint().lower());
         }
         response
     }
@@ -161,7 +161,7 @@ impl SyntheticService {
     async fn answer_counted(
         self: Arc<Self>,
         request: Request<Incoming>,
-        exchanged: &ByteCounters,
+        byte_counters: &ByteCounters,
     ) -> Response<FullBody<Bytes>> {
         let work = self.asked_work(&request);
         let call = match &self.calls {
@@ -179,7 +179,7 @@ impl SyntheticService {
                 return self.respond(StatusCode::BAD_REQUEST, Bytes::new());
             };
             let bytes = frame.data_ref().map_or(0, Bytes::len);
-            exchanged.received.inc_by(bytes as u64);
+            byte_counters.received.inc_by(bytes as u64);
         }
         let Some(response) = self.process(work, call).await else {
             self.metrics.refused.inc();
@@ -211,7 +211,7 @@ impl SyntheticService {
         // much earlier.
         let now = self.clock.now();
         let arrival = Moment::START + now.since(Moment::START).saturating_sub(active.overhead);
-        let (done, work) = self.station.lock().arrive(arrival, requested_work).ok()?;
+        let (done, work) = self.queue.lock().arrive(arrival, requested_work).ok()?;
         self.metrics.present.inc();
         let mut failed = None;
         if work > Span::ZERO || done > arrival || call.is_some() {
@@ -253,15 +253,15 @@ impl SyntheticService {
     }
 
     async fn spend(&self, done: Moment, work: Span) {
-        match &self.burner {
-            Some(burner) => burner.burn(work).await,
-            None => self.alarms.wait_until(done).await,
+        match &self.cpu_pool {
+            Some(cpu_pool) => cpu_pool.burn(work).await,
+            None => self.timers.wait_until(done).await,
         }
         self.leave();
     }
 
     fn leave(&self) {
-        self.station.lock().leave();
+        self.queue.lock().leave();
         self.metrics.present.dec();
     }
 

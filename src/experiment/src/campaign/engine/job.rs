@@ -242,20 +242,20 @@ impl SubmittedJob {
     /// Merges the shards of a job that has ended with `status`. Removes the job, unless it has the
     /// only copy of some results. The shard logs are kept.
     pub fn collect(self, status: JobStatus) -> Result<MergeSummary, EngineError> {
-        let mut merged = self.merge()?;
-        if !merged.missing.is_empty() {
-            merged
+        let mut summary = self.merge()?;
+        if !summary.missing.is_empty() {
+            summary
                 .notes
                 .extend(status.notes.into_iter().take(MAX_NOTES));
         }
-        if merged.missing.is_empty() || status.unread.is_empty() {
+        if summary.missing.is_empty() || status.unread.is_empty() {
             self.remove()?;
-            return Ok(merged);
+            return Ok(summary);
         }
-        merged
+        summary
             .notes
             .extend(status.unread.into_iter().take(MAX_NOTES));
-        merged.notes.push(format!(
+        summary.notes.push(format!(
             "job {} stays in the cluster; `--resume --on {}` tries once more to fetch its results \
              and then deletes the job",
             self.handle.id,
@@ -266,7 +266,7 @@ impl SubmittedJob {
         for shard in self.shards() {
             remove(&shard)?;
         }
-        Ok(merged)
+        Ok(summary)
     }
 
     /// Merges the results of an [unread](Self::unread) job that can be fetched now, and removes it.
@@ -304,7 +304,7 @@ impl SubmittedJob {
         let done = plan.text(DONE)?;
         let done: BTreeSet<&str> = done.lines().collect();
         let mut left = description.trial_ids();
-        left.retain(|id| plan.outline().original(*id) == *id && !done.contains(&*id.to_string()));
+        left.retain(|id| plan.metadata().original(*id) == *id && !done.contains(&*id.to_string()));
         for shard in self.shards() {
             let (shard, _) = RunDirectory::existing(&shard)?;
             left.retain(|id| !shard.has(*id) && !shard.failure_folder(*id).exists());

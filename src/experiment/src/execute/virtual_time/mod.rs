@@ -134,11 +134,15 @@ impl<'a> VirtualTimeExecutor<'a> {
                 finished.caveats.join(" ")
             );
         };
-        let answer: GuestResponse =
+        let response: GuestResponse =
             longhaul_core::json::from_slice(&answer).context("cannot parse the trial's result")?;
-        self.keep_files(trial, &finished, !matches!(answer, GuestResponse::Done(_)))?;
+        self.keep_files(
+            trial,
+            &finished,
+            !matches!(response, GuestResponse::Done(_)),
+        )?;
         let folder = self.directory.failure_folder(trial.id);
-        match answer {
+        match response {
             GuestResponse::Done(outcome) => {
                 let mut outcome = TrialOutcome::from(outcome);
                 outcome.caveats.extend(finished.caveats.iter().cloned());

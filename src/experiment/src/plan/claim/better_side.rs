@@ -20,7 +20,7 @@ impl Claim {
     }
 
     /// Returns the side that the plan names, or else the better side of a published figure.
-    pub(crate) fn better_side(&self, better: MetricDirection) -> FavourableBoundSide {
+    pub(crate) fn better_side(&self, metric_direction: MetricDirection) -> FavourableBoundSide {
         if let Some(side) = self.exceeded {
             return side;
         }
@@ -37,7 +37,7 @@ impl Claim {
             _ => self.up_to,
         };
         // The side of a larger effect, and the direction in which that moves the metric.
-        let (side, direction) = match (&self.expectation, better) {
+        let (side, direction) = match (&self.expectation, metric_direction) {
             (ExpectedResult::Above { .. }, _) => {
                 (FavourableBoundSide::Above, MetricDirection::More)
             }
@@ -46,11 +46,11 @@ impl Claim {
             }
             _ if is_ratio && low >= 1.0 => (FavourableBoundSide::Above, MetricDirection::More),
             _ if is_ratio && high <= 1.0 => (FavourableBoundSide::Below, MetricDirection::Less),
-            (_, MetricDirection::More) => (FavourableBoundSide::Above, better),
-            (_, MetricDirection::Less) => (FavourableBoundSide::Below, better),
+            (_, MetricDirection::More) => (FavourableBoundSide::Above, metric_direction),
+            (_, MetricDirection::Less) => (FavourableBoundSide::Below, metric_direction),
         };
         // A claim that `of` is worse may state an overhead, or the gain of the other side.
-        if direction == better || self.up_to {
+        if direction == metric_direction || self.up_to {
             side
         } else {
             FavourableBoundSide::Never

@@ -22,7 +22,7 @@ pub(super) fn points(
         return Err((*spot, PlanErrorKind::Belongs { field, to }));
     }
     match value {
-        PointSelectionDocument::Everywhere if all.varied.is_empty() => {
+        PointSelectionDocument::Everywhere if all.axes.is_empty() => {
             Err((*spot, PlanErrorKind::NoSweep))
         }
         PointSelectionDocument::Everywhere => Ok(Some(SweepPointSelection::Everywhere)),
@@ -35,20 +35,20 @@ pub(super) fn points(
 /// Validates the `(label, value)` pairs of a sweep point.
 pub(super) fn point(
     values: &OrderedMap<serde_json::Value>,
-    spot: YamlLocation,
+    location: YamlLocation,
     all: &ReferenceableNames,
 ) -> Result<Vec<(String, String)>, LocatedPlanError> {
-    if all.varied.is_empty() {
-        return Err((spot, PlanErrorKind::NoSweep));
+    if all.axes.is_empty() {
+        return Err((location, PlanErrorKind::NoSweep));
     }
     if values.0.is_empty() {
-        return Err((spot, PlanErrorKind::NoneOf("sweep label with a value")));
+        return Err((location, PlanErrorKind::NoneOf("sweep label with a value")));
     }
     let mut found = Vec::new();
     for (label, value) in &values.0 {
         let name = known(label, "sweep label", &all.labels())?;
         let text = plain_text(value);
-        let varied = all.varied.iter().find(|varied| varied.label == name);
+        let varied = all.axes.iter().find(|varied| varied.label == name);
         let values = varied.map_or(&[][..], |varied| &varied.values);
         if !values.contains(&text) {
             let problem = PlanErrorKind::Unknown {

@@ -30,7 +30,7 @@ pub(super) fn row(
         all.paired_with(after)
     };
     let difference = after.minus(&before).estimate();
-    let [old, new] = [&before, after].map(|cells| cells.estimate().map(|estimate| estimate.mean));
+    let [old, new] = [&before, after].map(|values| values.estimate().map(|estimate| estimate.mean));
     let size = tolerance
         .map(|tolerance| tolerance.size(metric, old.unwrap_or(0.0)))
         .transpose()?;
@@ -139,8 +139,8 @@ pub(super) fn is_replay([before, after]: &[TrialValues; 2]) -> bool {
 }
 
 /// Returns the one-sided p-value of Student's test that the mean is at most 0.
-fn p_value(cells: &TrialValues) -> f64 {
-    match cells.estimate() {
+fn p_value(values: &TrialValues) -> f64 {
+    match values.estimate() {
         Some(estimate) if estimate.n > 1 && estimate.mean > 0.0 => {
             let t = estimate.mean * (estimate.n as f64).sqrt() / estimate.sd;
             cumulative(-t, estimate.n - 1)

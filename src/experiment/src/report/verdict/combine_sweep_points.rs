@@ -8,17 +8,17 @@ const MAX_NAMED: usize = 24;
 /// Adds to a combined finding the points that are unclear or disagree with it, unless it names them
 /// already.
 pub(super) fn name_exceptions<'a>(
-    finding: &mut VerdictWithEvidence,
+    result: &mut VerdictWithEvidence,
     points: impl Iterator<Item = &'a JudgedPoint>,
 ) {
     let is_exception = |point: &&JudgedPoint| match point.verdict {
         Verdict::Unclear => true,
-        Verdict::NotHeld => finding.verdict != Verdict::NotHeld,
-        verdict => verdict.confirms() && finding.verdict == Verdict::NotHeld,
+        Verdict::NotHeld => result.verdict != Verdict::NotHeld,
+        verdict => verdict.confirms() && result.verdict == Verdict::NotHeld,
     };
     let mut names: Vec<String> = points
         .filter(is_exception)
-        .filter(|point| !finding.seen.contains(&format!("at {}: ", point.at)))
+        .filter(|point| !result.seen.contains(&format!("at {}: ", point.at)))
         .map(|point| match point.verdict {
             Verdict::Unclear if point.reversed => {
                 format!(
@@ -33,7 +33,7 @@ pub(super) fn name_exceptions<'a>(
         names.truncate(MAX_NAMED);
         names.push(format!("; verdicts.json has {more} more such points"));
     }
-    finding.seen.extend(names);
+    result.seen.extend(names);
 }
 
 /// Returns the best finding, for a claim of "up to". Failed or empty trials at any point leave it
@@ -41,30 +41,30 @@ pub(super) fn name_exceptions<'a>(
 pub(super) fn at_best_point(judged: &[(String, VerdictWithEvidence)]) -> VerdictWithEvidence {
     let best = judged
         .iter()
-        .min_by_key(|(_, finding)| match finding.verdict {
-            _ if finding.trials.has_losses() => 0,
+        .min_by_key(|(_, verdict)| match verdict.verdict {
+            _ if verdict.trials.has_losses() => 0,
             Verdict::Exceeded => 1,
             Verdict::Held => 2,
             Verdict::Unclear => 3,
             _ => 4,
         });
-    let Some((point, finding)) = best else {
+    let Some((point, verdict)) = best else {
         return VerdictWithEvidence::new(
             Verdict::Unclear,
             "this run does not include the sweep point that the claim names",
         );
     };
-    let seen = match (judged.len(), finding.verdict) {
-        (1, _) => finding.seen.clone(),
+    let seen = match (judged.len(), verdict.verdict) {
+        (1, _) => verdict.seen.clone(),
         (count, Verdict::NotHeld) => {
             format!(
                 "held at none of the {count} sweep points; at {point}: {}",
-                finding.seen
+                verdict.seen
             )
         }
-        _ => format!("at {point}: {}", finding.seen),
+        _ => format!("at {point}: {}", verdict.seen),
     };
-    VerdictWithEvidence::new(finding.verdict, seen)
+    VerdictWithEvidence::new(verdict.verdict, seen)
 }
 
 /// Combines the findings at several sweep points into one.
@@ -132,7 +132,7 @@ pub(super) fn over_points(
         }),
         _ => None,
     };
-    let Some((verdict, (point, finding))) = worst else {
+    let Some((verdict, (point, result))) = worst else {
         let seen = match first.verdict {
             Verdict::Held | Verdict::Exceeded if all && count > 1 => {
                 format!("at all {count} points; at {first_point}: {}", first.seen)
@@ -142,20 +142,17 @@ pub(super) fn over_points(
         };
         return VerdictWithEvidence::new(first.verdict, seen);
     };
-    let word = match (first.is_above, finding.is_above) {
+    let word = match (first.is_above, result.is_above) {
         (Some(true), Some(false)) => "below the claimed range",
         (Some(false), Some(true)) => "above the claimed range",
-        _ => finding.verdict.word(),
+        _ => result.verdict.word(),
     };
     let prefix = if all {
         format!("at {first_point}: ")
     } else {
         String::new()
     };
-    let seen = format!(
-        "{prefix}{}; {word} at {point}: {}",
-        first.seen, finding.seen
-    );
+    let seen = format!("{prefix}{}; {word} at {point}: {}", first.seen, result.seen);
     VerdictWithEvidence::new(verdict, seen)
 }
 
@@ -166,9 +163,9 @@ mod tests {
 
     #[test]
     fn verdict_is_depends_if_results_lie_on_both_sides_of_bounds() {
-        let finding = over_points(failed_points([99.4, 39.5]), true);
+        let verdict = over_points(failed_points([99.4, 39.5]), true);
         assert_eq!(
-            (finding.verdict, finding.seen.as_str()),
+            (verdict.verdict, verdict.seen.as_str()),
             (
                 Verdict::Depends,
                 "at 99.4: seen; below the claimed range at 39.5: seen"
@@ -239,10 +236,10 @@ mod tests {
             reversed,
             ..JudgedPoint::default()
         });
-        let mut finding = VerdictWithEvidence::new(Depends, "so; not held at b: so");
-        name_exceptions(&mut finding, points.iter());
+        let mut verdict = VerdictWithEvidence::new(Depends, "so; not held at b: so");
+        name_exceptions(&mut verdict, points.iter());
         assert_eq!(
-            finding.seen,
+            verdict.seen,
             "so; not held at b: so; not held at c; unclear at d; unclear at e, where the result points the other way"
         );
     }

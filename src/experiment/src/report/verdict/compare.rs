@@ -35,10 +35,11 @@ pub(super) fn compare(
         ComparisonOperand::new(results, point, &name, strategy, topology)
     };
     let side = |strategy: &str| side_on(strategy, topology);
-    let quotient =
-        |bounds, sides: [ComparisonOperand; 2]| counted(judge.quotient(bounds, &sides), &sides);
-    let ordered = |order, sides: [ComparisonOperand; 2]| {
-        counted(judge.ordered(order, claim.margin, &sides), &sides)
+    let quotient = |bounds, operands: [ComparisonOperand; 2]| {
+        counted(judge.quotient(bounds, &operands), &operands)
+    };
+    let ordered = |order, operands: [ComparisonOperand; 2]| {
+        counted(judge.ordered(order, claim.margin, &operands), &operands)
     };
     match &claim.expectation {
         ExpectedResult::NotTestable(why) => {
@@ -46,20 +47,21 @@ pub(super) fn compare(
         }
         ExpectedResult::Between { of, bounds, .. } => {
             let side = side(of);
-            let finding = match side.absent {
-                Some(absent) => judge.unreached(absent, *bounds),
-                None => judge.between(*bounds, &side.cells),
+            let verdict = match side.missing_values {
+                Some(missing_values) => judge.unreached(missing_values, *bounds),
+                None => judge.between(*bounds, &side.values),
             };
-            counted(finding, [&side])
+            counted(verdict, [&side])
         }
         ExpectedResult::Growth {
             of, from, bounds, ..
         } => {
-            let mut sides = [side(of), side_on(of, Some(from))];
-            sides[1].name = format!("{of} on {from}");
-            let finding = incomparable(&sides)
-                .unwrap_or_else(|| judge.growth(*bounds, (&sides[0].cells, &sides[1].cells)));
-            counted(finding, &sides)
+            let mut operands = [side(of), side_on(of, Some(from))];
+            operands[1].name = format!("{of} on {from}");
+            let verdict = incomparable(&operands).unwrap_or_else(|| {
+                judge.growth(*bounds, (&operands[0].values, &operands[1].values))
+            });
+            counted(verdict, &operands)
         }
         ExpectedResult::Ratio {
             of, over, bounds, ..
@@ -84,9 +86,9 @@ pub(super) fn compare(
             bounds,
             ..
         } => {
-            let sides = curve_crossing::sides(results, topology, &metric.name, (of, with), over);
-            let finding = curve_crossing::judge(*bounds, (of, with), &sides, method);
-            counted(finding, sides.iter().flat_map(|(_, sides)| sides))
+            let operands = curve_crossing::sides(results, topology, &metric.name, (of, with), over);
+            let verdict = curve_crossing::judge(*bounds, (of, with), &operands, method);
+            counted(verdict, operands.iter().flat_map(|(_, sides)| sides))
         }
         ExpectedResult::Above { of, than, .. } => {
             ordered(ClaimedOrder::Above, [side(of), side(than)])
@@ -100,12 +102,12 @@ pub(super) fn compare(
 /// Adds the counts of trials to a finding, and withdraws its verdict unless each has a valid
 /// result.
 fn counted<'a>(
-    mut finding: VerdictWithEvidence,
-    sides: impl IntoIterator<Item = &'a ComparisonOperand>,
+    mut verdict: VerdictWithEvidence,
+    operands: impl IntoIterator<Item = &'a ComparisonOperand>,
 ) -> VerdictWithEvidence {
     let mut trials = TrialCounts::default();
     let mut gaps = Vec::new();
-    for side in sides {
+    for side in operands {
         trials = trials + side.counts;
         if !side.counts.is_complete() {
             gaps.push(format!("{}: {}", side.name, side.counts));
@@ -117,9 +119,9 @@ fn counted<'a>(
         } else {
             gaps.join("; ")
         };
-        finding = VerdictWithEvidence::new(Verdict::Unclear, format!("{}; {gaps}", finding.seen));
+        verdict = VerdictWithEvidence::new(Verdict::Unclear, format!("{}; {gaps}", verdict.seen));
     }
-    VerdictWithEvidence { trials, ..finding }
+    VerdictWithEvidence { trials, ..verdict }
 }
 
 /// Claimed order of two means.
@@ -130,8 +132,8 @@ enum ClaimedOrder {
 }
 
 /// Returns an unclear finding if either mean would omit trials that have no value.
-fn incomparable(sides: &[ComparisonOperand; 2]) -> Option<VerdictWithEvidence> {
-    let absent = sides.iter().filter_map(|side| side.absent);
+fn incomparable(operands: &[ComparisonOperand; 2]) -> Option<VerdictWithEvidence> {
+    let absent = operands.iter().filter_map(|side| side.missing_values);
     let reasons: Vec<String> = absent.map(|absent| absent.to_string()).collect();
     (!reasons.is_empty()).then(|| VerdictWithEvidence::new(Verdict::Unclear, reasons.join("; ")))
 }
@@ -157,8 +159,10 @@ fn infinite_side([first, second]: &[ComparisonOperand; 2]) -> Option<(bool, Stri
     [(true, first, second), (false, second, first)]
         .into_iter()
         .find_map(|(is_first, side, other)| {
-            let absent = side.absent.filter(|absent| absent.is_certain())?;
-            (other.absent.is_none() && other.cells.trials() > 1)
+            let absent = side
+                .missing_values
+                .filter(|missing_values| missing_values.is_certain())?;
+            (other.missing_values.is_none() && other.values.trials() > 1)
                 .then(|| (is_first, format!("{}: {absent}", side.name)))
         })
 }
@@ -225,11 +229,11 @@ impl ClaimEvaluator<'_> {
         }
     }
 
-    fn between(&self, bounds: (f64, f64), cells: &TrialValues) -> VerdictWithEvidence {
-        let Some(estimate) = cells.estimate() else {
+    fn between(&self, bounds: (f64, f64), values: &TrialValues) -> VerdictWithEvidence {
+        let Some(estimate) = values.estimate() else {
             return VerdictWithEvidence::new(Verdict::Unclear, "no value");
         };
-        let interval = self.method.mean(cells);
+        let interval = self.method.mean(values);
         let mean = self
             .metric
             .with_ends(estimate.mean, interval.map(|interval| interval.ends));
@@ -237,27 +241,27 @@ impl ClaimEvaluator<'_> {
             estimate.mean,
             interval,
             bounds,
-            format!("{mean} ({})", count(estimate.n, cells, interval)),
+            format!("{mean} ({})", count(estimate.n, values, interval)),
         )
     }
 
     /// Judges a value that is absent, which counts as infinite if it is so in all trials.
-    fn unreached(&self, absent: MissingValues, bounds: (f64, f64)) -> VerdictWithEvidence {
-        let interval = absent.is_certain().then(|| limit(f64::INFINITY));
-        self.against(interval, bounds, absent.to_string())
+    fn unreached(&self, missing_values: MissingValues, bounds: (f64, f64)) -> VerdictWithEvidence {
+        let interval = missing_values.is_certain().then(|| limit(f64::INFINITY));
+        self.against(interval, bounds, missing_values.to_string())
     }
 
     fn ordered(
         &self,
         order: ClaimedOrder,
         margin: Option<(f64, f64)>,
-        sides: &[ComparisonOperand; 2],
+        operands: &[ComparisonOperand; 2],
     ) -> VerdictWithEvidence {
-        let (interval, seen) = match (infinite_side(sides), incomparable(sides)) {
+        let (interval, seen) = match (infinite_side(operands), incomparable(operands)) {
             (Some((true, seen)), _) => (Some(limit(f64::INFINITY)), seen),
             (Some((false, seen)), _) => (Some(limit(f64::NEG_INFINITY)), seen),
             (None, Some(finding)) => return finding,
-            (None, None) => self.difference(&sides[0].cells, &sides[1].cells),
+            (None, None) => self.difference(&operands[0].values, &operands[1].values),
         };
         let as_lead = |interval: ConfidenceInterval| match order {
             ClaimedOrder::Above => interval,
@@ -269,9 +273,9 @@ impl ClaimEvaluator<'_> {
         // If the means are equal, neither `above` nor `below` holds.
         let (low, high) = margin.unwrap_or((0.0, f64::INFINITY));
         let bounds = (low.max(f64::MIN_POSITIVE), high);
-        let value = sides[0]
-            .cells
-            .minus(&sides[1].cells)
+        let value = operands[0]
+            .values
+            .minus(&operands[1].values)
             .estimate()
             .map(|estimate| estimate.mean);
         VerdictWithEvidence {
@@ -304,12 +308,16 @@ impl ClaimEvaluator<'_> {
         )
     }
 
-    fn quotient(&self, bounds: (f64, f64), sides: &[ComparisonOperand; 2]) -> VerdictWithEvidence {
-        match infinite_side(sides) {
+    fn quotient(
+        &self,
+        bounds: (f64, f64),
+        operands: &[ComparisonOperand; 2],
+    ) -> VerdictWithEvidence {
+        match infinite_side(operands) {
             Some((true, seen)) => self.against(Some(limit(f64::INFINITY)), bounds, seen),
             Some((false, seen)) => self.against(Some(limit(0.0)), bounds, seen),
-            None => incomparable(sides)
-                .unwrap_or_else(|| self.times(bounds, &sides[0].cells, &sides[1].cells)),
+            None => incomparable(operands)
+                .unwrap_or_else(|| self.times(bounds, &operands[0].values, &operands[1].values)),
         }
     }
 
@@ -347,8 +355,8 @@ impl ClaimEvaluator<'_> {
 
     fn means(&self, first: &TrialValues, second: &TrialValues) -> String {
         [first.paired_with(second), second.paired_with(first)]
-            .map(|cells| {
-                cells.estimate().map_or_else(
+            .map(|values| {
+                values.estimate().map_or_else(
                     || "–".to_owned(),
                     |estimate| self.metric.value(estimate.mean),
                 )
@@ -358,9 +366,9 @@ impl ClaimEvaluator<'_> {
 }
 
 /// Formats the sample size, with the number of trials if that is larger.
-fn count(n: usize, cells: &TrialValues, interval: Option<ConfidenceInterval>) -> String {
-    let of = if cells.trials() > n {
-        format!(" topologies, {} trials", cells.trials())
+fn count(n: usize, values: &TrialValues, interval: Option<ConfidenceInterval>) -> String {
+    let of = if values.trials() > n {
+        format!(" topologies, {} trials", values.trials())
     } else {
         String::new()
     };
@@ -399,11 +407,11 @@ mod tests {
     }
 
     fn above(first: &TrialValues, second: &TrialValues) -> VerdictWithEvidence {
-        let sides = [first, second].map(|cells| ComparisonOperand {
-            cells: cells.clone(),
+        let operands = [first, second].map(|cells| ComparisonOperand {
+            values: cells.clone(),
             ..ComparisonOperand::default()
         });
-        student(&metric()).ordered(ClaimedOrder::Above, None, &sides)
+        student(&metric()).ordered(ClaimedOrder::Above, None, &operands)
     }
 
     fn on(topology: usize, values: &[f64]) -> TrialValues {
@@ -441,12 +449,12 @@ mod tests {
             (2, (10_000.0, 20_000.0), NotHeld),
             (1, (10_000.0, f64::INFINITY), Unclear),
         ] {
-            let absent = MissingValues {
+            let missing_values = MissingValues {
                 label: "not reached",
                 count,
                 total: 2,
             };
-            let found = student(&metric()).unreached(absent, bounds).verdict;
+            let found = student(&metric()).unreached(missing_values, bounds).verdict;
             assert_eq!(found, verdict, "{count} {bounds:?}");
         }
     }

@@ -11,7 +11,7 @@ impl ParsedPlan<'_> {
     pub(super) fn names<'b>(
         &'b self,
         parts: &'b SweepPointParts,
-        facts: Option<&'b ReportParameters>,
+        parameters: Option<&'b ReportParameters>,
     ) -> ReferenceableNames<'b> {
         let scenario = parts.scenario.as_deref();
         let metrics = scenario.map(Scenario::metrics);
@@ -19,9 +19,9 @@ impl ParsedPlan<'_> {
             metrics: metrics.or_else(|| parts.kind?.metrics()),
             strategies: self.strategy_names(&parts.strategies),
             topologies: self.topology_names(),
-            has_scenario: facts.is_some(),
-            by_request: facts.and_then(|facts| facts.report().by_request()),
-            varied: self.document.sweep.iter().map(SweepAxis::new).collect(),
+            has_scenario: parameters.is_some(),
+            by_request: parameters.and_then(|parameters| parameters.report().by_request()),
+            axes: self.document.sweep.iter().map(SweepAxis::new).collect(),
         }
     }
 

@@ -19,14 +19,14 @@ pub(super) fn lines(parameters: &Value) -> Vec<String> {
         places: 4,
         carbon: [161.0, 567.0][index % 2],
     });
-    let site = TrialConfig {
+    let config = TrialConfig {
         regions: REGIONS.to_vec(),
         services: &services,
         instances: INSTANCES.into_iter().zip(instances).collect(),
         work: Span::from_millis(50),
     };
     let mut lines = vec![
-        chains_protocol::hello(parameters, 4_711, &site),
+        chains_protocol::hello(parameters, 4_711, &config),
         delays(Moment::START, 30),
     ];
     for request in 1..=REQUESTS {

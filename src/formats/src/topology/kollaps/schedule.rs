@@ -343,8 +343,8 @@ impl TopologyState {
         self.topology.links = self
             .links
             .iter()
-            .filter(|(link, is_up)| {
-                *is_up && self.is_node_up[link.from] && self.is_node_up[link.to]
+            .filter(|(traffic, is_up)| {
+                *is_up && self.is_node_up[traffic.from] && self.is_node_up[traffic.to]
             })
             .map(|(link, _)| *link)
             .collect();

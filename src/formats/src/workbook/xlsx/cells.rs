@@ -38,11 +38,11 @@ impl SheetCells {
     pub(super) fn read(
         workbook: &mut Xlsx<Cursor<&[u8]>>,
         name: &str,
-        survey: &SheetScan,
+        scan: &SheetScan,
     ) -> Result<Self, WorkbookProblem> {
         let mut cells = Self {
-            columns: usize::try_from(survey.columns).map_err(malformed)?,
-            grid: vec![0; usize::try_from(survey.rows * survey.columns).map_err(malformed)?],
+            columns: usize::try_from(scan.columns).map_err(malformed)?,
+            grid: vec![0; usize::try_from(scan.rows * scan.columns).map_err(malformed)?],
             values: vec![CellValue::default()],
         };
         let mut reader = workbook.worksheet_cells_reader(name)?;
@@ -73,7 +73,7 @@ impl SheetCells {
             }
         }
         cells.check_dates()?;
-        cells.fill_merged(&survey.merged)?;
+        cells.fill_merged(&scan.merged)?;
         Ok(cells)
     }
 

@@ -26,27 +26,27 @@ impl SheetScan {
     /// Scans a sheet, and stops as soon as it has too many cells. If `is_uncalculated` is set, a
     /// formula result of 0 is treated as a placeholder.
     pub(super) fn scan(xml: impl BufRead, is_uncalculated: bool) -> Result<Self, WorkbookProblem> {
-        let mut survey = Self::default();
+        let mut scan = Self::default();
         let mut scanner = SheetXmlScanner::new(xml);
         while let Some(cell) = scanner.next_cell()? {
             if cell.is_uncomputed(is_uncalculated) {
-                survey.uncomputed = Some(cell.position);
+                scan.uncomputed = Some(cell.position);
                 break;
             }
             if cell.value == ScannedValue::Missing {
                 continue;
             }
-            survey.rows = survey.rows.max(u64::from(cell.position.row) + 1);
-            survey.columns = survey.columns.max(u64::from(cell.position.column) + 1);
-            if survey.rows.saturating_mul(survey.columns) > MAX_CELLS {
+            scan.rows = scan.rows.max(u64::from(cell.position.row) + 1);
+            scan.columns = scan.columns.max(u64::from(cell.position.column) + 1);
+            if scan.rows.saturating_mul(scan.columns) > MAX_CELLS {
                 return Err(WorkbookProblem::TooManyCells {
-                    rows: survey.rows,
-                    columns: survey.columns,
+                    rows: scan.rows,
+                    columns: scan.columns,
                 });
             }
         }
-        survey.merged = scanner.merged;
-        Ok(survey)
+        scan.merged = scanner.merged;
+        Ok(scan)
     }
 }
 

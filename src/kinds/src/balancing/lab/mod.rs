@@ -80,11 +80,11 @@ impl RealProcessScenario for BalancingScenario {
 
     fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let scale = lab.scale;
-        let script = TrialSchedule::new(self, trial, scale);
+        let schedule = TrialSchedule::new(self, trial, scale);
         let mut world = LabBackend {
             plan: self,
             trial,
-            script: &script,
+            schedule: &schedule,
             lab,
             programs: TrialPrograms::default(),
             present: Vec::new(),
@@ -93,12 +93,12 @@ impl RealProcessScenario for BalancingScenario {
             begun: Moment::START,
         };
         world.start_load()?;
-        play(self, &script.steps, &mut world)?;
+        play(self, &schedule.steps, &mut world)?;
         world.wait_for_loads()?;
         let asked = world.asked()?;
-        let requests = requests(&script, world.programs.records(&world.lab)?)?;
+        let requests = requests(&schedule, world.programs.records(&world.lab)?)?;
         let conduct = world.lab.conduct()?;
-        let mut outcome = outcome(self, trial, &script, &requests);
+        let mut outcome = outcome(self, trial, &schedule, &requests);
         let departures: Vec<_> = requests
             .iter()
             .map(|request| request.record.departure())
@@ -113,7 +113,7 @@ impl RealProcessScenario for BalancingScenario {
 struct LabBackend<'a> {
     plan: &'a BalancingScenario,
     trial: &'a Trial<'a>,
-    script: &'a TrialSchedule,
+    schedule: &'a TrialSchedule,
     lab: LabTrial<'a>,
     programs: TrialPrograms,
     /// Indices of the instances that the balancers currently know about.
@@ -133,7 +133,7 @@ impl LabBackend<'_> {
         // Process startup would distort the round trips, so proxies get the instances only once all
         // are ready.
         self.write_instances()?;
-        for (number, instance) in self.script.instances.iter().enumerate() {
+        for (number, instance) in self.schedule.instances.iter().enumerate() {
             if instance.announced {
                 self.present.push(number);
             }
@@ -152,8 +152,8 @@ impl LabBackend<'_> {
         let scale = self.lab.scale;
         let timeout = scale.on_testbed(self.plan.timeout);
         let within = scale.on_testbed(self.plan.qos.within);
-        for (node, trace) in self.script.traces.iter().enumerate() {
-            if !self.script.members[node].is_empty() {
+        for (node, trace) in self.schedule.traces.iter().enumerate() {
+            if !self.schedule.members[node].is_empty() {
                 let args = load_args(node, timeout, within);
                 self.programs
                     .add_load(&self.lab, node, &trace.to_csv(), &args)?;
@@ -220,7 +220,7 @@ impl LabBackend<'_> {
 
     /// Returns the error for an event on an instance that is gone.
     fn no_effect(&self, event: &str, instance: usize) -> anyhow::Error {
-        let name = &self.script.instances[instance].name;
+        let name = &self.schedule.instances[instance].name;
         anyhow::anyhow!(
             "`{event}: {name}` had no effect: the instance had already been removed or had failed"
         )
@@ -228,7 +228,7 @@ impl LabBackend<'_> {
 
     fn write_instances(&mut self) -> anyhow::Result<()> {
         let nodes = self.lab.nodes();
-        let instances = instances(self.script, &self.present, nodes, self.is_open);
+        let instances = instances(self.schedule, &self.present, nodes, self.is_open);
         self.programs.write_instances(&self.lab, &instances)
     }
 }
@@ -289,9 +289,9 @@ impl TrialBackend for LabBackend<'_> {
 impl BalancingBackend for LabBackend<'_> {
     fn deploy(&mut self, instance: usize) -> anyhow::Result<()> {
         let nodes = self.lab.nodes();
-        let args = service(self.plan, self.script, instance, nodes, self.lab.scale);
+        let args = service(self.plan, self.schedule, instance, nodes, self.lab.scale);
         let name = format!("service-{}", instance + 1);
-        let node = self.script.instances[instance].node;
+        let node = self.schedule.instances[instance].node;
         let program = self.lab.program(&name, &args, node)?;
         self.programs.services.insert(instance, program);
         Ok(())
@@ -314,7 +314,7 @@ impl BalancingBackend for LabBackend<'_> {
         self.leaving.push(PendingInstanceChange {
             then: instance,
             generation: self.programs.generation,
-            without: self.script.instances[instance].name.clone(),
+            without: self.schedule.instances[instance].name.clone(),
             nodes: (0..self.lab.nodes().len()).collect(),
         });
         Ok(())

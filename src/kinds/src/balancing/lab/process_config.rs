@@ -33,7 +33,7 @@ const PROBES: u64 = 5;
 /// Returns the contents of the proxies' instance file. If `is_open` is false, the proxies probe the
 /// instances but route no requests to them.
 pub(super) fn instances(
-    script: &TrialSchedule,
+    schedule: &TrialSchedule,
     present: &[usize],
     nodes: &[Node],
     is_open: bool,
@@ -41,7 +41,7 @@ pub(super) fn instances(
     present
         .iter()
         .map(|number| {
-            let instance = &script.instances[*number];
+            let instance = &schedule.instances[*number];
             json!({
                 "name": instance.name,
                 "service": if is_open { SERVICE } else { REHEARSAL },
@@ -115,12 +115,12 @@ fn trial_phase(plan: &BalancingScenario, trial: &Trial, node: NodeIndex) -> Opti
 /// time; the mean is used for those that do not.
 pub(super) fn service(
     plan: &BalancingScenario,
-    script: &TrialSchedule,
+    schedule: &TrialSchedule,
     number: usize,
     nodes: &[Node],
     scale: TimeScale,
 ) -> Vec<String> {
-    let instance = &script.instances[number];
+    let instance = &schedule.instances[number];
     let address = address(nodes, number, instance.node);
     let mean = scale.on_testbed(plan.service.time.mean()).to_string();
     let mut args = service_args(

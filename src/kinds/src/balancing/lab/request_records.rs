@@ -26,18 +26,18 @@ pub(super) struct RecordedRequest {
 
 /// Returns the requests of all nodes, sorted by intended send time.
 pub(super) fn requests(
-    script: &TrialSchedule,
+    schedule: &TrialSchedule,
     records: Vec<(NodeIndex, RequestRecord)>,
 ) -> anyhow::Result<Vec<RecordedRequest>> {
     let mut requests = Vec::new();
     for (node, record) in records {
-        let client = script.members[node]
+        let client = schedule.members[node]
             .get(record.client)
             .with_context(|| format!("node {} has no client {}", node + 1, record.client))?;
         requests.push(RecordedRequest {
             client: *client,
             instance: record.instance.as_ref().and_then(|name| {
-                script
+                schedule
                     .instances
                     .iter()
                     .position(|known| known.name == *name)
@@ -53,19 +53,19 @@ pub(super) fn requests(
 pub(super) fn outcome(
     plan: &BalancingScenario,
     trial: &Trial,
-    script: &TrialSchedule,
+    schedule: &TrialSchedule,
     requests: &[RecordedRequest],
 ) -> TrialOutcome {
-    let mut tally = RequestStats::new(plan.qos, plan.warm_up, plan.duration);
-    for node in &script.clients {
-        tally.client(*node);
+    let mut stats = RequestStats::new(plan.qos, plan.warm_up, plan.duration);
+    for node in &schedule.clients {
+        stats.client(*node);
     }
-    for instance in &script.instances {
-        tally.instance(instance.node);
+    for instance in &schedule.instances {
+        stats.instance(instance.node);
     }
     for request in requests {
         let answered = request.record.outcome == "ok";
-        tally.end(&FinishedRequest {
+        stats.end(&FinishedRequest {
             client: request.client,
             instance: request.instance,
             sent: request.record.intended,
@@ -75,14 +75,14 @@ pub(super) fn outcome(
         });
     }
     let names = trial.topology.matrix.names();
-    let mut outcome = with_regret(tally.outcome(names), plan, trial);
+    let mut outcome = with_regret(stats.outcome(names), plan, trial);
     let rows = requests.iter().map(|request| {
         let record = &request.record;
         let instance = request.instance.map(|number| format!("i{}", number + 1));
         let processing = record.processing.map(Span::as_millis_f64);
         RequestRow {
             client: format!("c{}", request.client + 1),
-            node: names[script.clients[request.client]].to_string(),
+            node: names[schedule.clients[request.client]].to_string(),
             instance: instance.unwrap_or_default(),
             intended_ms: record.intended.since(Moment::START).as_millis_f64(),
             lateness_ms: record.lateness.as_millis_f64(),

@@ -70,8 +70,8 @@ fn plan_of(layout: &str) -> Plan {
 fn trial(plan: &Plan) -> (&BalancingScenario, Trial<'_>, TrialSchedule) {
     let trial = plan.trials().last().expect("some");
     let (balancing, _) = BalancingScenario::from_trial(&trial).expect("requests are balanced");
-    let script = TrialSchedule::new(balancing, &trial, plan.time_scale);
-    (balancing, trial, script)
+    let schedule = TrialSchedule::new(balancing, &trial, plan.time_scale);
+    (balancing, trial, schedule)
 }
 
 fn nodes() -> Vec<Node> {
@@ -87,15 +87,15 @@ fn nodes() -> Vec<Node> {
 
 /// Returns a record for every scheduled request, as if the first instance had answered it after 10
 /// ms.
-fn answered(script: &TrialSchedule, scale: TimeScale, lateness: Span) -> Vec<RecordedRequest> {
+fn answered(schedule: &TrialSchedule, scale: TimeScale, lateness: Span) -> Vec<RecordedRequest> {
     let mut requests = Vec::new();
-    for (trace, members) in script.traces.iter().zip(&script.members) {
-        requests.extend(trace.slots().iter().map(|slot| RecordedRequest {
-            client: members[slot.client as usize],
+    for (trace, members) in schedule.traces.iter().zip(&schedule.members) {
+        requests.extend(trace.slots().iter().map(|request| RecordedRequest {
+            client: members[request.client as usize],
             instance: Some(0),
             record: RequestRecord {
-                client: slot.client as usize,
-                intended: Moment::START + scale.in_plan(slot.at.since(Moment::START)),
+                client: request.client as usize,
+                intended: Moment::START + scale.in_plan(request.at.since(Moment::START)),
                 lateness,
                 latency: Span::from_millis(10),
                 outcome: "ok".to_owned(),
@@ -118,11 +118,11 @@ fn lab_schedule_matches_simulated_requests() {
 /// Asserts that a trial's lab schedule matches its simulation. The trial starts with `clients`
 /// clients.
 fn compare_with_simulation(plan: &Plan, clients: usize) {
-    let (balancing, trial, script) = trial(plan);
+    let (balancing, trial, schedule) = trial(plan);
     let (_, policy) = BalancingScenario::from_trial(&trial).expect("requests are balanced");
     let simulated = simulate(balancing, policy, &trial).outcome;
-    let requests = answered(&script, plan.time_scale, Span::ZERO);
-    let live = outcome(balancing, &trial, &script, &requests);
+    let requests = answered(&schedule, plan.time_scale, Span::ZERO);
+    let live = outcome(balancing, &trial, &schedule, &requests);
     // Requests by client, node and second, without the warm-up.
     let [lab, virtual_time] = [&live, &simulated].map(|outcome| {
         let clients = outcome
@@ -144,11 +144,11 @@ fn compare_with_simulation(plan: &Plan, clients: usize) {
         )
     });
     assert_eq!(lab, virtual_time);
-    assert_eq!(script.clients.len(), clients + 2 * 3);
+    assert_eq!(schedule.clients.len(), clients + 2 * 3);
     // The outcome stores every individual request in addition to the tables.
     assert_eq!(live.evidence[0].rows.len(), requests.len());
     // The drawn service times are stretched by a factor of four, to a mean of 20 ms.
-    let mean = script
+    let mean = schedule
         .traces
         .iter()
         .flat_map(RequestTrace::slots)
@@ -161,9 +161,9 @@ fn compare_with_simulation(plan: &Plan, clients: usize) {
 #[test]
 fn instances_use_configured_core_counts() {
     let plan = plan_of(UNEQUAL);
-    let (balancing, _, script) = trial(&plan);
+    let (balancing, _, schedule) = trial(&plan);
     let cores = [0, 1].map(|number| {
-        let args = service(balancing, &script, number, &nodes(), plan.time_scale);
+        let args = service(balancing, &schedule, number, &nodes(), plan.time_scale);
         let index = args.iter().position(|arg| arg == "--cores");
         args[index.expect("cores") + 1].clone()
     });
@@ -173,8 +173,8 @@ fn instances_use_configured_core_counts() {
 #[test]
 fn instances_start_before_balancers_learn_of_them() {
     let plan = plan();
-    let (_, _, script) = trial(&plan);
-    let steps: Vec<_> = script
+    let (_, _, schedule) = trial(&plan);
+    let steps: Vec<_> = schedule
         .steps
         .iter()
         .map(|step| (step.at.as_nanos() / 1_000_000, step.action))
@@ -190,7 +190,7 @@ fn instances_start_before_balancers_learn_of_them() {
         (13_000, StepAction::Withdraw(0)),
     ];
     assert_eq!(steps, expected);
-    let instances: Vec<_> = script
+    let instances: Vec<_> = schedule
         .instances
         .iter()
         .map(|item| (item.name.as_str(), item.started, item.announced))
@@ -205,42 +205,40 @@ fn instances_start_before_balancers_learn_of_them() {
 fn delays_follow_time_scale_and_cut_off_nodes_lose_all_packets() {
     let plan = plan();
     let (_, trial, _) = trial(&plan);
-    let mut situation = DesiredNetwork::new(trial.topology, plan.time_scale).expect("delays");
+    let mut network = DesiredNetwork::new(trial.topology, plan.time_scale).expect("delays");
     let delay = trial.topology.matrix.delay(0, 1);
-    let path = situation.path(0, 1).all;
+    let path = network.path(0, 1).all;
     assert_eq!(path.delay.as_nanos(), 4 * delay.as_nanos());
     assert_eq!(path.jitter.span, Span::from_millis(4));
     let slower = Impairment::delay(Delay::from_millis(30)).with_loss(LossModel::Random(
         CorrelatedProbability::new(Probability::ONE),
     ));
     let changed = [((0, 3), PathImpairments::all(slower.clone()))];
-    situation.set_paths(&changed).expect("delays");
-    assert_eq!(situation.path(0, 3).all.to_string(), "120ms loss 100%");
-    situation
-        .set_delays(&trial.topology.matrix)
-        .expect("delays");
-    let back = situation.path(0, 3).all;
-    assert_eq!(back.delay, situation.matrix.delay(0, 3));
+    network.set_paths(&changed).expect("delays");
+    assert_eq!(network.path(0, 3).all.to_string(), "120ms loss 100%");
+    network.set_delays(&trial.topology.matrix).expect("delays");
+    let back = network.path(0, 3).all;
+    assert_eq!(back.delay, network.matrix.delay(0, 3));
     assert_eq!(back.loss, slower.loss);
-    situation.cut = vec![1];
+    network.cut = vec![1];
     for (from, to) in [(0, 1), (1, 0), (1, 3)] {
-        let path = situation.path(from, to).all.to_string();
+        let path = network.path(from, to).all.to_string();
         assert_eq!(path, "0ms loss 100%", "{from} to {to}");
     }
-    assert_eq!(situation.path(0, 2).all.jitter, path.jitter);
+    assert_eq!(network.path(0, 2).all.jitter, path.jitter);
 }
 
 #[test]
 fn generated_configs_apply_time_scale() {
     let plan = plan();
-    let (balancing, trial, script) = trial(&plan);
+    let (balancing, trial, schedule) = trial(&plan);
     let scale = plan.time_scale;
     let nodes = nodes();
     assert_eq!(
-        service(balancing, &script, 0, &nodes, scale).join(" "),
+        service(balancing, &schedule, 0, &nodes, scale).join(" "),
         format!(
             "service --listen 10.77.0.{}:10000 --name i1 --time 20ms --cores 1 --queue 1000000 --asked-work",
-            script.instances[0].node + 1
+            schedule.instances[0].node + 1
         )
     );
     let args = load_args(0, Span::from_secs(4), Span::from_millis(320)).join(" ");
@@ -283,11 +281,11 @@ fn proxy_accepts_generated_files() {
         let slowed = plan
             .time_scale
             .parameters_on_testbed(trial.strategy.policy, &trial.strategy.parameters);
-        let decider = BalancerConfig::Policy(policy, slowed.expect("within bounds"));
-        assert_eq!(service.decider, decider);
-        let script = TrialSchedule::new(balancing, &trial, plan.time_scale);
+        let balancer = BalancerConfig::Policy(policy, slowed.expect("within bounds"));
+        assert_eq!(service.decider, balancer);
+        let schedule = TrialSchedule::new(balancing, &trial, plan.time_scale);
         for (is_open, name) in [(true, "service"), (false, "rehearsal")] {
-            let listed = instances(&script, &[1], &nodes(), is_open);
+            let listed = instances(&schedule, &[1], &nodes(), is_open);
             let file = json!({"apiVersion": "longhaul/v1", "instances": listed});
             let listed = parse_instances("i", &file.to_string()).expect("instances");
             let [item] = &listed[..] else {
@@ -302,15 +300,18 @@ fn proxy_accepts_generated_files() {
 #[test]
 fn request_records_are_validated_and_time_scale_is_undone() {
     let plan = plan();
-    let (_, _, script) = trial(&plan);
+    let (_, _, schedule) = trial(&plan);
     let head =
         "client,intended_ms,lateness_ms,latency_ms,outcome,status,good,instance,processing_ms\n";
     let read = |line: &str| {
         let records = parse_records(plan.time_scale, &format!("{head}{line}\n"))?;
-        requests(&script, records.into_iter().map(|item| (2, item)).collect())
+        requests(
+            &schedule,
+            records.into_iter().map(|item| (2, item)).collect(),
+        )
     };
     let request = &read("1,1000.5,4,80,ok,200,true,i2,20").expect("a record")[0];
-    assert_eq!(request.client, script.members[2][1]);
+    assert_eq!(request.client, schedule.members[2][1]);
     assert_eq!(request.instance, Some(1));
     let record = &request.record;
     assert_eq!(record.intended, Moment::START + Span::from_micros(250_125));

@@ -46,33 +46,36 @@ pub(super) struct ScheduledInstance {
 /// The interval in which a client is active, without time scaling.
 struct ActiveInterval {
     node: NodeIndex,
-    member: ClientId,
+    client: ClientId,
     from: Moment,
     until: Moment,
 }
 
 impl TrialSchedule {
     pub(super) fn new(plan: &BalancingScenario, trial: &Trial, scale: TimeScale) -> Self {
-        let presences = presences(plan, trial);
+        let active_intervals = presences(plan, trial);
         let mut members: Vec<Vec<usize>> = vec![Vec::new(); trial.topology.matrix.len()];
-        let mut slots: Vec<Vec<ScheduledRequest>> = vec![Vec::new(); members.len()];
-        for (number, presence) in presences.iter().enumerate() {
-            let local = u32::try_from(members[presence.node].len()).unwrap_or(u32::MAX);
-            members[presence.node].push(number);
-            slots[presence.node].extend(sent(plan, trial, number, presence).map(|(at, work)| {
-                ScheduledRequest {
+        let mut requests: Vec<Vec<ScheduledRequest>> = vec![Vec::new(); members.len()];
+        for (number, active_interval) in active_intervals.iter().enumerate() {
+            let local = u32::try_from(members[active_interval.node].len()).unwrap_or(u32::MAX);
+            members[active_interval.node].push(number);
+            requests[active_interval.node].extend(sent(plan, trial, number, active_interval).map(
+                |(at, work)| ScheduledRequest {
                     at: scale.moment_on_testbed(at),
                     client: local,
                     work: Some(scale.on_testbed(work)),
                     request: None,
-                }
-            }));
+                },
+            ));
         }
         let (instances, steps) = instances(plan, trial, scale);
         Self {
-            clients: presences.iter().map(|presence| presence.node).collect(),
+            clients: active_intervals
+                .iter()
+                .map(|active_interval| active_interval.node)
+                .collect(),
             members,
-            traces: slots.into_iter().map(RequestTrace::new).collect(),
+            traces: requests.into_iter().map(RequestTrace::new).collect(),
             instances,
             steps,
         }
@@ -83,39 +86,42 @@ impl TrialSchedule {
 fn presences(plan: &BalancingScenario, trial: &Trial) -> Vec<ActiveInterval> {
     let matrix = &trial.topology.matrix;
     let end = Moment::START + plan.duration;
-    let mut presences: Vec<ActiveInterval> = Vec::new();
+    let mut active_intervals: Vec<ActiveInterval> = Vec::new();
     for (node, name) in matrix.names().iter().enumerate() {
         let members = plan.members(name).into_iter();
-        presences.extend(members.map(|member| presence(end, node, member, Moment::START)));
+        active_intervals.extend(members.map(|client| presence(end, node, client, Moment::START)));
     }
     for (number, (at, change)) in plan.events.iter().enumerate() {
         match change {
             TimelineEvent::Join(group) => {
-                let member = plan.newcomer();
+                let client = plan.newcomer();
                 for node in crowd(&group.nodes, matrix, trial.layout, number) {
-                    presences.extend((0..group.each).map(|_| presence(end, node, member, *at)));
+                    active_intervals
+                        .extend((0..group.each).map(|_| presence(end, node, client, *at)));
                 }
             }
             TimelineEvent::Leave(group) => {
                 for node in crowd(&group.nodes, matrix, trial.layout, number) {
-                    presences
+                    active_intervals
                         .iter_mut()
                         .rev()
-                        .filter(|presence| presence.node == node && presence.until == end)
+                        .filter(|active_interval| {
+                            active_interval.node == node && active_interval.until == end
+                        })
                         .take(group.each as usize)
-                        .for_each(|presence| presence.until = *at);
+                        .for_each(|active_interval| active_interval.until = *at);
                 }
             }
             _ => {}
         }
     }
-    presences
+    active_intervals
 }
 
-fn presence(end: Moment, node: NodeIndex, member: ClientId, from: Moment) -> ActiveInterval {
+fn presence(end: Moment, node: NodeIndex, client: ClientId, from: Moment) -> ActiveInterval {
     ActiveInterval {
         node,
-        member,
+        client,
         from,
         until: end,
     }
@@ -126,12 +132,18 @@ fn sent<'a>(
     plan: &'a BalancingScenario,
     trial: &Trial<'a>,
     number: usize,
-    presence: &'a ActiveInterval,
+    active_interval: &'a ActiveInterval,
 ) -> impl Iterator<Item = (Moment, Span)> + use<'a> {
-    let mut sending = RequestGenerator::new(plan, presence.member, trial, number, presence.from);
+    let mut generator = RequestGenerator::new(
+        plan,
+        active_interval.client,
+        trial,
+        number,
+        active_interval.from,
+    );
     std::iter::from_fn(move || {
-        let at = sending.due()?;
-        (at < presence.until).then(|| (at, sending.take()))
+        let at = generator.due()?;
+        (at < active_interval.until).then(|| (at, generator.take()))
     })
 }
 

@@ -30,7 +30,7 @@ impl SimulationState<'_> {
     }
 
     fn add_instance(&mut self, now: Moment, node: NodeIndex) {
-        let number = self.tally.instance(node);
+        let number = self.stats.instance(node);
         let service = self.plan.service_of(number);
         self.instances.push(SimulatedInstance::new(node, service));
         for (from, balancer) in self.balancers.iter_mut().enumerate() {
@@ -42,16 +42,16 @@ impl SimulationState<'_> {
         }
     }
 
-    fn add_client(&mut self, now: Moment, node: NodeIndex, member: ClientId) {
-        let number = self.tally.client(node);
-        let sending = RequestGenerator::new(self.plan, member, self.trial, number, now);
-        if let Some(first) = sending.due() {
+    fn add_client(&mut self, now: Moment, node: NodeIndex, client: ClientId) {
+        let number = self.stats.client(node);
+        let generator = RequestGenerator::new(self.plan, client, self.trial, number, now);
+        if let Some(first) = generator.due() {
             self.queue.at(first, SimulationEvent::Send(index(number)));
         }
         self.clients.push(SimulatedClient {
             node,
             left: false,
-            sending,
+            generator,
         });
     }
 }
@@ -66,8 +66,8 @@ impl TrialBackend for SimulationState<'_> {
             self.add_instance(Moment::START, node);
         }
         for (node, name) in matrix.names().iter().enumerate() {
-            for member in self.plan.members(name) {
-                self.add_client(Moment::START, node, member);
+            for client in self.plan.members(name) {
+                self.add_client(Moment::START, node, client);
             }
             let number = index(node);
             let balancer = self.balancers.get(node);
@@ -91,15 +91,15 @@ impl TrialBackend for SimulationState<'_> {
     fn advance(&mut self, until: Moment) -> Result<(), Infallible> {
         self.now = until;
         let last = Moment::from_nanos(u64::MAX);
-        while let Some((now, next)) = self.queue.next_until(last) {
+        while let Some((now, event)) = self.queue.next_until(last) {
             let has_failed = self
                 .program
                 .as_ref()
                 .is_some_and(ExternalBalancer::has_failed);
-            if has_failed || matches!(next, SimulationEvent::Pause) {
+            if has_failed || matches!(event, SimulationEvent::Pause) {
                 break;
             }
-            self.step(now, next);
+            self.step(now, event);
         }
         Ok(())
     }
@@ -128,9 +128,9 @@ impl BalancingBackend for SimulationState<'_> {
         let matrix = &self.trial.topology.matrix;
         match &self.plan.events[event].1 {
             TimelineEvent::Join(group) => {
-                let member = self.plan.newcomer();
+                let client = self.plan.newcomer();
                 for node in crowd(&group.nodes, matrix, self.trial.layout, event) {
-                    (0..group.each).for_each(|_| self.add_client(self.now, node, member));
+                    (0..group.each).for_each(|_| self.add_client(self.now, node, client));
                 }
             }
             TimelineEvent::Leave(group) => {

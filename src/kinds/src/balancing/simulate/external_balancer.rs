@@ -32,7 +32,7 @@ pub(super) struct PendingRequest {
 
 /// The external program and its per-node state.
 pub(super) struct ExternalBalancer<'a> {
-    partner: &'a mut dyn PolicyConnection,
+    connection: &'a mut dyn PolicyConnection,
     names: &'a [NodeName],
     qos: Qos,
     asks: QueryKind,
@@ -46,7 +46,7 @@ pub(super) struct ExternalBalancer<'a> {
 struct NodeBalancerState {
     shares: Shares,
     /// Requests completed since the last query, per instance.
-    done: Vec<CompletionStats>,
+    completions: Vec<CompletionStats>,
     /// True while the program's last decision for this node has not taken effect yet.
     is_busy: bool,
     /// Instances and weights that the program has returned but that have not taken effect yet.
@@ -55,7 +55,7 @@ struct NodeBalancerState {
     is_due: bool,
     /// Requests waiting to be assigned an instance. `picked` is the pending choice for the first of
     /// them.
-    waiting: VecDeque<PendingRequest>,
+    pending: VecDeque<PendingRequest>,
     picked: Option<InstanceId>,
 }
 
@@ -63,11 +63,11 @@ impl NodeBalancerState {
     fn new(trial: &Trial, node: NodeIndex) -> Self {
         Self {
             shares: Shares::new(trial.streams.stream("balancer", node as u64)),
-            done: Vec::new(),
+            completions: Vec::new(),
             is_busy: false,
             decided: None,
             is_due: false,
-            waiting: VecDeque::new(),
+            pending: VecDeque::new(),
             picked: None,
         }
     }
@@ -82,7 +82,7 @@ pub(in crate::balancing) fn seed(trial: &Trial, node: NodeIndex) -> u64 {
 impl<'a> ExternalBalancer<'a> {
     /// Performs the handshake that describes the trial to the program.
     pub(super) fn start(
-        partner: &'a mut dyn PolicyConnection,
+        connection: &'a mut dyn PolicyConnection,
         plan: &BalancingScenario,
         trial: &'a Trial,
     ) -> Result<Self, ReplyError> {
@@ -92,9 +92,9 @@ impl<'a> ExternalBalancer<'a> {
             .enumerate()
             .map(|(node, name)| (name.as_str(), seed(trial, node)));
         let hello = lines::hello(&parameters(&trial.strategy.free), &plan.qos, seeds);
-        let asks = lines::ready(&partner.ask(&hello)?)?;
+        let asks = lines::ready(&connection.ask(&hello)?)?;
         Ok(Self {
-            partner,
+            connection,
             names,
             qos: plan.qos,
             asks,
@@ -127,7 +127,7 @@ impl<'a> ExternalBalancer<'a> {
         self.instances.push(format!("i{}", instance.0 + 1));
         for node in &mut self.nodes {
             node.shares.add(instance);
-            node.done.push(CompletionStats::default());
+            node.completions.push(CompletionStats::default());
         }
     }
 
@@ -141,7 +141,7 @@ impl<'a> ExternalBalancer<'a> {
             ..InstanceChanges::default()
         };
         let line = lines::changes(now, self.names[node].as_str(), &changes);
-        self.partner.tell(&line);
+        self.connection.tell(&line);
     }
 
     pub(super) fn measured(&mut self, now: Moment, node: NodeIndex, rtts: &[(InstanceId, Rtt)]) {
@@ -156,7 +156,7 @@ impl<'a> ExternalBalancer<'a> {
             ..InstanceChanges::default()
         };
         let line = lines::changes(now, self.names[node].as_str(), &changes);
-        self.partner.tell(&line);
+        self.connection.tell(&line);
     }
 
     /// Removes an instance from a node's view.
@@ -167,7 +167,7 @@ impl<'a> ExternalBalancer<'a> {
             ..InstanceChanges::default()
         };
         let line = lines::changes(now, self.names[node].as_str(), &changes);
-        self.partner.tell(&line);
+        self.connection.tell(&line);
     }
 
     pub(super) fn complete(&mut self, now: Moment, node: NodeIndex, completion: &Completion) {
@@ -176,12 +176,12 @@ impl<'a> ExternalBalancer<'a> {
             return;
         }
         if self.interval().is_some() {
-            self.nodes[node].done[instance].count(completion, &self.qos);
+            self.nodes[node].completions[instance].count(completion, &self.qos);
             return;
         }
         let name = self.names[node].as_str();
         let line = lines::end(now, name, &self.instances[instance], completion);
-        self.partner.tell(&line);
+        self.connection.tell(&line);
     }
 
     /// Asks the program for a node's weights, or postpones the query until its previous decision
@@ -201,13 +201,13 @@ impl<'a> ExternalBalancer<'a> {
             .instances
             .iter()
             .map(String::as_str)
-            .zip(state.done.iter().copied());
-        let done = done.filter(|(_, done)| !done.is_empty());
-        let question = lines::done(now, self.names[node].as_str(), done);
-        state.done.fill(CompletionStats::default());
+            .zip(state.completions.iter().copied());
+        let completions = done.filter(|(_, done)| !done.is_empty());
+        let question = lines::done(now, self.names[node].as_str(), completions);
+        state.completions.fill(CompletionStats::default());
         let present = state.shares.instances().to_vec();
         let names = present.iter().map(|id| &*self.instances[id.0 as usize]);
-        let answer = self.partner.ask(&question);
+        let answer = self.connection.ask(&question);
         match answer.and_then(|reply| lines::weights(&reply, names)) {
             Ok(answer) if answer.took == Span::ZERO => state.shares.set(&answer.decided),
             Ok(answer) => {
@@ -225,7 +225,7 @@ impl<'a> ExternalBalancer<'a> {
         let present = self.nodes[request.node].shares.instances();
         let names = present.iter().map(|id| &*self.instances[id.0 as usize]);
         let question = lines::pick(now, self.names[request.node].as_str(), request.id.0);
-        let answer = self.partner.ask(&question);
+        let answer = self.connection.ask(&question);
         match answer.and_then(|reply| lines::picked(&reply, names)) {
             Ok(answer) => Some((now + answer.took, present[answer.decided])),
             Err(error) => {
@@ -317,7 +317,7 @@ impl SimulationState<'_> {
             self.dispatch(now, &request, picked);
             return;
         }
-        node.waiting.push_back(request);
+        node.pending.push_back(request);
         if !node.is_busy {
             self.serve_waiting(now, request.node);
         }
@@ -338,7 +338,7 @@ impl SimulationState<'_> {
             return;
         }
         if let Some(picked) = state.picked.take()
-            && let Some(request) = state.waiting.pop_front()
+            && let Some(request) = state.pending.pop_front()
         {
             let is_over = now >= request.sent + self.plan.timeout;
             self.dispatch(now, &request, Some(picked).filter(|_| !is_over));
@@ -355,13 +355,13 @@ impl SimulationState<'_> {
             .filter(|program| !program.has_failed())
         {
             let state = &mut program.nodes[node];
-            let Some(request) = state.waiting.front().copied() else {
+            let Some(request) = state.pending.front().copied() else {
                 return;
             };
             // The request has timed out, or no instance is left.
             let is_over = now >= request.sent + self.plan.timeout;
             if is_over || state.shares.instances().is_empty() {
-                state.waiting.pop_front();
+                state.pending.pop_front();
                 self.dispatch(now, &request, None);
                 continue;
             }
@@ -375,7 +375,7 @@ impl SimulationState<'_> {
                 self.queue.at(at, SimulationEvent::Decided(index(node)));
                 return;
             }
-            state.waiting.pop_front();
+            state.pending.pop_front();
             self.dispatch(now, &request, Some(picked));
         }
     }

@@ -11,7 +11,7 @@ pub(super) struct SimulatedInstance {
     pub(super) node: NodeIndex,
     server: QueueModel,
     open: bool,
-    failed: Option<Moment>,
+    failed_at: Option<Moment>,
     /// Incremented whenever a request arrives or leaves, which invalidates the completion checks
     /// already scheduled.
     version: u32,
@@ -35,7 +35,7 @@ impl SimulatedInstance {
             node,
             server,
             open: true,
-            failed: None,
+            failed_at: None,
             version: 0,
         }
     }
@@ -47,13 +47,13 @@ impl SimulatedInstance {
     /// Marks the instance as failed; its pending requests are lost.
     pub(super) fn fail(&mut self, now: Moment) {
         self.open = false;
-        self.failed = self.failed.or(Some(now));
+        self.failed_at = self.failed_at.or(Some(now));
     }
 
     /// Returns `true` if the instance failed before `done`, so that a response due then was never
     /// sent.
     pub(super) fn lost(&self, done: Moment) -> bool {
-        self.failed.is_some_and(|failed| failed < done)
+        self.failed_at.is_some_and(|failed| failed < done)
     }
 
     /// Accepts a request and returns its completion time. Returns `None` under processor sharing,
@@ -73,7 +73,7 @@ impl SimulatedInstance {
     /// check is valid.
     pub(super) fn next_check(&self) -> Option<(Moment, u32)> {
         match &self.server {
-            QueueModel::Sharing(server) if self.failed.is_none() => {
+            QueueModel::Sharing(server) if self.failed_at.is_none() => {
                 Some((server.next()?, self.version))
             }
             _ => None,
@@ -82,7 +82,7 @@ impl SimulatedInstance {
 
     /// Returns `true` if the instance is alive and unchanged since `version`.
     pub(super) fn is_current(&self, version: u32) -> bool {
-        self.version == version && self.failed.is_none()
+        self.version == version && self.failed_at.is_none()
     }
 
     /// Removes and returns completed requests.

@@ -11,7 +11,7 @@ use longhaul_policies::balance::RequestId;
 pub(super) struct SimulatedClient<'a> {
     pub(super) node: NodeIndex,
     pub(super) left: bool,
-    pub(super) sending: RequestGenerator<'a>,
+    pub(super) generator: RequestGenerator<'a>,
 }
 
 /// A request in flight. It fills exactly one cache line, since events access requests in random

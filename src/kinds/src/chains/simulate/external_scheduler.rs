@@ -25,13 +25,13 @@ use longhaul_experiment::kind_traits::Trial;
 /// As the central scheduler, the program decides one path at a time, in the order of `waiting`.
 /// Slots are reused, so messages identify a request by a number that is not.
 pub(super) struct ExternalScheduler<'a> {
-    partner: &'a mut dyn PolicyConnection,
-    asks: QueryKind,
+    connection: &'a mut dyn PolicyConnection,
+    query_kind: QueryKind,
     regions: Vec<&'a str>,
     services: Vec<String>,
     instances: Vec<String>,
     /// The protocol ID of each request, indexed by its slot in the request table.
-    numbers: Vec<u64>,
+    request_ids: Vec<u64>,
     sent: u64,
     /// Slots of the requests that are waiting for the program to choose their path.
     waiting: VecDeque<u32>,
@@ -44,7 +44,7 @@ pub(super) struct ExternalScheduler<'a> {
 impl<'a> ExternalScheduler<'a> {
     /// Performs the handshake that describes the trial to the program.
     pub(super) fn start(
-        partner: &'a mut dyn PolicyConnection,
+        connection: &'a mut dyn PolicyConnection,
         plan: &ChainsScenario,
         trial: &'a Trial,
         delays: &[Vec<Span>],
@@ -58,7 +58,7 @@ impl<'a> ExternalScheduler<'a> {
             .iter()
             .map(NodeName::as_str)
             .collect();
-        let site = TrialConfig {
+        let config = TrialConfig {
             regions: regions.clone(),
             services: &services,
             instances: instances
@@ -77,15 +77,15 @@ impl<'a> ExternalScheduler<'a> {
             work: plan.work,
         };
         let parameters = parameters(&trial.strategy.free);
-        let hello = lines::hello(&parameters, program_seed(trial), &site);
-        let asks = lines::ready(&partner.ask(&hello)?)?;
+        let hello = lines::hello(&parameters, program_seed(trial), &config);
+        let query_kind = lines::ready(&connection.ask(&hello)?)?;
         let mut program = Self {
-            partner,
-            asks,
+            connection,
+            query_kind,
             regions,
             services,
             instances,
-            numbers: Vec::new(),
+            request_ids: Vec::new(),
             sent: 0,
             waiting: VecDeque::new(),
             is_busy: false,
@@ -98,7 +98,7 @@ impl<'a> ExternalScheduler<'a> {
     /// Returns the program's role: sidecars or central scheduler. Decision times come from its
     /// replies.
     pub(super) fn place(&self) -> Place {
-        match self.asks {
+        match self.query_kind {
             QueryKind::Picks { every } => Place::Sidecars(Sidecars {
                 takes: Span::ZERO,
                 is_measured: false,
@@ -124,20 +124,21 @@ impl<'a> ExternalScheduler<'a> {
 
     /// Sends the delays between regions to the program.
     pub(super) fn tell_delays(&mut self, now: Moment, delays: &[Vec<Span>]) {
-        self.partner.tell(&lines::delays(now, delays));
+        self.connection.tell(&lines::delays(now, delays));
     }
 
     /// Assigns an ID to a new request.
     pub(super) fn begin(&mut self, slot: u32) {
         let slot = slot as usize;
         self.sent += 1;
-        self.numbers.resize(self.numbers.len().max(slot + 1), 0);
-        self.numbers[slot] = self.sent;
+        self.request_ids
+            .resize(self.request_ids.len().max(slot + 1), 0);
+        self.request_ids[slot] = self.sent;
     }
 
     pub(super) fn end(&mut self, now: Moment, slot: u32, latency: Span) {
-        let line = lines::end(now, self.numbers[slot as usize], latency);
-        self.partner.tell(&line);
+        let line = lines::end(now, self.request_ids[slot as usize], latency);
+        self.connection.tell(&line);
     }
 
     /// Asks the program for the replica of a request's next service. Returns the replica and the
@@ -150,13 +151,13 @@ impl<'a> ExternalScheduler<'a> {
         region: usize,
         loads: &[Option<u32>],
     ) -> Option<(usize, Span)> {
-        let number = self.numbers[slot as usize];
+        let number = self.request_ids[slot as usize];
         let names = self.instances.iter().map(String::as_str);
         let load = offered(names.clone(), loads);
         let service = &self.services[hop];
         let from = self.regions[region];
         let question = lines::pick(now, number, service, from, load);
-        let answer = self.partner.ask(&question);
+        let answer = self.connection.ask(&question);
         match answer.and_then(|reply| lines::picked(&reply, names)) {
             Ok(answer) => Some((answer.decided, answer.took)),
             Err(error) => {
@@ -174,13 +175,13 @@ impl<'a> ExternalScheduler<'a> {
         slot: u32,
         loads: &[Option<u32>],
     ) -> Option<(Vec<usize>, Span)> {
-        let number = self.numbers[slot as usize];
+        let number = self.request_ids[slot as usize];
         let names = self.instances.iter().map(String::as_str);
         let loads = loads.chunks(self.instances.len());
         let load = loads.map(|loads| offered(names.clone(), loads));
         let services = self.services.iter().map(String::as_str);
         let question = lines::path(now, number, self.regions[0], services.zip(load));
-        let answer = self.partner.ask(&question);
+        let answer = self.connection.ask(&question);
         match answer.and_then(|reply| lines::chosen(&reply, self.services.len(), names)) {
             Ok(answer) => Some((answer.decided, answer.took)),
             Err(error) => {
@@ -224,17 +225,17 @@ impl ChainSimulation<'_> {
         chooser: usize,
         region: usize,
     ) -> Option<(usize, Span)> {
-        let HostSelector::Program(program) = &mut self.decider else {
+        let HostSelector::Program(program) = &mut self.selector else {
             return None;
         };
         let hop = self.requests[slot as usize].hop as usize;
         let replicas = self.plan.replicas;
         let first = hop * replicas;
-        let loads: Vec<u32> = if program.asks == (QueryKind::Picks { every: Span::ZERO }) {
+        let loads: Vec<u32> = if program.query_kind == (QueryKind::Picks { every: Span::ZERO }) {
             let hosts = &self.hosts[first..first + replicas];
             hosts.iter().map(|host| host.load).collect()
         } else {
-            let (loads, own) = self.beliefs.loads(chooser, first, replicas);
+            let (loads, own) = self.load_estimates.loads(chooser, first, replicas);
             let mut loads: Vec<u32> = loads.collect();
             for replica in own {
                 loads[*replica as usize] += 1;
@@ -246,7 +247,7 @@ impl ChainSimulation<'_> {
 
     /// Queues a request for the program to choose its path.
     pub(super) fn wait_for_path(&mut self, now: Moment, slot: u32) {
-        if let HostSelector::Program(program) = &mut self.decider {
+        if let HostSelector::Program(program) = &mut self.selector {
             program.waiting.push_back(slot);
             self.ask_paths(now);
         }
@@ -255,7 +256,7 @@ impl ChainSimulation<'_> {
     /// Queries the paths of waiting requests, stopping at the first decision that has a non-zero
     /// decision time.
     fn ask_paths(&mut self, now: Moment) {
-        while let HostSelector::Program(program) = &mut self.decider
+        while let HostSelector::Program(program) = &mut self.selector
             && !program.is_busy
             && let Some(slot) = program.waiting.pop_front()
         {
@@ -273,7 +274,7 @@ impl ChainSimulation<'_> {
                 let host = hop * replicas + replica;
                 self.paths[offset + hop] = u32::try_from(host).unwrap_or(u32::MAX);
             }
-            self.seen.decided = self.seen.decided + took;
+            self.stats.decided = self.stats.decided + took;
             if took > Span::ZERO {
                 program.is_busy = true;
                 self.queue.at(now + took, SimulationEvent::Chosen(slot));
@@ -285,7 +286,7 @@ impl ChainSimulation<'_> {
 
     /// Applies the path that the program chose.
     pub(super) fn chosen(&mut self, now: Moment, slot: u32) {
-        if let HostSelector::Program(program) = &mut self.decider {
+        if let HostSelector::Program(program) = &mut self.selector {
             program.is_busy = false;
         }
         self.begin_path(now, slot);

@@ -50,7 +50,7 @@ impl ChainSimulation<'_> {
     pub(super) fn pass(&mut self, now: Moment, slot: u32, losses: u32) {
         let request = self.requests[slot as usize];
         let from = request.from as usize;
-        let to = self.map.regions[request.host as usize % self.plan.replicas];
+        let to = self.replica_costs.regions[request.host as usize % self.plan.replicas];
         if let SendOutcome::Takes(latency) = self.network.pass(from, to) {
             let arrival = now + self.plan.transfer(latency);
             self.queue.at(arrival, SimulationEvent::Arrive(slot));
@@ -84,9 +84,9 @@ impl ChainSimulation<'_> {
             return;
         }
         let delays = delays(&self.network);
-        self.map.learn(&delays);
+        self.replica_costs.learn(&delays);
         self.transfers = transfers(self.plan, &delays);
-        if let HostSelector::Program(program) = &mut self.decider {
+        if let HostSelector::Program(program) = &mut self.selector {
             program.tell_delays(now, &delays);
         }
     }

@@ -19,21 +19,22 @@ pub(super) fn log_name(node: NodeIndex) -> String {
 /// Returns the content of the application file: the services, their affinities, and any wrong
 /// assumptions about which domain a service is in.
 pub(super) fn application(domains: &DomainModel) -> Value {
-    let homes = &domains.homes;
+    let locations = &domains.homes;
     let mut services = Vec::new();
     let mut affinities = Vec::new();
-    let mut beliefs = Vec::new();
+    let mut load_estimates = Vec::new();
     for (index, service) in domains.services.iter().enumerate() {
-        let home = domains.names[homes.real[index]].as_str();
+        let home = domains.names[locations.real[index]].as_str();
         services.push(json!({"name": service, "domain": home, "fixed": domains.fixed[index]}));
-        for ((other, strength), believed) in domains.links[index].iter().zip(&homes.believed[index])
+        for ((other, strength), believed) in
+            domains.links[index].iter().zip(&locations.believed[index])
         {
             let linked = &domains.services[*other];
             if index < *other {
                 affinities.push(json!({"between": [service, linked], "strength": strength}));
             }
-            if homes.real[*other] != *believed {
-                beliefs.push(json!({"by": [service], "of": linked, "domain": domains.names[*believed].as_str()}));
+            if locations.real[*other] != *believed {
+                load_estimates.push(json!({"by": [service], "of": linked, "domain": domains.names[*believed].as_str()}));
             }
         }
     }
@@ -41,7 +42,7 @@ pub(super) fn application(domains: &DomainModel) -> Value {
         "apiVersion": "longhaul/v1",
         "services": services,
         "affinities": affinities,
-        "beliefs": beliefs,
+        "beliefs": load_estimates,
     })
 }
 

@@ -49,7 +49,7 @@ pub(super) fn checks(
     Ok((checks, properties))
 }
 
-fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedPlanError> {
+fn property(name: &str, location: YamlLocation) -> Result<ConsistencyCheck, LocatedPlanError> {
     let mut known = ConsistencyCheck::ALL.into_iter();
     known
         .find(|known| known.to_string() == name)
@@ -58,7 +58,7 @@ fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedP
                 .map(|known| known.to_string())
                 .join(", ");
             let hint = format!("; expected {known}, or a command such as {{run: ./check.sh}}");
-            unknown(spot, "check", name, hint)
+            unknown(location, "check", name, hint)
         })
 }
 

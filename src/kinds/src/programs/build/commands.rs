@@ -72,15 +72,15 @@ pub(super) fn refused_fields(
     fields: &[&'static str],
     to: &'static str,
 ) -> Result<(), LocatedPlanError> {
-    let spots = [
+    let locations = [
         ("name", document.name.as_ref().map(|at| at.spot)),
         ("ready", document.ready.as_ref().map(|at| at.spot)),
         ("mayFail", document.may_fail.as_ref().map(|at| at.spot)),
         ("after", document.after.as_ref().map(|at| at.spot)),
     ];
-    for (field, spot) in spots {
-        if let Some(spot) = spot.filter(|_| fields.contains(&field)) {
-            return Err((spot, PlanErrorKind::Belongs { field, to }));
+    for (field, location) in locations {
+        if let Some(location) = location.filter(|_| fields.contains(&field)) {
+            return Err((location, PlanErrorKind::Belongs { field, to }));
         }
     }
     Ok(())

@@ -15,10 +15,10 @@ use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, plain_text};
 pub(super) fn change(
     event: &EventDocument,
     number: usize,
-    spot: YamlLocation,
-    context: &EventScope,
+    location: YamlLocation,
+    scope: &EventScope,
 ) -> Result<TimelineEvent, LocatedPlanError> {
-    check_fields(event, spot)?;
+    check_fields(event, location)?;
     let verbs = [
         (ActionKind::Kill, &event.kill),
         (ActionKind::Stop, &event.stop),
@@ -26,40 +26,36 @@ pub(super) fn change(
         (ActionKind::Start, &event.start),
     ];
     let mut changes = Vec::new();
-    for (verb, name) in verbs {
+    for (kind, name) in verbs {
         if let Some(name) = name {
-            changes.push(action(verb, name, event.on.as_ref(), context)?);
+            changes.push(action(kind, name, event.on.as_ref(), scope)?);
         }
     }
     let links = event.link.iter();
     changes.extend(links.map(|rule| TimelineEvent::Link(Box::new(LinkChangeEvent::new(rule)))));
     if let Some(run) = &event.run {
-        changes.push(run_command(event, run, number, context)?);
+        changes.push(run_command(event, run, number, scope)?);
     }
     if let Some(sides) = &event.partition {
         let is_one_way = event.one_way.as_ref().is_some_and(|at| at.value);
         changes.push(TimelineEvent::Begin(
             None,
-            partition(sides, is_one_way, context)?,
+            partition(sides, is_one_way, scope)?,
         ));
     }
     if let Some(nodes) = &event.power_loss {
-        changes.push(begin(FaultEffect::PowerLoss, Some(nodes), context)?);
+        changes.push(begin(FaultEffect::PowerLoss, Some(nodes), scope)?);
     }
     if let Some(skew) = &event.skew {
-        changes.push(begin(
-            FaultEffect::Skew(skew.0),
-            event.on.as_ref(),
-            context,
-        )?);
+        changes.push(begin(FaultEffect::Skew(skew.0), event.on.as_ref(), scope)?);
     }
     changes.pop().filter(|_| changes.is_empty()).ok_or_else(|| {
         let kinds = "link, partition, kill, stop, continue, start, powerLoss, skew or run";
-        invalid(spot, format!("an event needs exactly one of {kinds}"))
+        invalid(location, format!("an event needs exactly one of {kinds}"))
     })
 }
 
-fn check_fields(event: &EventDocument, spot: YamlLocation) -> Result<(), LocatedPlanError> {
+fn check_fields(event: &EventDocument, location: YamlLocation) -> Result<(), LocatedPlanError> {
     let has_more = event.shell || event.user.is_some() || !event.env.0.is_empty();
     let has_nodes = event.partition.is_some() || event.power_loss.is_some();
     let message = if has_more && event.run.is_none() {
@@ -77,30 +73,30 @@ fn check_fields(event: &EventDocument, spot: YamlLocation) -> Result<(), Located
     } else {
         return Ok(());
     };
-    Err(invalid(spot, message))
+    Err(invalid(location, message))
 }
 
 fn action(
-    verb: ActionKind,
+    kind: ActionKind,
     name: &Located<String>,
     on: Option<&Located<NodeNameList>>,
-    context: &EventScope,
+    scope: &EventScope,
 ) -> Result<TimelineEvent, LocatedPlanError> {
-    let program = service(name, context.programs)?;
+    let program = service(name, scope.programs)?;
     let mut names = on.iter().flat_map(|on| &on.value.0);
-    let has_role = names.any(|name| role(name, context).is_some());
-    match verb {
-        ActionKind::Kill if has_role => begin(FaultEffect::Kill(program), on, context),
-        ActionKind::Stop if has_role => begin(FaultEffect::Pause(program), on, context),
+    let has_role = names.any(|name| role(name, scope).is_some());
+    match kind {
+        ActionKind::Kill if has_role => begin(FaultEffect::Kill(program), on, scope),
+        ActionKind::Stop if has_role => begin(FaultEffect::Pause(program), on, scope),
         _ if has_role => Err(invalid(
             name.spot,
             format!(
-                "`{verb}` cannot target a role; add a duration with `for` to the `kill` or `stop` event instead"
+                "`{kind}` cannot target a role; add a duration with `for` to the `kill` or `stop` event instead"
             ),
         )),
         _ => {
-            let on = resolve_nodes(on, context.topologies)?;
-            Ok(TimelineEvent::Do(ProgramEvent { verb, program, on }))
+            let on = resolve_nodes(on, scope.topologies)?;
+            Ok(TimelineEvent::Do(ProgramEvent { kind, program, on }))
         }
     }
 }
@@ -109,7 +105,7 @@ fn run_command(
     event: &EventDocument,
     run: &Located<String>,
     number: usize,
-    context: &EventScope,
+    scope: &EventScope,
 ) -> Result<TimelineEvent, LocatedPlanError> {
     let document = CommandDocument {
         run: Some(run.clone()),
@@ -121,17 +117,17 @@ fn run_command(
         ..CommandDocument::default()
     };
     let name = format!("event-{number}");
-    let command = command(&document, run.spot, &name, context.topologies)?;
+    let command = command(&document, run.spot, &name, scope.topologies)?;
     Ok(TimelineEvent::Run(command, run.value.trim().to_owned()))
 }
 
 fn begin(
     effect: FaultEffect,
     on: Option<&Located<NodeNameList>>,
-    context: &EventScope,
+    scope: &EventScope,
 ) -> Result<TimelineEvent, LocatedPlanError> {
     let victims = on
-        .map(|on| targets(on, context))
+        .map(|on| targets(on, scope))
         .transpose()?
         .unwrap_or_default();
     Ok(TimelineEvent::Begin(None, Fault { effect, victims }))
@@ -140,11 +136,11 @@ fn begin(
 fn partition(
     Located { value, spot }: &Located<Value>,
     is_one_way: bool,
-    context: &EventScope,
+    scope: &EventScope,
 ) -> Result<Fault, LocatedPlanError> {
     let sides = entries(value).iter().map(|side| {
         let value = WordList(entries(side).iter().map(plain_text).collect());
-        targets(&Located { value, spot: *spot }, context)
+        targets(&Located { value, spot: *spot }, scope)
     });
     let mut sides = sides.collect::<Result<Vec<_>, _>>()?.into_iter();
     let (Some(victims), others, None) = (sides.next(), sides.next(), sides.next()) else {
@@ -152,7 +148,7 @@ fn partition(
             [a, [b, c]] cuts a from b and c";
         return Err(invalid(*spot, message));
     };
-    let is_everyone = context.topologies.iter().any(|topology| {
+    let is_everyone = scope.topologies.iter().any(|topology| {
         let nodes = victims
             .iter()
             .filter(|one| matches!(one, FaultTarget::Node(_)));
@@ -178,26 +174,32 @@ fn entries(value: &Value) -> &[Value] {
         .map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
-fn role(name: &str, context: &EventScope) -> Option<usize> {
-    context.roles.iter().position(|role| role.name == name)
+fn role(name: &str, scope: &EventScope) -> Option<usize> {
+    scope.roles.iter().position(|role| role.name == name)
 }
 
 /// Resolves the names of roles, and of nodes that every topology has.
 pub(super) fn targets(
     at: &Located<NodeNameList>,
-    context: &EventScope,
+    scope: &EventScope,
 ) -> Result<Vec<FaultTarget>, LocatedPlanError> {
     if at.value.0.is_empty() {
         return Err((at.spot, PlanErrorKind::NoneOf("node")));
     }
     let mut targets = Vec::new();
     for name in &at.value.0 {
-        let found = if let Some(role) = role(name, context) {
+        let found = if let Some(role) = role(name, scope) {
             vec![FaultTarget::Role(role)]
         } else {
             let value = WordList(vec![name.clone()]);
-            let spot = at.spot;
-            let nodes = resolve_nodes(Some(&Located { value, spot }), context.topologies)?;
+            let location = at.spot;
+            let nodes = resolve_nodes(
+                Some(&Located {
+                    value,
+                    spot: location,
+                }),
+                scope.topologies,
+            )?;
             nodes.into_iter().flatten().map(FaultTarget::Node).collect()
         };
         if found.iter().any(|target| targets.contains(target)) {

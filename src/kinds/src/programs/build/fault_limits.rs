@@ -27,17 +27,20 @@ const DEFAULT_SKEW: Span = Span::from_secs(60);
 pub(super) fn limits(
     Located { value, spot }: &Located<NamesOrFields<FaultsDocument>>,
     duration: Span,
-    services: &[LongRunningProgram],
-    context: &EventScope,
+    servers: &[LongRunningProgram],
+    scope: &EventScope,
     is_mixed: bool,
 ) -> Result<Option<FaultLimits>, LocatedPlanError> {
     let short;
     let document = match value {
         NamesOrFields::Fields(document) => &**document,
         NamesOrFields::Names(names) => {
-            let (value, spot) = (names.clone(), *spot);
+            let (value, location) = (names.clone(), *spot);
             short = FaultsDocument {
-                kinds: Some(Located { value, spot }),
+                kinds: Some(Located {
+                    value,
+                    spot: location,
+                }),
                 ..FaultsDocument::default()
             };
             &short
@@ -53,8 +56,8 @@ pub(super) fn limits(
     let skew = document.skew.as_ref();
     let limits = FaultLimits {
         kinds,
-        programs: programs(document, context)?,
-        on: on.map(|on| targets(on, context)).transpose()?,
+        programs: programs(document, scope)?,
+        on: on.map(|on| targets(on, scope)).transpose()?,
         count: count(document, room)?,
         lengths: lengths(document, room)?,
         window,
@@ -72,7 +75,7 @@ pub(super) fn limits(
             bounded(at, "skew", (MILLISECOND, MAX_SKEW), "from 1ms to a year")
         })?,
     };
-    match problem(&limits, services, context) {
+    match problem(&limits, servers, scope) {
         Some(message) => Err(invalid(*spot, message)),
         None => Ok(Some(limits)),
     }
@@ -80,12 +83,12 @@ pub(super) fn limits(
 
 fn kinds(
     document: &FaultsDocument,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<Vec<FaultKind>, LocatedPlanError> {
     let known = FaultKind::ALL.map(|(name, _)| name).join(", ");
     let Some(at) = &document.kinds else {
         return Err(invalid(
-            spot,
+            location,
             format!("`faults` needs `kinds`; choose from {known}"),
         ));
     };
@@ -97,16 +100,13 @@ fn kinds(
     kinds.collect()
 }
 
-fn programs(
-    document: &FaultsDocument,
-    context: &EventScope,
-) -> Result<Vec<usize>, LocatedPlanError> {
+fn programs(document: &FaultsDocument, scope: &EventScope) -> Result<Vec<usize>, LocatedPlanError> {
     let Some(Located { value, spot }) = &document.programs else {
-        return Ok((0..context.programs.len()).collect());
+        return Ok((0..scope.programs.len()).collect());
     };
     let names = value.0.iter().cloned();
     names
-        .map(|value| service(&Located { value, spot: *spot }, context.programs))
+        .map(|value| service(&Located { value, spot: *spot }, scope.programs))
         .collect()
 }
 
@@ -115,7 +115,7 @@ fn programs(
 fn window(
     document: &FaultsDocument,
     duration: Span,
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<RangeInclusive<Span>, LocatedPlanError> {
     let from = document.from.as_ref().map_or(Span::ZERO, |at| at.value.0);
     let until = match &document.until {
@@ -127,7 +127,7 @@ fn window(
     if from >= until {
         let message =
             format!("the fault window from {from} to {until} is empty; change `from` or `until`");
-        return Err(invalid(spot, message));
+        return Err(invalid(location, message));
     }
     Ok(from..=until)
 }
@@ -187,10 +187,10 @@ fn range<T: FromStr + Ord + Copy + Display>(
 /// Returns an error message if a kind has no victims in a topology, or too few faults fit.
 fn problem(
     limits: &FaultLimits,
-    services: &[LongRunningProgram],
-    context: &EventScope,
+    programs: &[LongRunningProgram],
+    scope: &EventScope,
 ) -> Option<String> {
-    for topology in context.topologies {
+    for topology in scope.topologies {
         let nodes = topology.matrix.names();
         for kind in &limits.kinds {
             if *kind == FaultKind::Partition && nodes.len() < 2 {
@@ -200,7 +200,7 @@ fn problem(
                 ));
             }
             if limits
-                .candidates(*kind, FaultCandidates { services, nodes })
+                .candidates(*kind, FaultCandidates { programs, nodes })
                 .is_empty()
             {
                 let noun = kind.noun();

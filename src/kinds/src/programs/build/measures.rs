@@ -39,18 +39,18 @@ pub(super) fn measures(
     let Some(at) = at else {
         return Ok((Vec::new(), Vec::new()));
     };
-    let measures = all(at.value.iter().map(|metric| measure(&metric.value)))?;
-    let metrics = metrics(&measures, at)?;
-    Ok((measures, metrics))
+    let definitions = all(at.value.iter().map(|metric| measure(&metric.value)))?;
+    let metrics = metrics(&definitions, at)?;
+    Ok((definitions, metrics))
 }
 
 /// Returns all metrics and checks that their names are unique.
 fn metrics(
-    measures: &[MetricDefinition],
+    definitions: &[MetricDefinition],
     at: &Located<Vec<Located<MetricDocument>>>,
 ) -> Result<Vec<MetricSpec>, LocatedPlanError> {
     let mut all: Vec<MetricSpec> = Vec::new();
-    for (measure, document) in measures.iter().zip(&at.value) {
+    for (measure, document) in definitions.iter().zip(&at.value) {
         for (metric, _) in &measure.metrics {
             if all.iter().any(|other| other.name == metric.name) {
                 let name = metric.name.to_string();
@@ -226,9 +226,9 @@ fn source(document: &MetricDocument) -> Result<MetricSource, LocatedPlanError> {
                 .first()
                 .map(|(name, _)| ("where", name.spot));
             let over = document.over.as_ref().map(|over| ("over", over.spot));
-            if let Some((field, spot)) = only.or(over) {
+            if let Some((field, location)) = only.or(over) {
                 let to = "metrics with `from`";
-                return Err((spot, PlanErrorKind::Belongs { field, to }));
+                return Err((location, PlanErrorKind::Belongs { field, to }));
             }
             Ok(MetricSource::Output(document.name.value.clone()))
         }

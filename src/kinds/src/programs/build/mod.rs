@@ -31,8 +31,8 @@ use regex::Regex;
 const DEFAULT_READY_TIMEOUT: Span = Span::from_secs(60);
 
 /// Returns an error with a free-form message.
-fn invalid(spot: YamlLocation, message: impl Into<String>) -> LocatedPlanError {
-    (spot, PlanErrorKind::Form(message.into()))
+fn invalid(location: YamlLocation, message: impl Into<String>) -> LocatedPlanError {
+    (location, PlanErrorKind::Form(message.into()))
 }
 
 /// The programs, roles and topologies that events and faults may refer to.
@@ -43,11 +43,11 @@ struct EventScope<'a> {
 }
 
 /// Builds the scenario from a plan. Fails if any topology or strategy does not support it.
-pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBuildError> {
+pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBuildError> {
     if let Ok(MisplacedFaults {
         programs: Some(section),
         ..
-    }) = part.parse()
+    }) = input.parse()
         && let Some(faults) = section.faults
     {
         return Err(invalid(
@@ -56,7 +56,7 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
         )
         .into());
     }
-    let own: PlanSections = part.parse()?;
+    let own: PlanSections = input.parse()?;
     let Located {
         value: document,
         spot,
@@ -66,19 +66,19 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
     }
     let (duration, warm_up) = times(document);
     let programs = names_of(&document.start)?;
-    let context = EventScope {
+    let scope = EventScope {
         programs: &programs,
-        roles: checks::roles(&document.roles, part.topologies)?,
-        topologies: part.topologies,
+        roles: checks::roles(&document.roles, input.topologies)?,
+        topologies: input.topologies,
     };
     let mut number = 0;
     let end = duration.as_ref().map_or(MAX_DURATION, |duration| *duration);
-    let events = timeline(part, &own.timeline, end, |event, spot| {
+    let events = timeline(input, &own.timeline, end, |event, location| {
         number += 1;
-        Ok(events::change(event, number, spot, &context)?)
+        Ok(events::change(event, number, location, &scope)?)
     });
-    let start = services(&document.start, &programs, part.topologies);
-    let prepare = preparations(&document.prepare, &programs, part.topologies);
+    let start = services(&document.start, &programs, input.topologies);
+    let prepare = preparations(&document.prepare, &programs, input.topologies);
     let sections = [
         &document.prepare,
         &document.start,
@@ -89,19 +89,19 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
     let files = commands::files(entries.chain(checks::commands(document.check.as_ref())));
     let commands = both(
         both(start, prepare),
-        both(loads(document, part.topologies), files),
+        both(loads(document, input.topologies), files),
     );
     let judging = both(
         measures::measures(document.metrics.as_ref()),
-        checks::checks(document.check.as_ref(), part.topologies),
+        checks::checks(document.check.as_ref(), input.topologies),
     );
     let rest = both(both(duration, warm_up), both(judging, events));
     let (((start, prepare), (load, files)), ((duration, warm_up), (judging, events))) =
         both(commands, rest)?;
-    let ((measures, metrics), (checks, properties)) = judging;
+    let ((definitions, metrics), (checks, consistency_checks)) = judging;
     let limits = own.faults.as_ref();
     let faults =
-        limits.map(|at| fault_limits::limits(at, duration, &start, &context, part.mixes_faults));
+        limits.map(|at| fault_limits::limits(at, duration, &start, &scope, input.mixes_faults));
     let mut built = ProgramsScenario {
         workload: None,
         prepare,
@@ -110,19 +110,19 @@ pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBui
         load,
         events,
         faults: faults.transpose()?.flatten(),
-        roles: context.roles,
+        roles: scope.roles,
         checks,
-        properties,
+        consistency_checks,
         metrics,
-        measures,
+        definitions,
         files,
         start,
     };
     if let Some(document) = &document.workload {
-        workload::add(&mut built, document, part.topologies)?;
+        workload::add(&mut built, document, input.topologies)?;
     }
     both(
-        check_order(part, &own, &built),
+        check_order(input, &own, &built),
         placeholders::check(&own, &built),
     )?;
     Ok(built)
@@ -170,11 +170,11 @@ fn names_of(documents: &[Located<CommandDocument>]) -> Result<Vec<&str>, Located
 
 /// Checks that each event is valid for its program's state at the time of the event.
 fn check_order(
-    part: &ScenarioInput,
+    input: &ScenarioInput,
     own: &PlanSections,
     built: &ProgramsScenario,
 ) -> Result<(), LocatedPlanError> {
-    for topology in part.topologies {
+    for topology in input.topologies {
         let names = topology.matrix.names();
         if let Some((at, message)) = impossible(&built.start, &built.events, names) {
             let entries = own.timeline.iter().map(|entry| &entry.value);
@@ -188,8 +188,8 @@ fn check_order(
                         .is_some_and(|then| Moment::START + then.0 == at)
                 })
                 .or(repeated);
-            let spot = entry.map_or(part.spot("timeline"), |entry| entry.event.spot);
-            return Err(invalid(spot, message));
+            let location = entry.map_or(input.spot("timeline"), |entry| entry.event.spot);
+            return Err(invalid(location, message));
         }
     }
     Ok(())
@@ -221,9 +221,9 @@ pub(super) fn in_lab(
         faults: None,
         roles: Vec::new(),
         checks: Vec::new(),
-        properties: Vec::new(),
+        consistency_checks: Vec::new(),
         metrics: Vec::new(),
-        measures: Vec::new(),
+        definitions: Vec::new(),
         files: entries
             .flat_map(|at| &at.value.files)
             .map(|file| file.value.clone())
@@ -253,7 +253,7 @@ fn start_entry(
     Ok(LongRunningProgram {
         name: name.to_owned(),
         command: command(value, *spot, name, topologies)?,
-        ready: ready.transpose()?,
+        readiness: ready.transpose()?,
     })
 }
 
@@ -263,7 +263,7 @@ fn ready(
     topologies: &[Topology],
 ) -> Result<ReadinessCheck, LocatedPlanError> {
     let ready = &at.value;
-    let test = match (&ready.run, &ready.port, &ready.log) {
+    let condition = match (&ready.run, &ready.port, &ready.log) {
         (Some(run), None, None) => {
             let name = service.name.as_ref().map_or("", |name| &name.value);
             let document = CommandDocument {
@@ -307,7 +307,7 @@ fn ready(
             "at least 1ms",
         )?,
     };
-    Ok(ReadinessCheck { test, within })
+    Ok(ReadinessCheck { condition, within })
 }
 
 fn preparations(

@@ -82,7 +82,7 @@ fn follows_start(command: &NodeCommand, built: &ProgramsScenario) -> bool {
 /// Checks the placeholders in a lab file's commands, which cannot use strategy parameters or plan
 /// times.
 pub(super) fn check_in_lab(
-    spot: YamlLocation,
+    location: YamlLocation,
     built: &ProgramsScenario,
 ) -> Result<(), LocatedPlanError> {
     let known = KnownPlaceholders {
@@ -92,7 +92,7 @@ pub(super) fn check_in_lab(
     };
     let mut unknown = built.commands().into_iter();
     match unknown.find_map(|command| unknown_name(command, &known, built)) {
-        Some(message) => Err(invalid(spot, message)),
+        Some(message) => Err(invalid(location, message)),
         None => Ok(()),
     }
 }
@@ -144,8 +144,8 @@ fn unknown_name(
             }
         }
     }
-    for word in command.words() {
-        let mut programs = word.programs();
+    for argument in command.words() {
+        let mut programs = argument.programs();
         if let Some(name) =
             programs.find(|name| built.start.iter().all(|service| service.name != *name))
         {
@@ -155,7 +155,7 @@ fn unknown_name(
             ));
         }
         let is_known = |name: &&str| names.contains(name) || parameters.contains_key(*name);
-        if let Some(name) = word.names().into_iter().find(|name| !is_known(name)) {
+        if let Some(name) = argument.names().into_iter().find(|name| !is_known(name)) {
             if name == START && known.strategy.is_some() {
                 return Some(format!(
                     "{}: {{start}} is available only in loads and events; make this program write \

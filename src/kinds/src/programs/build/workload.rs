@@ -26,7 +26,7 @@ pub(super) fn add(
     ];
     let types: Vec<_> = types
         .into_iter()
-        .filter(|(check, _)| built.properties.contains(check))
+        .filter(|(check, _)| built.consistency_checks.contains(check))
         .map(|(_, kind)| kind)
         .collect();
     if types.is_empty() {

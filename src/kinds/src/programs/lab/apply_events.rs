@@ -17,22 +17,22 @@ impl<'a> TrialProcesses<'a> {
             TimelineEvent::Link(_) | TimelineEvent::Begin(..) | TimelineEvent::End(..) => {}
             TimelineEvent::Do(action) => {
                 let mut affected = Vec::new();
-                for node in action.nodes(&self.plan.start, self.site.node_names()) {
+                for node in action.nodes(&self.plan.start, self.environment.node_names()) {
                     affected.push((node, self.begin(lab, action, node)?));
                 }
                 for (node, mut service) in affected {
-                    self.confirm(lab, &mut service, action.verb)?;
-                    if action.verb != ActionKind::Kill {
+                    self.confirm(lab, &mut service, action.kind)?;
+                    if action.kind != ActionKind::Kill {
                         self.services.insert((action.program, node), service);
                     }
                 }
             }
             TimelineEvent::Run(command, _) => {
                 let mut started = Vec::new();
-                for node in self.site.nodes_of(command) {
+                for node in self.environment.nodes_of(command) {
                     started.push(RunningProgram::start(
                         lab,
-                        self.site,
+                        self.environment,
                         command,
                         node,
                         |_| {},
@@ -54,20 +54,20 @@ impl<'a> TrialProcesses<'a> {
         action: &ProgramEvent,
         node: NodeIndex,
     ) -> anyhow::Result<RunningProgram<'a>> {
-        let verb = action.verb;
-        if verb == ActionKind::Start {
+        let kind = action.kind;
+        if kind == ActionKind::Start {
             return self.start_service(lab, action.program, node);
         }
         let Some(mut service) = self.services.remove(&(action.program, node)) else {
             let program = &self.plan.start[action.program];
             bail!(ProgramFailure::new(format!(
-                "{verb} {} on {} had no effect: the program had ended; its log is {}",
+                "{kind} {} on {} had no effect: the program had ended; its log is {}",
                 program.name,
-                self.site.names[node],
-                self.site.log(&program.command, node).display()
+                self.environment.names[node],
+                self.environment.log(&program.command, node).display()
             )));
         };
-        match verb {
+        match kind {
             ActionKind::Stop => service.stop()?,
             ActionKind::Continue => service.resume()?,
             _ => service.terminate(),
@@ -79,10 +79,10 @@ impl<'a> TrialProcesses<'a> {
         &mut self,
         lab: &LabTrial,
         program: &mut RunningProgram,
-        verb: ActionKind,
+        kind: ActionKind,
     ) -> anyhow::Result<()> {
-        if verb == ActionKind::Kill || program.reports_state() {
-            return program.confirm(lab, verb);
+        if kind == ActionKind::Kill || program.reports_state() {
+            return program.confirm(lab, kind);
         }
         self.has_unconfirmed_events = true;
         Ok(())

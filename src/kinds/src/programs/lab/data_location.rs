@@ -35,14 +35,14 @@ pub(super) fn list(top: &Path) -> FileStates {
 
 /// Returns the name of a file outside `{scratch}` that was written in a node's other folders, or
 /// that any program has open for writing.
-pub(super) fn file_elsewhere(site: &TrialEnvironment, node: NodeIndex) -> Option<String> {
+pub(super) fn file_elsewhere(environment: &TrialEnvironment, node: NodeIndex) -> Option<String> {
     let own = ["files", "tmp"]
         .into_iter()
-        .flat_map(|name| list(&site.scratch(node).with_file_name(name)));
+        .flat_map(|name| list(&environment.scratch(node).with_file_name(name)));
     let written = own
         .filter(|(_, (length, _))| *length > 0)
         .map(|(file, _)| file);
-    let open = open_files().filter(|file| !file.starts_with(site.seen_folder(node)));
+    let open = open_files().filter(|file| !file.starts_with(environment.seen_folder(node)));
     written
         .chain(open)
         .find_map(|file| Some(file.file_name()?.display().to_string()))

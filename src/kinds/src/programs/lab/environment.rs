@@ -99,7 +99,7 @@ impl TrialEnvironment {
             Some(_) => Vec::new(),
             None => lab_lookup_rules(&work).context("write the resolver's settings")?,
         };
-        let mut site = Self {
+        let mut environment = Self {
             work,
             kept,
             folders,
@@ -113,14 +113,14 @@ impl TrialEnvironment {
             start: Cell::new(None),
             programs: BTreeMap::new(),
         };
-        site.values = (0..nodes.len())
-            .map(|node| site.values_on(node, plan, parameters))
+        environment.values = (0..nodes.len())
+            .map(|node| environment.values_on(node, plan, parameters))
             .collect();
         for service in &plan.start {
-            let own = site.values_of(&service.command);
-            site.programs.insert(service.name.clone(), own);
+            let own = environment.values_of(&service.command);
+            environment.programs.insert(service.name.clone(), own);
         }
-        Ok(site)
+        Ok(environment)
     }
 
     /// Fetches logs and results from remote nodes, into the same layout as for a local lab.
@@ -428,7 +428,7 @@ fn prepare_remote(
     let folders = stewards
         .places()
         .iter()
-        .map(|place| ProgramFolders::of_node(&place.folder, &place.at))
+        .map(|paths| ProgramFolders::of_node(&paths.folder, &paths.at))
         .collect();
     let inputs = lab.folder().with_file_name(INPUTS);
     if inputs.is_dir() {

@@ -36,14 +36,14 @@ pub(super) struct PendingFault<'a> {
 
 /// The faults of one trial.
 ///
-/// Faults may overlap, so ending one does not simply undo it. Each change updates `holds`, from
+/// Faults may overlap, so ending one does not simply undo it. Each change updates `active`, from
 /// which `enforce` derives the partitions, clocks or program states that all remaining faults
 /// require.
 #[derive(Default)]
 pub(super) struct FaultInjector {
     /// The index of the trial's topology.
     topology: usize,
-    holds: ActiveFaults,
+    active: ActiveFaults,
     /// The states that the programs are in.
     states: BTreeMap<ProgramInstance, ExpectedProgramState>,
     disks: BTreeMap<NodeIndex, GuestDisk>,
@@ -72,22 +72,22 @@ impl FaultInjector {
     /// Provides the disks and clocks that `events` need. No program may have started.
     pub(super) fn prepare(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         events: &[(Moment, TimelineEvent)],
     ) -> anyhow::Result<()> {
         if fault_kinds(events).any(|kind| kind == FaultKind::Skew) {
             let limit = skewed_clocks::COUNT;
             ensure!(
-                stage.site.names.len() <= limit,
+                processes.environment.names.len() <= limit,
                 "`skew` supports at most {limit} nodes"
             );
             skewed_clocks::set(&[0])?;
-            stage.has_clocks = true;
+            processes.has_clocks = true;
         }
         if fault_kinds(events).any(|kind| kind == FaultKind::PowerLoss) {
             let empty = DiskImage::format()?;
-            for node in stage.nodes_with(&FaultEffect::PowerLoss) {
-                let disk = GuestDisk::mount(&empty, &stage.site.scratch(node))?;
+            for node in processes.nodes_with(&FaultEffect::PowerLoss) {
+                let disk = GuestDisk::mount(&empty, &processes.environment.scratch(node))?;
                 self.disks.insert(node, disk);
             }
         }
@@ -95,11 +95,16 @@ impl FaultInjector {
     }
 
     /// Makes all that the programs have written so far durable.
-    pub(super) fn sync_disks(&mut self, stage: &TrialProcesses) -> anyhow::Result<()> {
+    pub(super) fn sync_disks(&mut self, processes: &TrialProcesses) -> anyhow::Result<()> {
         self.unchanged_disks = self
             .disks
             .keys()
-            .map(|node| (*node, data_location::list(&stage.site.scratch(*node))))
+            .map(|node| {
+                (
+                    *node,
+                    data_location::list(&processes.environment.scratch(*node)),
+                )
+            })
             .collect();
         Ok(self.disks.values().try_for_each(GuestDisk::sync)?)
     }
@@ -107,57 +112,58 @@ impl FaultInjector {
     /// Waits until a plan time, and meanwhile begins the faults whose nodes become known.
     pub(super) fn advance(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
         until: Moment,
     ) -> anyhow::Result<()> {
-        while !stage.pending.is_empty() && lab.now() < until {
-            stage.advance(lab, until.min(lab.now() + ROLE_TICK))?;
-            self.begin_pending(stage, lab)?;
+        while !processes.pending.is_empty() && lab.now() < until {
+            processes.advance(lab, until.min(lab.now() + ROLE_TICK))?;
+            self.begin_pending(processes, lab)?;
         }
-        stage.advance(lab, until)
+        processes.advance(lab, until)
     }
 
     /// Applies the event that is planned for `at`.
     pub(super) fn apply(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
         (at, change): &(Moment, TimelineEvent),
     ) -> anyhow::Result<()> {
         let now = lab.now();
-        let mut words = change.words(stage.plan);
+        let mut words = change.words(processes.plan);
         match change {
-            TimelineEvent::Run(..) => stage.apply(lab, change)?,
+            TimelineEvent::Run(..) => processes.apply(lab, change)?,
             TimelineEvent::Link(link) => {
                 lab.set_link(link)?;
                 if !link.is_end() {
                     let senders = link.senders(self.topology);
-                    let fault = self.record(stage, "link event", &words, &senders, now);
+                    let fault = self.record(processes, "link event", &words, &senders, now);
                     self.close(fault, now);
                 }
             }
-            TimelineEvent::Do(action) => self.act(stage, lab, action)?,
+            TimelineEvent::Do(action) => self.act(processes, lab, action)?,
             TimelineEvent::Begin(number, fault) => {
-                let lookup = RoleLookup::start(stage, lab, fault)?;
-                stage.pending.push(PendingFault {
+                let lookup = RoleLookup::start(processes, lab, fault)?;
+                processes.pending.push(PendingFault {
                     at: *at,
                     number: *number,
                     fault: fault.clone(),
                     lookup,
                 });
-                return self.begin_pending(stage, lab);
+                return self.begin_pending(processes, lab);
             }
             TimelineEvent::End(number, _) => {
-                self.abandon(stage, lab, Some(*number));
-                let Some(hold) = self.holds.faults.remove(number) else {
+                self.abandon(processes, lab, Some(*number));
+                let Some(active_fault) = self.active.faults.remove(number) else {
                     return Ok(());
                 };
-                self.enforce(stage, lab, &hold.effect)?;
+                self.enforce(processes, lab, &active_fault.effect)?;
                 if let Some(fault) = self.open_faults.remove(number) {
                     self.close(fault, now);
                 }
-                words = TimelineEvent::End(*number, stage.named(&hold)).words(stage.plan);
+                words = TimelineEvent::End(*number, processes.named(&active_fault))
+                    .words(processes.plan);
             }
         }
         lab.note(words, *at, now);
@@ -167,37 +173,44 @@ impl FaultInjector {
     /// Leaves out the faults that still wait for their nodes: the one with this number, or all.
     pub(super) fn abandon(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
         number: Option<usize>,
     ) {
-        for pending in std::mem::take(&mut stage.pending) {
+        for pending in std::mem::take(&mut processes.pending) {
             if number.is_none() || number == pending.number {
-                self.leave_out(stage, lab, &pending);
+                self.leave_out(processes, lab, &pending);
             } else {
-                stage.pending.push(pending);
+                processes.pending.push(pending);
             }
         }
     }
 
-    fn leave_out(&mut self, stage: &TrialProcesses, lab: &mut LabTrial, pending: &PendingFault) {
-        let words = pending.fault.words(&stage.plan.start, &stage.plan.roles);
+    fn leave_out(
+        &mut self,
+        processes: &TrialProcesses,
+        lab: &mut LabTrial,
+        pending: &PendingFault,
+    ) {
+        let words = pending
+            .fault
+            .words(&processes.plan.start, &processes.plan.roles);
         lab.note(format!("skipped: {words}"), pending.at, lab.now());
         self.add_caveat(LEFT_OUT);
     }
 
     fn begin_pending(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
     ) -> anyhow::Result<()> {
-        for mut pending in std::mem::take(&mut stage.pending) {
-            if !pending.lookup.poll(stage, lab)? {
-                stage.pending.push(pending);
-            } else if let Some(hold) = pending.lookup.hold(stage, &pending.fault) {
-                self.begin(stage, lab, &pending, &hold)?;
+        for mut pending in std::mem::take(&mut processes.pending) {
+            if !pending.lookup.poll(processes, lab)? {
+                processes.pending.push(pending);
+            } else if let Some(hold) = pending.lookup.hold(processes, &pending.fault) {
+                self.begin(processes, lab, &pending, &hold)?;
             } else {
-                self.leave_out(stage, lab, &pending);
+                self.leave_out(processes, lab, &pending);
             }
         }
         Ok(())
@@ -205,22 +218,22 @@ impl FaultInjector {
 
     fn act(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &LabTrial,
         action: &ProgramEvent,
     ) -> anyhow::Result<()> {
         let now = lab.now();
-        let nodes = action.nodes(&stage.plan.start, stage.site.node_names());
-        let (_, wanted) = action.verb.states();
+        let nodes = action.nodes(&processes.plan.start, processes.environment.node_names());
+        let (_, wanted) = action.kind.states();
         let instances = nodes.iter().map(|node| (action.program, *node));
         for instance in instances.clone() {
-            if stage.ended.contains(&instance) {
+            if processes.ended.contains(&instance) {
                 // This reports that the event has no effect.
-                stage.apply(lab, &TimelineEvent::Do(action.clone()))?;
+                processes.apply(lab, &TimelineEvent::Do(action.clone()))?;
             }
-            self.holds.base.insert(instance, wanted);
+            self.active.base.insert(instance, wanted);
             if let Some(fault) = self.open_actions.remove(&instance) {
-                self.close_on(fault, Some(&stage.site.names[instance.1]), now);
+                self.close_on(fault, Some(&processes.environment.names[instance.1]), now);
             }
         }
         let kind = match wanted {
@@ -229,39 +242,45 @@ impl FaultInjector {
             ExpectedProgramState::Killed => Some(FaultKind::Kill),
         };
         if let Some(kind) = kind {
-            let words = TimelineEvent::Do(action.clone()).words(stage.plan);
-            let fault = self.record(stage, kind.noun(), &words, &nodes, now);
+            let words = TimelineEvent::Do(action.clone()).words(processes.plan);
+            let fault = self.record(processes, kind.noun(), &words, &nodes, now);
             self.open_actions
                 .extend(instances.map(|instance| (instance, fault)));
         }
-        self.settle(stage, lab)
+        self.settle(processes, lab)
     }
 
     fn begin(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
         pending: &PendingFault,
-        hold: &ActiveFault,
+        active_fault: &ActiveFault,
     ) -> anyhow::Result<()> {
         let now = lab.now();
-        let fault = stage.named(hold);
-        let words = fault.words(&stage.plan.start, &stage.plan.roles);
-        let recorded = self.record(stage, fault.kind().noun(), &words, &hold.victims, now);
+        let fault = processes.named(active_fault);
+        let words = fault.words(&processes.plan.start, &processes.plan.roles);
+        let recorded = self.record(
+            processes,
+            fault.kind().noun(),
+            &words,
+            &active_fault.victims,
+            now,
+        );
         if let Some(number) = pending.number {
             self.open_faults.insert(number, recorded);
             self.resolved.insert(number, fault);
         }
         // Nothing ends a fault without a number, so it takes one that no event has.
         let key = pending.number.unwrap_or(usize::MAX - recorded);
-        self.holds.faults.insert(key, hold.clone());
-        if hold.effect == FaultEffect::PowerLoss {
-            self.without_power.extend(&hold.victims);
-            self.locate_data(stage);
+        self.active.faults.insert(key, active_fault.clone());
+        if active_fault.effect == FaultEffect::PowerLoss {
+            self.without_power.extend(&active_fault.victims);
+            self.locate_data(processes);
         }
-        self.enforce(stage, lab, &hold.effect)?;
-        if hold.effect == FaultEffect::PowerLoss {
-            self.cut_power(&hold.victims)?;
+        self.enforce(processes, lab, &active_fault.effect)?;
+        if active_fault.effect == FaultEffect::PowerLoss {
+            self.cut_power(&active_fault.victims)?;
         }
         lab.note(words, pending.at, now);
         Ok(())
@@ -278,21 +297,22 @@ impl FaultInjector {
         Ok(())
     }
 
-    fn locate_data(&mut self, stage: &TrialProcesses) {
-        self.unchanged_disks
-            .retain(|node, files| *files == data_location::list(&stage.site.scratch(*node)));
+    fn locate_data(&mut self, processes: &TrialProcesses) {
+        self.unchanged_disks.retain(|node, files| {
+            *files == data_location::list(&processes.environment.scratch(*node))
+        });
         if let Some(file) = self
             .without_power
             .iter()
-            .find_map(|node| data_location::file_elsewhere(stage.site, *node))
+            .find_map(|node| data_location::file_elsewhere(processes.environment, *node))
         {
             self.add_caveat(&format!("A power loss affects only {{scratch}}, but programs also wrote elsewhere, such as to `{file}`."));
         }
     }
 
     /// Adds a caveat if a power loss cannot have reached any data.
-    pub(super) fn check_disks(&mut self, stage: &TrialProcesses) {
-        self.locate_data(stage);
+    pub(super) fn check_disks(&mut self, processes: &TrialProcesses) {
+        self.locate_data(processes);
         if self
             .without_power
             .iter()
@@ -303,9 +323,9 @@ impl FaultInjector {
     }
 
     /// Returns the nodes that are still down or cut off.
-    pub(super) fn disabled_nodes(&self, stage: &TrialProcesses) -> BTreeSet<NodeIndex> {
+    pub(super) fn disabled_nodes(&self, processes: &TrialProcesses) -> BTreeSet<NodeIndex> {
         self.lasting()
-            .filter_map(|row| stage.site.node_called(&row.node))
+            .filter_map(|row| processes.environment.node_called(&row.node))
             .collect()
     }
 
@@ -336,44 +356,44 @@ impl FaultInjector {
     /// Brings what faults with this effect act on into the state that all faults ask for.
     fn enforce(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
         effect: &FaultEffect,
     ) -> anyhow::Result<()> {
         match effect {
-            FaultEffect::Partition { .. } => lab.set_partitions(self.holds.cut_paths()),
+            FaultEffect::Partition { .. } => lab.set_partitions(self.active.cut_paths()),
             FaultEffect::Skew(_) => {
-                let nodes = 0..stage.site.names.len();
-                let skews: Vec<i64> = nodes.map(|node| self.holds.skew_ns(node)).collect();
+                let nodes = 0..processes.environment.names.len();
+                let skews: Vec<i64> = nodes.map(|node| self.active.skew_ns(node)).collect();
                 Ok(skewed_clocks::set(&skews)?)
             }
             FaultEffect::Kill(_) | FaultEffect::Pause(_) | FaultEffect::PowerLoss => {
-                self.settle(stage, lab)
+                self.settle(processes, lab)
             }
         }
     }
 
-    fn settle(&mut self, stage: &mut TrialProcesses, lab: &LabTrial) -> anyhow::Result<()> {
-        for (program, service) in stage.plan.start.iter().enumerate() {
-            for verb in [
+    fn settle(&mut self, processes: &mut TrialProcesses, lab: &LabTrial) -> anyhow::Result<()> {
+        for (program, service) in processes.plan.start.iter().enumerate() {
+            for kind in [
                 ActionKind::Kill,
                 ActionKind::Start,
                 ActionKind::Stop,
                 ActionKind::Continue,
             ] {
                 let mut on = Vec::new();
-                for node in stage.site.nodes_of(&service.command) {
+                for node in processes.environment.nodes_of(&service.command) {
                     let instance = (program, node);
                     let current = self.states.entry(instance).or_default();
-                    let next = current.verb_toward(self.holds.state(instance));
-                    if next == Some(verb) && !stage.ended.contains(&instance) {
-                        (_, *current) = verb.states();
-                        on.push(stage.site.node_names()[node].clone());
+                    let next = current.verb_toward(self.active.state(instance));
+                    if next == Some(kind) && !processes.ended.contains(&instance) {
+                        (_, *current) = kind.states();
+                        on.push(processes.environment.node_names()[node].clone());
                     }
                 }
                 if !on.is_empty() {
                     let on = Some(on);
-                    stage.apply(lab, &TimelineEvent::Do(ProgramEvent { verb, program, on }))?;
+                    processes.apply(lab, &TimelineEvent::Do(ProgramEvent { kind, program, on }))?;
                 }
             }
         }
@@ -383,7 +403,7 @@ impl FaultInjector {
     /// Adds the rows of a fault that begins, and returns their number.
     fn record(
         &mut self,
-        stage: &TrialProcesses,
+        processes: &TrialProcesses,
         kind: &str,
         what: &str,
         nodes: &[NodeIndex],
@@ -393,7 +413,7 @@ impl FaultInjector {
         self.rows.extend(nodes.iter().map(|node| FaultRow {
             fault,
             kind: kind.to_owned(),
-            node: stage.site.names[*node].clone(),
+            node: processes.environment.names[*node].clone(),
             what: what.to_owned(),
             from_s: now.as_secs_f64(),
             until_s: f64::NAN,

@@ -19,7 +19,7 @@ const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The search for the nodes that have the roles of one fault.
 pub(super) struct RoleLookup<'a> {
-    questions: Vec<RoleQuery<'a>>,
+    queries: Vec<RoleQuery<'a>>,
     answers: BTreeMap<usize, NodeIndex>,
     deadline: Instant,
 }
@@ -42,11 +42,11 @@ fn other_side(fault: &Fault) -> Option<&[FaultTarget]> {
 
 impl<'a> RoleLookup<'a> {
     pub(super) fn start(
-        stage: &TrialProcesses<'a>,
+        processes: &TrialProcesses<'a>,
         lab: &LabTrial,
         fault: &Fault,
     ) -> anyhow::Result<Self> {
-        let mut questions = Vec::new();
+        let mut queries = Vec::new();
         for target in fault
             .victims
             .iter()
@@ -55,51 +55,61 @@ impl<'a> RoleLookup<'a> {
             let &FaultTarget::Role(role) = target else {
                 continue;
             };
-            let command = &stage.plan.roles[role].command;
-            for node in stage.site.nodes_of(command) {
-                questions.push(RoleQuery {
+            let command = &processes.plan.roles[role].command;
+            for node in processes.environment.nodes_of(command) {
+                queries.push(RoleQuery {
                     role,
                     node,
-                    old_output: stage.site.output(lab, command, node).len(),
-                    running: RunningProgram::start(lab, stage.site, command, node, |_| {})?,
+                    old_output: processes.environment.output(lab, command, node).len(),
+                    running: RunningProgram::start(
+                        lab,
+                        processes.environment,
+                        command,
+                        node,
+                        |_| {},
+                    )?,
                 });
             }
         }
         Ok(Self {
-            questions,
+            queries,
             answers: BTreeMap::new(),
             deadline: Instant::now() + ROLE_TIMEOUT,
         })
     }
 
     /// Collects the answers. Returns `true` if no more will come.
-    pub(super) fn poll(&mut self, stage: &TrialProcesses, lab: &LabTrial) -> anyhow::Result<bool> {
-        for mut question in std::mem::take(&mut self.questions) {
-            let command = &stage.plan.roles[question.role].command;
+    pub(super) fn poll(
+        &mut self,
+        processes: &TrialProcesses,
+        lab: &LabTrial,
+    ) -> anyhow::Result<bool> {
+        for mut question in std::mem::take(&mut self.queries) {
+            let command = &processes.plan.roles[question.role].command;
             match question.running.ended()? {
-                None => self.questions.push(question),
+                None => self.queries.push(question),
                 Some(0) => {
-                    if let Some(node) = question.answer(stage, lab, command)? {
+                    if let Some(node) = question.answer(processes, lab, command)? {
                         self.answers.entry(question.role).or_insert(node);
                     }
                 }
                 Some(code) => question.running.require_started(code)?,
             }
         }
-        self.questions
+        self.queries
             .retain(|question| !self.answers.contains_key(&question.role));
-        Ok(self.questions.is_empty() || Instant::now() >= self.deadline)
+        Ok(self.queries.is_empty() || Instant::now() >= self.deadline)
     }
 
     /// Returns the fault with its nodes, or `None` if it has nothing to act on.
-    pub(super) fn hold(&self, stage: &TrialProcesses, fault: &Fault) -> Option<ActiveFault> {
-        let mut victims = stage.nodes_with(&fault.effect);
+    pub(super) fn hold(&self, processes: &TrialProcesses, fault: &Fault) -> Option<ActiveFault> {
+        let mut victims = processes.nodes_with(&fault.effect);
         let mut others = Vec::new();
         if fault.kind() == FaultKind::Partition {
-            others = other_side(fault).map_or(victims.clone(), |side| self.nodes(stage, side));
+            others = other_side(fault).map_or(victims.clone(), |side| self.nodes(processes, side));
         }
         if !fault.victims.is_empty() {
-            let named = self.nodes(stage, &fault.victims);
+            let named = self.nodes(processes, &fault.victims);
             victims.retain(|node| named.contains(node));
         }
         // The node of a role leaves the other side.
@@ -117,8 +127,8 @@ impl<'a> RoleLookup<'a> {
         })
     }
 
-    fn nodes(&self, stage: &TrialProcesses, targets: &[FaultTarget]) -> Vec<NodeIndex> {
-        let names = stage.site.node_names();
+    fn nodes(&self, processes: &TrialProcesses, targets: &[FaultTarget]) -> Vec<NodeIndex> {
+        let names = processes.environment.node_names();
         let nodes = (0..names.len()).filter(|node| {
             targets.iter().any(|target| match target {
                 FaultTarget::Node(name) => names[*node] == *name,
@@ -133,16 +143,16 @@ impl RoleQuery<'_> {
     /// Returns the node that the last line of output names, if there is any output.
     fn answer(
         &self,
-        stage: &TrialProcesses,
+        processes: &TrialProcesses,
         lab: &LabTrial,
         command: &NodeCommand,
     ) -> anyhow::Result<Option<NodeIndex>> {
-        let output = stage.site.output(lab, command, self.node);
+        let output = processes.environment.output(lab, command, self.node);
         let lines = output.get(self.old_output..).unwrap_or_default().lines();
         let Some(answer) = lines.map(str::trim).rfind(|line| !line.is_empty()) else {
             return Ok(None);
         };
-        let Some(node) = stage.site.node_called(answer) else {
+        let Some(node) = processes.environment.node_called(answer) else {
             let answer = excerpt(answer);
             bail!(
                 "{} printed `{answer}`, which is not the name or address of a node",
@@ -156,7 +166,7 @@ impl RoleQuery<'_> {
 impl TrialProcesses<'_> {
     /// Returns the nodes that a fault with this effect can act on.
     pub(super) fn nodes_with(&self, effect: &FaultEffect) -> Vec<NodeIndex> {
-        let mut nodes: Vec<NodeIndex> = (0..self.site.names.len()).collect();
+        let mut nodes: Vec<NodeIndex> = (0..self.environment.names.len()).collect();
         let programs = match *effect {
             FaultEffect::Partition { .. } => return nodes,
             FaultEffect::Kill(program) | FaultEffect::Pause(program) => program..program + 1,
@@ -164,7 +174,7 @@ impl TrialProcesses<'_> {
         };
         let mut affected = vec![false; nodes.len()];
         for program in programs {
-            for node in self.site.nodes_of(&self.plan.start[program].command) {
+            for node in self.environment.nodes_of(&self.plan.start[program].command) {
                 affected[node] |= !self.ended.contains(&(program, node));
             }
         }
@@ -173,14 +183,14 @@ impl TrialProcesses<'_> {
     }
 
     /// Returns a fault in force with the names of its nodes.
-    pub(super) fn named(&self, hold: &ActiveFault) -> Fault {
-        let [victims, names] = [&hold.victims, &hold.others].map(|nodes| {
+    pub(super) fn named(&self, fault: &ActiveFault) -> Fault {
+        let [victims, names] = [&fault.victims, &fault.others].map(|nodes| {
             let names = nodes
                 .iter()
-                .map(|node| self.site.node_names()[*node].clone());
+                .map(|node| self.environment.node_names()[*node].clone());
             names.map(FaultTarget::Node).collect()
         });
-        let mut effect = hold.effect.clone();
+        let mut effect = fault.effect.clone();
         if let FaultEffect::Partition { others, .. } = &mut effect {
             *others = Some(names);
         }

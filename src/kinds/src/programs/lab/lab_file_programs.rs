@@ -44,22 +44,22 @@ impl ProgramsScenario {
         socket: Option<&ControlSocket>,
         on_ready: &mut dyn FnMut(),
     ) -> anyhow::Result<()> {
-        let site = TrialEnvironment::new(self, &[], names, &lab)?;
-        if let Some(at) = site.mount_point() {
+        let environment = TrialEnvironment::new(self, &[], names, &lab)?;
+        if let Some(at) = environment.mount_point() {
             symlink(at, lab_folder.join(MOUNT_POINT))
                 .context("create the link to the programs' folder")?;
         }
-        let mut stage = TrialProcesses::new(self, &site);
+        let mut processes = TrialProcesses::new(self, &environment);
         // A test suite may start a lab for each test.
-        stage.first_retry = TICK;
-        stage.start_all(&lab)?;
+        processes.first_retry = TICK;
+        processes.start_all(&lab)?;
         // Nothing has waited yet for the programs without `ready`.
-        for program in stage.services.values_mut() {
+        for program in processes.services.values_mut() {
             program.confirm(&lab, ActionKind::Start)?;
         }
         lab.start = Instant::now();
         let mut supervisor = LabFileSupervisor {
-            stage,
+            processes,
             lab_folder,
             paused: BTreeSet::new(),
             exit_codes: BTreeMap::new(),
@@ -73,7 +73,7 @@ impl ProgramsScenario {
         if let Some(socket) = socket {
             return supervisor.serve(&lab, socket);
         }
-        while !supervisor.stage.services.is_empty() {
+        while !supervisor.processes.services.is_empty() {
             std::thread::sleep(POLL_INTERVAL);
             supervisor.note_ends(&lab)?;
         }
@@ -84,10 +84,10 @@ impl ProgramsScenario {
 /// The programs of a running lab.
 ///
 /// `state` derives an instance's state in this order: it has ended if it is in `exit_codes`, was
-/// killed if `stage` does not run it, and otherwise is paused or running. The exit of an instance
-/// in `stopped` is never a crash.
+/// killed if `processes` does not run it, and otherwise is paused or running. The exit of an
+/// instance in `stopped` is never a crash.
 struct LabFileSupervisor<'a> {
-    stage: TrialProcesses<'a>,
+    processes: TrialProcesses<'a>,
     lab_folder: &'a Path,
     paused: BTreeSet<ProgramInstance>,
     /// The exit codes of the instances that have ended by themselves, until they are restarted.
@@ -144,7 +144,7 @@ impl LabFileSupervisor<'_> {
     fn poll_interval(&self) -> Duration {
         if !self.restarts.is_empty() || !self.stops.is_empty() {
             TICK
-        } else if self.stage.services.is_empty() {
+        } else if self.processes.services.is_empty() {
             Duration::MAX
         } else {
             POLL_INTERVAL
@@ -152,7 +152,7 @@ impl LabFileSupervisor<'_> {
     }
 
     fn reply(&self, client: WaitingClient, nodes: anyhow::Result<Vec<NodeIndex>>) {
-        let names = &self.stage.site.names;
+        let names = &self.processes.environment.names;
         client.reply(&match nodes {
             Ok(nodes) => Ok(nodes.into_iter().map(|node| names[node].clone()).collect()),
             Err(error) => Err(format!("{error:#}")),
@@ -161,7 +161,9 @@ impl LabFileSupervisor<'_> {
 
     /// Returns the index of the program `name`, and the nodes that a request means.
     fn select(&self, name: &str, wanted: &[NodeIndex]) -> anyhow::Result<(usize, Vec<NodeIndex>)> {
-        let TrialProcesses { plan, site, .. } = self.stage;
+        let TrialProcesses {
+            plan, environment, ..
+        } = self.processes;
         let Some(program) = plan.start.iter().position(|service| service.name == name) else {
             let known: Vec<&str> = plan.start.iter().map(|service| &*service.name).collect();
             bail!(
@@ -169,9 +171,12 @@ impl LabFileSupervisor<'_> {
                 known.join(", ")
             );
         };
-        let mut nodes = site.nodes_of(&plan.start[program].command);
+        let mut nodes = environment.nodes_of(&plan.start[program].command);
         if !wanted.iter().all(|node| nodes.contains(node)) {
-            let known: Vec<&str> = nodes.iter().map(|node| &*site.names[*node]).collect();
+            let known: Vec<&str> = nodes
+                .iter()
+                .map(|node| &*environment.names[*node])
+                .collect();
             bail!("--on: program `{name}` runs only on {}", known.join(", "));
         }
         nodes.retain(|node| wanted.is_empty() || wanted.contains(node));
@@ -181,12 +186,12 @@ impl LabFileSupervisor<'_> {
     fn handle(
         &mut self,
         lab: &LabTrial,
-        control: ProgramAction,
+        action: ProgramAction,
         program: usize,
         nodes: Vec<NodeIndex>,
         client: WaitingClient,
     ) -> anyhow::Result<()> {
-        let verb = match control {
+        let kind = match action {
             ProgramAction::Kill | ProgramAction::Restart => ActionKind::Kill,
             ProgramAction::Stop => {
                 self.begin_stop(program, nodes, client);
@@ -195,13 +200,13 @@ impl LabFileSupervisor<'_> {
             ProgramAction::Pause => ActionKind::Stop,
             ProgramAction::Resume => ActionKind::Continue,
         };
-        let mut outcome = self.act(lab, verb, program, &nodes);
+        let mut outcome = self.act(lab, kind, program, &nodes);
         let mut startup = None;
-        if control == ProgramAction::Restart && outcome.is_ok() {
+        if action == ProgramAction::Restart && outcome.is_ok() {
             startup = self
-                .stage
+                .processes
                 .startup(program, &nodes)
-                .map(|startup| startup.after_output(lab, &self.stage));
+                .map(|startup| startup.after_output(lab, &self.processes));
             outcome = self.act(lab, ActionKind::Start, program, &nodes);
         }
         self.write_list()?;
@@ -221,7 +226,7 @@ impl LabFileSupervisor<'_> {
     fn act(
         &mut self,
         lab: &LabTrial,
-        verb: ActionKind,
+        kind: ActionKind,
         program: usize,
         nodes: &[NodeIndex],
     ) -> anyhow::Result<()> {
@@ -229,7 +234,7 @@ impl LabFileSupervisor<'_> {
 
         let mut affected = Vec::new();
         for &node in nodes {
-            match (verb, self.state((program, node))) {
+            match (kind, self.state((program, node))) {
                 (ActionKind::Stop | ActionKind::Continue, Killed | Ended | Stopped) => bail!(
                     "{} is not running; start it with `longhaul lab restart`, or choose nodes with --on",
                     self.name((program, node))
@@ -243,15 +248,15 @@ impl LabFileSupervisor<'_> {
         if affected.is_empty() {
             return Ok(());
         }
-        let names = self.stage.site.node_names();
+        let names = self.processes.environment.node_names();
         let on = Some(affected.iter().map(|node| names[*node].clone()).collect());
         let outcome = self
-            .stage
-            .apply(lab, &TimelineEvent::Do(ProgramEvent { verb, program, on }));
+            .processes
+            .apply(lab, &TimelineEvent::Do(ProgramEvent { kind, program, on }));
         for instance in affected.into_iter().map(|node| (program, node)) {
             self.exit_codes.remove(&instance);
             self.stopped.remove(&instance);
-            if verb == ActionKind::Stop {
+            if kind == ActionKind::Stop {
                 self.paused.insert(instance);
             } else {
                 self.paused.remove(&instance);
@@ -269,7 +274,7 @@ impl LabFileSupervisor<'_> {
 
     fn begin_stop(&mut self, program: usize, nodes: Vec<NodeIndex>, client: WaitingClient) {
         for instance in nodes.iter().map(|node| (program, *node)) {
-            if let Some(running) = self.stage.services.get(&instance) {
+            if let Some(running) = self.processes.services.get(&instance) {
                 running.shut_down();
                 self.paused.remove(&instance);
                 self.stopped.insert(instance);
@@ -290,7 +295,8 @@ impl LabFileSupervisor<'_> {
                 .iter()
                 .map(|node| (stop.program, *node))
                 .find(|instance| {
-                    self.stopped.contains(instance) && self.stage.services.contains_key(instance)
+                    self.stopped.contains(instance)
+                        && self.processes.services.contains_key(instance)
                 });
             match running {
                 None => self.reply(stop.client, Ok(stop.nodes)),
@@ -310,7 +316,7 @@ impl LabFileSupervisor<'_> {
         for mut restart in std::mem::take(&mut self.restarts) {
             let is_ready = self
                 .require_running(lab, &restart)
-                .and_then(|()| restart.startup.poll(lab, &mut self.stage));
+                .and_then(|()| restart.startup.poll(lab, &mut self.processes));
             match is_ready {
                 Ok(false) => self.restarts.push(restart),
                 outcome => self.reply(restart.client, outcome.map(|_| restart.nodes)),
@@ -321,7 +327,7 @@ impl LabFileSupervisor<'_> {
     fn require_running(&self, lab: &LabTrial, restart: &PendingRestart) -> anyhow::Result<()> {
         for instance in restart.nodes.iter().map(|node| (restart.program, *node)) {
             ensure!(
-                self.stage.services.contains_key(&instance),
+                self.processes.services.contains_key(&instance),
                 "{} has ended before it was ready{}",
                 self.name(instance),
                 self.last_output(lab, instance)
@@ -332,13 +338,14 @@ impl LabFileSupervisor<'_> {
 
     /// Records the programs that have ended by themselves.
     fn note_ends(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
-        let ended = self.stage.take_ended()?;
+        let ended = self.processes.take_ended()?;
         if ended.is_empty() {
             return Ok(());
         }
         for (instance, code) in ended {
             self.exit_codes.insert(instance, code);
-            if self.stage.plan.start[instance.0].is_crash(code) && !self.stopped.contains(&instance)
+            if self.processes.plan.start[instance.0].is_crash(code)
+                && !self.stopped.contains(&instance)
             {
                 self.crashes.push(format!(
                     "{} has ended with exit code {code}{}{}",
@@ -352,17 +359,21 @@ impl LabFileSupervisor<'_> {
     }
 
     fn name(&self, (program, node): ProgramInstance) -> String {
-        let TrialProcesses { plan, site, .. } = self.stage;
+        let TrialProcesses {
+            plan, environment, ..
+        } = self.processes;
         format!(
             "program `{}` on `{}`",
-            plan.start[program].name, site.names[node]
+            plan.start[program].name, environment.names[node]
         )
     }
 
     /// Quotes the last line of an instance's log, as the end of a message.
     fn last_output(&self, lab: &LabTrial, (program, node): ProgramInstance) -> String {
-        let TrialProcesses { plan, site, .. } = self.stage;
-        site.last_output(lab, &plan.start[program].command, node)
+        let TrialProcesses {
+            plan, environment, ..
+        } = self.processes;
+        environment.last_output(lab, &plan.start[program].command, node)
     }
 
     fn state(&self, instance: ProgramInstance) -> ProgramState {
@@ -372,7 +383,7 @@ impl LabFileSupervisor<'_> {
             } else {
                 ProgramState::Ended
             }
-        } else if !self.stage.services.contains_key(&instance) {
+        } else if !self.processes.services.contains_key(&instance) {
             ProgramState::Killed
         } else if self.paused.contains(&instance) {
             ProgramState::Paused
@@ -382,16 +393,18 @@ impl LabFileSupervisor<'_> {
     }
 
     fn write_list(&self) -> anyhow::Result<()> {
-        let TrialProcesses { plan, site, .. } = self.stage;
+        let TrialProcesses {
+            plan, environment, ..
+        } = self.processes;
         let mut programs = Vec::new();
         for (program, service) in plan.start.iter().enumerate() {
-            for node in site.nodes_of(&service.command) {
+            for node in environment.nodes_of(&service.command) {
                 let state = self.state((program, node));
                 let exit_code = self.exit_codes.get(&(program, node)).copied();
                 programs.push(ProgramStatus {
                     program: service.name.clone(),
-                    node: site.names[node].clone(),
-                    log: site.log(&service.command, node),
+                    node: environment.names[node].clone(),
+                    log: environment.log(&service.command, node),
                     exit_code: exit_code.or((state == ProgramState::Killed).then_some(KILLED)),
                     state,
                 });

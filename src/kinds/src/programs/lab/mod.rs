@@ -86,10 +86,10 @@ impl ProgramsScenario {
             .zip(values)
             .chain(trial.strategy.free.clone())
             .collect();
-        let site = TrialEnvironment::new(self, &parameters, names, &lab)?;
-        let mut outcome = TrialRun::new(self, trial).run(&site, &mut lab)?;
+        let environment = TrialEnvironment::new(self, &parameters, names, &lab)?;
+        let mut outcome = TrialRun::new(self, trial).run(&environment, &mut lab)?;
         // Stops the supervisors on remote nodes.
-        drop(site);
+        drop(environment);
         lab.conduct()?
             .note(&mut outcome, &[], self.duration, TimeScale::ONE);
         Ok(outcome)
@@ -118,7 +118,7 @@ type IsFailureAllowed = bool;
 /// The running programs of a trial.
 struct TrialProcesses<'a> {
     plan: &'a ProgramsScenario,
-    site: &'a TrialEnvironment,
+    environment: &'a TrialEnvironment,
     /// Running programs, keyed by their index in the plan's `start` section and their node.
     services: BTreeMap<(usize, NodeIndex), RunningProgram<'a>>,
     loads: Vec<RunningProgram<'a>>,
@@ -151,10 +151,10 @@ impl Drop for TrialProcesses<'_> {
 }
 
 impl<'a> TrialProcesses<'a> {
-    fn new(plan: &'a ProgramsScenario, site: &'a TrialEnvironment) -> Self {
+    fn new(plan: &'a ProgramsScenario, environment: &'a TrialEnvironment) -> Self {
         Self {
             plan,
-            site,
+            environment,
             services: BTreeMap::new(),
             loads: Vec::new(),
             commands: Vec::new(),
@@ -173,18 +173,18 @@ impl<'a> TrialProcesses<'a> {
     fn start_loads(&mut self, lab: &mut LabTrial) -> anyhow::Result<()> {
         let mut loads = Vec::new();
         for load in &self.plan.load {
-            for node in self.site.nodes_of(load) {
+            for node in self.environment.nodes_of(load) {
                 loads.push((load, node, lab.files.clock_offset(node)?));
             }
         }
         let lead = LEAD + LEAD_PER_LOAD * u32::try_from(loads.len()).unwrap_or(u32::MAX);
         let start_ns = monotonic_ns()? + u64::try_from(lead.as_nanos()).unwrap_or(u64::MAX);
         lab.start = Instant::now() + lead;
-        self.site.start.set(Some(
+        self.environment.start.set(Some(
             (UNIX_EPOCH.elapsed().unwrap_or_default() + lead).as_secs_f64(),
         ));
         for (load, node, offset) in loads {
-            let running = RunningProgram::start(lab, self.site, load, node, |order| {
+            let running = RunningProgram::start(lab, self.environment, load, node, |order| {
                 order.start_ns = Some(start_ns.saturating_add_signed(offset));
             })?;
             self.loads.push(running);
@@ -235,12 +235,14 @@ impl<'a> TrialProcesses<'a> {
             let service = &self.plan.start[instance.0];
             let end = UnexpectedExitRow {
                 program: service.name.clone(),
-                node: self.site.names[instance.1].clone(),
+                node: self.environment.names[instance.1].clone(),
                 at_s: lab.now().as_secs_f64(),
                 code,
             };
             if service.is_crash(code) {
-                let output = self.site.last_output(lab, &service.command, instance.1);
+                let output = self
+                    .environment
+                    .last_output(lab, &service.command, instance.1);
                 return Err(self.crashed(lab, end, &output).into());
             }
             self.ended.insert(instance);
@@ -307,11 +309,11 @@ impl<'a> TrialProcesses<'a> {
         node: NodeIndex,
     ) -> anyhow::Result<RunningProgram<'a>> {
         let service = &self.plan.start[number];
-        let port = match service.ready.as_ref().map(|ready| &ready.test) {
-            Some(ReadyCondition::Port(port)) => Some((self.site.address(node), *port)),
+        let port = match service.readiness.as_ref().map(|ready| &ready.condition) {
+            Some(ReadyCondition::Port(port)) => Some((self.environment.address(node), *port)),
             _ => None,
         };
-        RunningProgram::start(lab, self.site, &service.command, node, |order| {
+        RunningProgram::start(lab, self.environment, &service.command, node, |order| {
             order.lasts = true;
             order.port = port;
             if self.has_clocks {

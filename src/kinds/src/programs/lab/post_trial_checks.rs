@@ -19,15 +19,15 @@ impl TrialProcesses<'_> {
     pub(super) fn run_checks(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         let mut provided = BTreeSet::new();
         for check in &self.plan.checks {
-            let mut nodes = self.site.nodes_of(check);
+            let mut nodes = self.environment.nodes_of(check);
             if check.on.is_none() {
                 nodes.truncate(1);
             }
             for node in nodes {
                 if provided.insert(node) {
-                    self.site.provide_all_results(lab, node)?;
+                    self.environment.provide_all_results(lab, node)?;
                 }
-                let running = RunningProgram::start(lab, self.site, check, node, |_| {})?;
+                let running = RunningProgram::start(lab, self.environment, check, node, |_| {})?;
                 self.finish_check(lab, running)?;
             }
         }
@@ -53,10 +53,10 @@ impl TrialProcesses<'_> {
 }
 
 /// Reads the files `history*.jsonl` in the results of all nodes.
-pub(super) fn read_history(site: &TrialEnvironment) -> anyhow::Result<History> {
-    let mut history = History::starting_at(site.start.get().unwrap_or_default());
+pub(super) fn read_history(environment: &TrialEnvironment) -> anyhow::Result<History> {
+    let mut history = History::starting_at(environment.start.get().unwrap_or_default());
     let mut bytes = 0;
-    for (client, name, file) in site.histories()? {
+    for (client, name, file) in environment.histories()? {
         let invalid = |problem: String| {
             ProgramFailure::new(format!(
                 "a history is invalid\n  {client}/{name}: {problem}"
@@ -68,7 +68,7 @@ pub(super) fn read_history(site: &TrialEnvironment) -> anyhow::Result<History> {
                 "the histories of a trial may have at most {MAX_BYTES} bytes"
             )));
         }
-        let lane = |node: &str| Some(site.names[site.node_called(node)?].clone());
+        let lane = |node: &str| Some(environment.names[environment.node_called(node)?].clone());
         history
             .add(
                 &String::from_utf8_lossy(&std::fs::read(&file)?),

@@ -23,15 +23,15 @@ use longhaul_testbed::lab::program::ResourceLimits;
 pub(super) fn note(
     plan: &ProgramsScenario,
     lab: &LabTrial,
-    site: &TrialEnvironment,
+    environment: &TrialEnvironment,
 ) -> anyhow::Result<()> {
     let run = lab.folder().parent().context("find the run directory")?;
     let recorded = InputDigests::read_in(run)?;
-    if recorded.is_none() && site.remote.is_none() {
+    if recorded.is_none() && environment.remote.is_none() {
         return Ok(());
     }
     let mut inputs = recorded.unwrap_or_default();
-    let nodes = find_remote(plan, site, run, &mut inputs)?;
+    let nodes = find_remote(plan, environment, run, &mut inputs)?;
     let unknown = inputs
         .programs
         .iter_mut()
@@ -41,7 +41,13 @@ pub(super) fn note(
     for (number, (name, tool)) in unknown {
         let node = nodes.get(name).copied().unwrap_or_default();
         let log = format!("version-{number}.log");
-        let running = ask(lab, site, node, tool.path.display().to_string(), &log)?;
+        let running = ask(
+            lab,
+            environment,
+            node,
+            tool.path.display().to_string(),
+            &log,
+        )?;
         asked.push((tool, node, log, running));
     }
     if asked.is_empty() {
@@ -53,7 +59,7 @@ pub(super) fn note(
             std::thread::sleep(TICK);
         }
         let output = match running.ended()? {
-            Some(0) => site.text(lab, node, &log),
+            Some(0) => environment.text(lab, node, &log),
             _ => String::new(),
         };
         tool.version = Some(version_in(&output));
@@ -65,18 +71,18 @@ pub(super) fn note(
 /// nodes.
 fn find_remote(
     plan: &ProgramsScenario,
-    site: &TrialEnvironment,
+    environment: &TrialEnvironment,
     run: &Path,
     inputs: &mut InputDigests,
 ) -> anyhow::Result<BTreeMap<String, NodeIndex>> {
     let mut nodes = BTreeMap::new();
-    let Some(remote) = &site.remote else {
+    let Some(remote) = &environment.remote else {
         return Ok(nodes);
     };
     let mut used: BTreeSet<(NodeIndex, String)> = BTreeSet::new();
     for command in plan.commands() {
-        for node in site.nodes_of(command) {
-            let first = site.order(command, node).words.into_iter().next();
+        for node in environment.nodes_of(command) {
+            let first = environment.order(command, node).words.into_iter().next();
             used.extend(first.map(|name| (node, name)));
         }
     }
@@ -88,7 +94,7 @@ fn find_remote(
             if !used.contains(&(node, name.clone())) {
                 continue;
             }
-            let key = format!("{name} on {}", site.names[node]);
+            let key = format!("{name} on {}", environment.names[node]);
             inputs.add_program(run, key.clone(), tool)?;
             nodes.insert(key, node);
         }
@@ -98,7 +104,7 @@ fn find_remote(
 
 fn ask<'a>(
     lab: &LabTrial,
-    site: &'a TrialEnvironment,
+    environment: &'a TrialEnvironment,
     node: NodeIndex,
     path: String,
     log: &str,
@@ -115,8 +121,8 @@ fn ask<'a>(
         limits: ResourceLimits::default(),
         may_fail: true,
     };
-    RunningProgram::start(lab, site, &command, node, |order| {
+    RunningProgram::start(lab, environment, &command, node, |order| {
         order.words = vec![path, "--version".to_owned()];
-        order.log = site.file(node, log);
+        order.log = environment.file(node, log);
     })
 }

@@ -14,19 +14,19 @@ use longhaul_experiment::trial_outcome::TrialOutcome;
 /// Computes the metrics of a trial whose programs have exited.
 pub(super) fn outcome(
     plan: &ProgramsScenario,
-    site: &TrialEnvironment,
+    environment: &TrialEnvironment,
 ) -> anyhow::Result<TrialOutcome> {
     let mut outcome = TrialOutcome::default();
-    let mut course = Vec::new();
-    let logs = site.logs().context("read the programs' output")?;
+    let mut series = Vec::new();
+    let logs = environment.logs().context("read the programs' output")?;
     let period = LoadPeriod {
-        start: site.start.get().unwrap_or_default(),
+        start: environment.start.get().unwrap_or_default(),
         duration: plan.duration,
     };
-    for measure in &plan.measures {
+    for measure in &plan.definitions {
         let tables = match &measure.source {
             MetricSource::Output(_) => Vec::new(),
-            MetricSource::Column(column) => read(site, column)?,
+            MetricSource::Column(column) => read(environment, column)?,
         };
         for (metric, take) in &measure.metrics {
             let value = match &measure.source {
@@ -49,7 +49,7 @@ pub(super) fn outcome(
         }
         if let MetricSource::Column(column) = &measure.source {
             for (second, (mean, count)) in column.seconds(&tables, period)? {
-                course.push(CourseRow {
+                series.push(CourseRow {
                     metric: measure.name.clone(),
                     second,
                     value: mean * measure.factor,
@@ -58,8 +58,8 @@ pub(super) fn outcome(
             }
         }
     }
-    if !course.is_empty() {
-        outcome.tables.push(ResultTable::from_rows(course));
+    if !series.is_empty() {
+        outcome.tables.push(ResultTable::from_rows(series));
     }
     Ok(outcome)
 }
@@ -81,9 +81,14 @@ impl TableRow for CourseRow {
 }
 
 /// Reads a result file from every node that has it.
-fn read(site: &TrialEnvironment, column: &ResultFileColumn) -> anyhow::Result<Vec<ResultTable>> {
+fn read(
+    environment: &TrialEnvironment,
+    column: &ResultFileColumn,
+) -> anyhow::Result<Vec<ResultTable>> {
     let file = &column.file;
-    let (texts, names) = site.results(file).with_context(|| format!("read {file}"))?;
+    let (texts, names) = environment
+        .results(file)
+        .with_context(|| format!("read {file}"))?;
     if texts.is_empty() {
         let listing = if names.is_empty() {
             "the folder is empty".to_owned()

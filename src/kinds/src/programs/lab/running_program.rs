@@ -36,7 +36,7 @@ const KILLED: [i32; 2] = [128 + 9, 128 + 15];
 pub(super) struct RunningProgram<'a> {
     /// Display name, such as `etcd on a`.
     name: String,
-    holder: ProgramSupervisor<'a>,
+    supervisor: ProgramSupervisor<'a>,
     /// The exit code, once the program has exited.
     code: Option<i32>,
     /// The last output line of a remote program.
@@ -87,16 +87,16 @@ impl<'a> RunningProgram<'a> {
     /// Starts a command on a node. `configure` sets any further options.
     pub(super) fn start(
         lab: &LabTrial,
-        site: &'a TrialEnvironment,
+        environment: &'a TrialEnvironment,
         command: &NodeCommand,
         node: NodeIndex,
         configure: impl FnOnce(&mut ProgramConfig),
     ) -> anyhow::Result<Self> {
         lab.check_stop()?;
-        let mut order = site.order(command, node);
+        let mut order = environment.order(command, node);
         configure(&mut order);
-        let name = format!("{} on {}", command.name, site.names[node]);
-        let holder = if let Some(programs) = &site.remote {
+        let name = format!("{} on {}", command.name, environment.names[node]);
+        let supervisor = if let Some(programs) = &environment.remote {
             ProgramSupervisor::Remote(programs, programs.borrow_mut().start(node, order)?)
         } else {
             let order =
@@ -106,7 +106,7 @@ impl<'a> RunningProgram<'a> {
         };
         Ok(Self {
             name,
-            holder,
+            supervisor,
             code: None,
             last_line: String::new(),
             reports: SupervisorReports::default(),
@@ -116,7 +116,7 @@ impl<'a> RunningProgram<'a> {
     /// Blocks until one of `programs` exits or `timeout` elapses. It may return earlier.
     pub(super) fn wait_for_any(programs: impl Iterator<Item = &'a Self>, timeout: Duration) {
         let running = programs.filter(|program| program.code.is_none());
-        let local = running.map(|program| match &program.holder {
+        let local = running.map(|program| match &program.supervisor {
             ProgramSupervisor::Local(holder) => Some(holder),
             ProgramSupervisor::Remote(..) => None,
         });
@@ -133,7 +133,7 @@ impl<'a> RunningProgram<'a> {
     /// Returns the exit code once all of the program's processes have exited.
     pub(super) fn ended(&mut self) -> anyhow::Result<Option<i32>> {
         if self.code.is_none() {
-            self.code = match &mut self.holder {
+            self.code = match &mut self.supervisor {
                 ProgramSupervisor::Local(program) => program.ended()?,
                 ProgramSupervisor::Remote(programs, id) => {
                     let end = programs.borrow_mut().end(*id)?;
@@ -149,7 +149,7 @@ impl<'a> RunningProgram<'a> {
 
     /// Returns `true` if the program's port accepts connections.
     pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
-        match &mut self.holder {
+        match &mut self.supervisor {
             ProgramSupervisor::Local(program) => Ok(self.reports.update(program)?.is_ready),
             ProgramSupervisor::Remote(programs, id) => Ok(programs.borrow_mut().is_ready(*id)?),
         }
@@ -157,26 +157,26 @@ impl<'a> RunningProgram<'a> {
 
     /// Returns `false` if the program's node has an earlier longhaul, which reports only exits.
     pub(super) fn reports_state(&self) -> bool {
-        match &self.holder {
+        match &self.supervisor {
             ProgramSupervisor::Local(_) => true,
             ProgramSupervisor::Remote(programs, id) => programs.borrow().reports_state(*id),
         }
     }
 
     fn state(&mut self) -> anyhow::Result<Option<StateReport>> {
-        match &mut self.holder {
+        match &mut self.supervisor {
             ProgramSupervisor::Local(program) => Ok(self.reports.update(program)?.state.clone()),
             ProgramSupervisor::Remote(programs, id) => Ok(programs.borrow_mut().state(*id)?),
         }
     }
 
-    /// Waits until the program is in the state that `verb` leads to.
-    pub(super) fn confirm(&mut self, lab: &LabTrial, verb: ActionKind) -> anyhow::Result<()> {
+    /// Waits until the program is in the state that `kind` leads to.
+    pub(super) fn confirm(&mut self, lab: &LabTrial, kind: ActionKind) -> anyhow::Result<()> {
         let deadline = Instant::now() + EVENT_TIMEOUT;
         loop {
             // The exit is read first, so that no report before it is missed.
-            match (verb, self.ended()?, self.state()?) {
-                (_, _, Some(StateReport::Failed(why))) => bail!("{verb} {}: {why}", self.name),
+            match (kind, self.ended()?, self.state()?) {
+                (_, _, Some(StateReport::Failed(why))) => bail!("{kind} {}: {why}", self.name),
                 (ActionKind::Kill, Some(code), _) if KILLED.contains(&code) => return Ok(()),
                 (ActionKind::Stop, None, Some(StateReport::Stopped))
                 | (ActionKind::Start | ActionKind::Continue, _, Some(StateReport::Running)) => {
@@ -187,7 +187,7 @@ impl<'a> RunningProgram<'a> {
             }
             ensure!(
                 Instant::now() < deadline,
-                "{verb} {} had no effect within {EVENT_TIMEOUT:?}",
+                "{kind} {} had no effect within {EVENT_TIMEOUT:?}",
                 self.name
             );
             lab.check_stop()?;
@@ -214,7 +214,7 @@ impl<'a> RunningProgram<'a> {
     /// Returns an error that describes the program's exit and quotes its last line of output.
     fn describe_exit(&self, code: i32) -> anyhow::Error {
         let what = format!("has ended with exit code {code}");
-        let (programs, id) = match &self.holder {
+        let (programs, id) = match &self.supervisor {
             ProgramSupervisor::Local(program) => return program.error_with_stderr(&what),
             ProgramSupervisor::Remote(programs, id) => (programs, *id),
         };
@@ -231,7 +231,7 @@ impl<'a> RunningProgram<'a> {
     }
 
     pub(super) fn stop(&self) -> anyhow::Result<()> {
-        match &self.holder {
+        match &self.supervisor {
             ProgramSupervisor::Local(program) => program.signal(PAUSE),
             ProgramSupervisor::Remote(programs, id) => programs.borrow_mut().stop(*id)?,
         }
@@ -240,13 +240,13 @@ impl<'a> RunningProgram<'a> {
 
     /// Sends `SIGTERM` to all processes of a local program.
     pub(super) fn shut_down(&self) {
-        if let ProgramSupervisor::Local(program) = &self.holder {
+        if let ProgramSupervisor::Local(program) = &self.supervisor {
             program.signal(SHUT_DOWN);
         }
     }
 
     pub(super) fn resume(&self) -> anyhow::Result<()> {
-        match &self.holder {
+        match &self.supervisor {
             ProgramSupervisor::Local(program) => program.signal(RESUME),
             ProgramSupervisor::Remote(programs, id) => programs.borrow_mut().resume(*id)?,
         }
@@ -255,7 +255,7 @@ impl<'a> RunningProgram<'a> {
 
     /// Asks all of the program's processes to exit, without waiting.
     pub(super) fn terminate(&mut self) {
-        match &mut self.holder {
+        match &mut self.supervisor {
             ProgramSupervisor::Local(program) => program.finish(),
             // Ignore errors, since the programs on a lost node exit by themselves.
             ProgramSupervisor::Remote(programs, id) => drop(programs.borrow_mut().kill(*id)),

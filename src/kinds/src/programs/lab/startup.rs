@@ -21,7 +21,7 @@ impl<'a> TrialProcesses<'a> {
     pub(super) fn start_all(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         self.prepare(lab, None)?;
         for (number, service) in self.plan.start.iter().enumerate() {
-            let nodes = self.site.nodes_of(&service.command);
+            let nodes = self.environment.nodes_of(&service.command);
             for &node in &nodes {
                 let running = self.start_service(lab, number, node)?;
                 self.services.insert((number, node), running);
@@ -44,10 +44,10 @@ impl<'a> TrialProcesses<'a> {
             .filter(|preparation| preparation.after == after);
         for command in own.map(|preparation| &preparation.command) {
             let mut started = Vec::new();
-            for node in self.site.nodes_of(command) {
+            for node in self.environment.nodes_of(command) {
                 started.push(RunningProgram::start(
                     lab,
-                    self.site,
+                    self.environment,
                     command,
                     node,
                     |_| {},
@@ -93,11 +93,11 @@ impl<'a> TrialProcesses<'a> {
 
     /// Begins the readiness check of a program on `nodes`. Returns `None` if it has no such check.
     pub(super) fn startup(&self, number: usize, nodes: &[NodeIndex]) -> Option<ReadinessWait<'a>> {
-        let ready = self.plan.start[number].ready.as_ref()?;
+        let readiness = self.plan.start[number].readiness.as_ref()?;
         Some(ReadinessWait {
             number,
-            ready,
-            deadline: Instant::now() + ready.within.as_duration(),
+            readiness,
+            deadline: Instant::now() + readiness.within.as_duration(),
             waiting: nodes.iter().copied().map(ReadinessAttempt::new).collect(),
         })
     }
@@ -121,14 +121,14 @@ impl<'a> TrialProcesses<'a> {
         &mut self,
         lab: &LabTrial,
         number: usize,
-        test: &ReadyCondition,
+        condition: &ReadyCondition,
         attempt: &mut ReadinessAttempt<'a>,
     ) -> anyhow::Result<bool> {
-        match test {
+        match condition {
             ReadyCondition::Run(command) => attempt.succeeds(lab, self, command),
             ReadyCondition::Log(expression) => {
                 let command = &self.plan.start[number].command;
-                let output = self.site.output(lab, command, attempt.node);
+                let output = self.environment.output(lab, command, attempt.node);
                 Ok(expression.is_match(output.get(attempt.old_output..).unwrap_or_default()))
             }
             ReadyCondition::Port(_) => match self.services.get_mut(&(number, attempt.node)) {
@@ -142,17 +142,20 @@ impl<'a> TrialProcesses<'a> {
 /// The readiness check of a program on several nodes.
 pub(super) struct ReadinessWait<'a> {
     number: usize,
-    ready: &'a ReadinessCheck,
+    readiness: &'a ReadinessCheck,
     deadline: Instant,
     waiting: Vec<ReadinessAttempt<'a>>,
 }
 
 impl<'a> ReadinessWait<'a> {
     /// Ignores the program's output so far, which says nothing about its next run.
-    pub(super) fn after_output(mut self, lab: &LabTrial, stage: &TrialProcesses) -> Self {
-        let command = &stage.plan.start[self.number].command;
+    pub(super) fn after_output(mut self, lab: &LabTrial, processes: &TrialProcesses) -> Self {
+        let command = &processes.plan.start[self.number].command;
         for attempt in &mut self.waiting {
-            attempt.old_output = stage.site.output(lab, command, attempt.node).len();
+            attempt.old_output = processes
+                .environment
+                .output(lab, command, attempt.node)
+                .len();
         }
         self
     }
@@ -161,10 +164,10 @@ impl<'a> ReadinessWait<'a> {
     pub(super) fn poll(
         &mut self,
         lab: &LabTrial,
-        stage: &mut TrialProcesses<'a>,
+        processes: &mut TrialProcesses<'a>,
     ) -> anyhow::Result<bool> {
         for mut attempt in std::mem::take(&mut self.waiting) {
-            if !stage.is_ready(lab, self.number, &self.ready.test, &mut attempt)? {
+            if !processes.is_ready(lab, self.number, &self.readiness.condition, &mut attempt)? {
                 self.waiting.push(attempt);
             }
         }
@@ -172,8 +175,8 @@ impl<'a> ReadinessWait<'a> {
             return Ok(true);
         };
         if Instant::now() > self.deadline {
-            let service = &stage.plan.start[self.number];
-            let condition = match &self.ready.test {
+            let service = &processes.plan.start[self.number];
+            let condition = match &self.readiness.condition {
                 ReadyCondition::Port(port) => format!("that it listens on port {port}"),
                 ReadyCondition::Log(_) => "that it prints the text of `ready.log`".to_owned(),
                 ReadyCondition::Run(_) => "the command of `ready.run`".to_owned(),
@@ -182,10 +185,13 @@ impl<'a> ReadinessWait<'a> {
                 "{} is not ready on {} within {}{}; its log is {}; check {condition}, or raise \
                  `ready.within`",
                 service.name,
-                stage.site.names[first.node],
-                self.ready.within,
+                processes.environment.names[first.node],
+                self.readiness.within,
                 first.why,
-                stage.site.log(&service.command, first.node).display()
+                processes
+                    .environment
+                    .log(&service.command, first.node)
+                    .display()
             )));
         }
         Ok(false)
@@ -222,12 +228,13 @@ impl<'a> ReadinessAttempt<'a> {
     fn succeeds(
         &mut self,
         lab: &LabTrial,
-        stage: &TrialProcesses<'a>,
+        processes: &TrialProcesses<'a>,
         command: &NodeCommand,
     ) -> anyhow::Result<bool> {
         let Some(running) = &mut self.running else {
             if Instant::now() >= self.next {
-                let running = RunningProgram::start(lab, stage.site, command, self.node, |_| {})?;
+                let running =
+                    RunningProgram::start(lab, processes.environment, command, self.node, |_| {})?;
                 self.running = Some(running);
             }
             return Ok(false);
@@ -239,7 +246,8 @@ impl<'a> ReadinessAttempt<'a> {
                 self.why = format!(": {}", running.exit_error(code));
                 self.running = None;
                 self.failures += 1;
-                self.next = Instant::now() + RETRY_INTERVAL.min(stage.first_retry * self.failures);
+                self.next =
+                    Instant::now() + RETRY_INTERVAL.min(processes.first_retry * self.failures);
                 Ok(false)
             }
         }

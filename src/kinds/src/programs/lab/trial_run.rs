@@ -38,7 +38,7 @@ const FIRST_DRAWN: usize = usize::MAX / 2;
 
 pub(super) struct TrialRun<'a> {
     plan: &'a ProgramsScenario,
-    drawn: Vec<ScheduledFault>,
+    scheduled: Vec<ScheduledFault>,
     injector: FaultInjector,
     seed: u64,
     history: Option<(History, HistoryVerdict)>,
@@ -55,16 +55,16 @@ pub(super) struct TrialRun<'a> {
 
 impl<'a> TrialRun<'a> {
     pub(super) fn new(plan: &'a ProgramsScenario, trial: &Trial) -> Self {
-        let layout = FaultCandidates {
-            services: &plan.start,
+        let candidates = FaultCandidates {
+            programs: &plan.start,
             nodes: trial.topology.matrix.names(),
         };
         let limits = plan.faults.as_ref();
         let drawn =
-            limits.map(|limits| limits.draw(layout, &mut trial.streams.stream("faults", 0)));
+            limits.map(|limits| limits.draw(candidates, &mut trial.streams.stream("faults", 0)));
         Self {
             plan,
-            drawn: drawn.unwrap_or_default(),
+            scheduled: drawn.unwrap_or_default(),
             injector: FaultInjector::new(trial.id.topology),
             seed: trial.streams.below("workload", 0).seed(),
             history: None,
@@ -79,7 +79,7 @@ impl<'a> TrialRun<'a> {
     /// Returns the timeline with the drawn faults, as if they were its last entries.
     fn events(&self) -> Vec<(Moment, TimelineEvent)> {
         let mut events = self.plan.events.clone();
-        for (number, ScheduledFault { at, lasts, fault }) in (FIRST_DRAWN..).zip(&self.drawn) {
+        for (number, ScheduledFault { at, lasts, fault }) in (FIRST_DRAWN..).zip(&self.scheduled) {
             let begin = Moment::START + *at;
             events.push((begin, TimelineEvent::Begin(Some(number), fault.clone())));
             events.push((begin + *lasts, TimelineEvent::End(number, fault.clone())));
@@ -90,17 +90,17 @@ impl<'a> TrialRun<'a> {
 
     pub(super) fn run(
         mut self,
-        site: &TrialEnvironment,
+        environment: &TrialEnvironment,
         lab: &mut LabTrial,
     ) -> anyhow::Result<TrialOutcome> {
-        let mut stage = TrialProcesses::new(self.plan, site);
-        stage.seed = self.seed;
-        let played = self.play(&mut stage, lab);
+        let mut processes = TrialProcesses::new(self.plan, environment);
+        processes.seed = self.seed;
+        let played = self.play(&mut processes, lab);
         self.end = lab.now();
-        self.ends = std::mem::take(&mut stage.ends);
-        self.crash = stage.crash.take();
+        self.ends = std::mem::take(&mut processes.ends);
+        self.crash = processes.crash.take();
         // This stops all programs, which may write results until then.
-        drop(stage);
+        drop(processes);
         if played
             .as_ref()
             .is_err_and(anyhow::Error::is::<InterruptedError>)
@@ -108,49 +108,51 @@ impl<'a> TrialRun<'a> {
             return Err(InterruptedError.into());
         }
         // Logs matter most after an error. If fetching them fails too, report the first error.
-        let fetched = site.fetch(lab);
-        let judged = played.and(fetched).and_then(|()| self.judge(site, lab));
+        let fetched = environment.fetch(lab);
+        let judged = played
+            .and(fetched)
+            .and_then(|()| self.judge(environment, lab));
         if judged
             .as_ref()
             .is_err_and(anyhow::Error::is::<ProgramFailure>)
         {
-            self.keep_failure(site, lab)?;
+            self.keep_failure(environment, lab)?;
         }
         judged
     }
 
-    fn play(&mut self, stage: &mut TrialProcesses, lab: &mut LabTrial) -> anyhow::Result<()> {
+    fn play(&mut self, processes: &mut TrialProcesses, lab: &mut LabTrial) -> anyhow::Result<()> {
         let events = self.events();
-        program_versions::note(self.plan, lab, stage.site)?;
-        self.injector.prepare(stage, &events)?;
-        stage.start_all(lab)?;
-        stage.warm_up(lab)?;
-        self.injector.sync_disks(stage)?;
+        program_versions::note(self.plan, lab, processes.environment)?;
+        self.injector.prepare(processes, &events)?;
+        processes.start_all(lab)?;
+        processes.warm_up(lab)?;
+        self.injector.sync_disks(processes)?;
         lab.reset_counters()?;
-        stage.start_loads(lab)?;
-        stage.advance(lab, Moment::START)?;
+        processes.start_loads(lab)?;
+        processes.advance(lab, Moment::START)?;
         lab.log(CLOCK_STARTS);
         for event in &events {
-            self.injector.advance(stage, lab, event.0)?;
-            self.injector.apply(stage, lab, event)?;
+            self.injector.advance(processes, lab, event.0)?;
+            self.injector.apply(processes, lab, event)?;
         }
         self.injector
-            .advance(stage, lab, Moment::START + self.plan.duration)?;
-        self.injector.abandon(stage, lab, None);
-        stage.finish_loads(lab)?;
-        let have_succeeded = stage.finish_commands()?;
-        self.read_at_last(stage, lab)?;
-        self.injector.check_disks(stage);
-        self.failed_check = stage
+            .advance(processes, lab, Moment::START + self.plan.duration)?;
+        self.injector.abandon(processes, lab, None);
+        processes.finish_loads(lab)?;
+        let have_succeeded = processes.finish_commands()?;
+        self.read_at_last(processes, lab)?;
+        self.injector.check_disks(processes);
+        self.failed_check = processes
             .run_checks(lab)
             .err()
             .map(anyhow::Error::downcast)
             .transpose()?;
-        stage.note_ends(lab)?;
+        processes.note_ends(lab)?;
         let caveats = [
             (!have_succeeded, EVENT_FAILED),
-            (stage.has_unconfirmed_events, UNCONFIRMED),
-            (!stage.ends.is_empty(), ENDED),
+            (processes.has_unconfirmed_events, UNCONFIRMED),
+            (!processes.ends.is_empty(), ENDED),
         ];
         let caveats = caveats
             .into_iter()
@@ -164,13 +166,13 @@ impl<'a> TrialRun<'a> {
     /// the time for recovery, and are read again.
     fn read_at_last(
         &mut self,
-        stage: &mut TrialProcesses,
+        processes: &mut TrialProcesses,
         lab: &mut LabTrial,
     ) -> anyhow::Result<()> {
         let Some(workload) = &self.plan.workload else {
             return Ok(());
         };
-        let disabled = self.injector.disabled_nodes(stage);
+        let disabled = self.injector.disabled_nodes(processes);
         self.injector
             .caveats
             .extend((!disabled.is_empty()).then(|| NOT_READ.to_owned()));
@@ -178,12 +180,12 @@ impl<'a> TrialRun<'a> {
         for tenths in [1, 9] {
             // The time is taken before the pause, as the clocks of hosts may differ a little.
             self.final_reads = Some(lab.now().as_secs_f64());
-            stage.advance(lab, lab.now() + Span::from_nanos(tenths * tenth))?;
-            stage.start_drivers(lab, None, &disabled)?;
-            stage.finish_loads(lab)?;
-            stage.site.fetch(lab)?;
+            processes.advance(lab, lab.now() + Span::from_nanos(tenths * tenth))?;
+            processes.start_drivers(lab, None, &disabled)?;
+            processes.finish_loads(lab)?;
+            processes.environment.fetch(lab)?;
             if !self
-                .check_history(stage.site)
+                .check_history(processes.environment)
                 .is_ok_and(|(_, verdict)| verdict.may_converge())
             {
                 break;
@@ -192,27 +194,35 @@ impl<'a> TrialRun<'a> {
         Ok(())
     }
 
-    fn check_history(&self, site: &TrialEnvironment) -> anyhow::Result<(History, HistoryVerdict)> {
-        let mut history = read_history(site)?;
+    fn check_history(
+        &self,
+        environment: &TrialEnvironment,
+    ) -> anyhow::Result<(History, HistoryVerdict)> {
+        let mut history = read_history(environment)?;
         history.faults = FaultPeriod {
             final_reads: self.final_reads,
             ..self.injector.period()
         };
-        let verdict = history.judge(&self.plan.properties);
+        let verdict = history.judge(&self.plan.consistency_checks);
         Ok((history, verdict))
     }
 
     /// Fails with the messages of all checks, a decided one first.
-    fn require_checks(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<()> {
+    fn require_checks(
+        &mut self,
+        environment: &TrialEnvironment,
+        lab: &LabTrial,
+    ) -> anyhow::Result<()> {
         let mut messages = Vec::from_iter(self.failed_check.take().map(|failure| failure.why));
-        if !self.plan.properties.is_empty() {
-            let (history, verdict) = self.history.insert(self.check_history(site)?);
+        if !self.plan.consistency_checks.is_empty() {
+            let (history, verdict) = self.history.insert(self.check_history(environment)?);
             if let Some(mut message) = history.describe(verdict) {
                 let adapters = self.plan.workload.iter().map(|workload| &workload.adapter);
                 let mut errors = adapters.flat_map(|adapter| {
-                    site.nodes_of(adapter)
+                    environment
+                        .nodes_of(adapter)
                         .into_iter()
-                        .map(|node| site.last_output(lab, adapter, node))
+                        .map(|node| environment.last_output(lab, adapter, node))
                 });
                 message.extend(
                     errors
@@ -230,7 +240,7 @@ impl<'a> TrialRun<'a> {
             }
             self.injector
                 .caveats
-                .extend(history.caveats(&self.plan.properties));
+                .extend(history.caveats(&self.plan.consistency_checks));
         }
         anyhow::ensure!(
             messages.is_empty(),
@@ -239,10 +249,14 @@ impl<'a> TrialRun<'a> {
         Ok(())
     }
 
-    fn judge(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<TrialOutcome> {
-        self.require_checks(site, lab)?;
-        let mut outcome =
-            outcome(self.plan, site).map_err(|error| ProgramFailure::new(format!("{error:#}")))?;
+    fn judge(
+        &mut self,
+        environment: &TrialEnvironment,
+        lab: &LabTrial,
+    ) -> anyhow::Result<TrialOutcome> {
+        self.require_checks(environment, lab)?;
+        let mut outcome = outcome(self.plan, environment)
+            .map_err(|error| ProgramFailure::new(format!("{error:#}")))?;
         if !self.ends.is_empty() {
             outcome
                 .tables
@@ -261,11 +275,15 @@ impl<'a> TrialRun<'a> {
         Ok(outcome)
     }
 
-    fn keep_failure(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<()> {
+    fn keep_failure(
+        &mut self,
+        environment: &TrialEnvironment,
+        lab: &LabTrial,
+    ) -> anyhow::Result<()> {
         // A client that was stopped may have left half a line. The picture then lacks operations.
         let (history, verdict) = self.history.take().unwrap_or_else(|| {
             (
-                read_history(site).unwrap_or_default(),
+                read_history(environment).unwrap_or_default(),
                 HistoryVerdict::default(),
             )
         });
@@ -276,20 +294,20 @@ impl<'a> TrialRun<'a> {
             ResultTable::from_rows(operations),
         ];
         let mut faults = SampledFaults::default();
-        for (number, drawn) in (FIRST_DRAWN..).zip(&self.drawn) {
-            faults.faults.push(self.fixed(drawn, &drawn.fault));
+        for (number, scheduled) in (FIRST_DRAWN..).zip(&self.scheduled) {
+            faults.faults.push(self.fixed(scheduled, &scheduled.fault));
             let resolved = self.injector.resolved.get(&number);
             faults
                 .resolved
-                .extend(resolved.map(|fault| self.fixed(drawn, fault)));
+                .extend(resolved.map(|fault| self.fixed(scheduled, fault)));
         }
         lab.keep_failure(&tables, &faults)
     }
 
-    fn fixed(&self, drawn: &ScheduledFault, fault: &Fault) -> FixedFault {
+    fn fixed(&self, scheduled: &ScheduledFault, fault: &Fault) -> FixedFault {
         FixedFault {
-            at: drawn.at,
-            lasts: drawn.lasts,
+            at: scheduled.at,
+            lasts: scheduled.lasts,
             event: fault.to_event(&self.plan.start, &self.plan.roles),
         }
     }

@@ -19,12 +19,14 @@ impl TrialProcesses<'_> {
         start_ns: Option<u64>,
         excluded: &BTreeSet<NodeIndex>,
     ) -> anyhow::Result<()> {
-        let Self { plan, site, .. } = *self;
+        let Self {
+            plan, environment, ..
+        } = *self;
         let Some(workload) = &plan.workload else {
             return Ok(());
         };
-        let clients = site.nodes_of(&workload.adapter);
-        let servers = nodes(workload.servers.as_deref(), site.node_names());
+        let clients = environment.nodes_of(&workload.adapter);
+        let servers = nodes(workload.servers.as_deref(), environment.node_names());
         let are_all_local = servers.iter().all(|server| clients.contains(server));
         for node in clients {
             let is_local = are_all_local && servers.contains(&node);
@@ -33,9 +35,11 @@ impl TrialProcesses<'_> {
                 .filter(|server| !excluded.contains(server) && (!is_local || **server == node));
             let config = serde_json::to_string(&DriverConfig {
                 settings: workload.settings.clone(),
-                node: site.names[node].clone(),
-                servers: asked.map(|server| site.names[*server].clone()).collect(),
-                history: site
+                node: environment.names[node].clone(),
+                servers: asked
+                    .map(|server| environment.names[*server].clone())
+                    .collect(),
+                history: environment
                     .seen_folder(node)
                     .join(RESULTS)
                     .join("history-workload.jsonl"),
@@ -45,7 +49,7 @@ impl TrialProcesses<'_> {
             let offset = lab.files.clock_offset(node)?;
             self.loads.push(RunningProgram::start(
                 lab,
-                site,
+                environment,
                 &workload.adapter,
                 node,
                 |order| {

@@ -32,19 +32,19 @@ impl FaultMix {
     pub(super) fn draw(
         self,
         limits: &FaultLimits,
-        layout: FaultCandidates,
+        candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Vec<ScheduledFault> {
         let mut limits = limits.clone();
         while limits.kinds.len() > 1 && below(rng, 3) == 0 {
             limits.kinds.remove(below(rng, limits.kinds.len()));
         }
-        let mut faults = limits.draw_independent(layout, rng);
+        let mut faults = limits.draw_independent(candidates, rng);
         if below(rng, 4) == 0 {
             return faults;
         }
         // With a given count, bursts replace the shorter half of the faults.
-        faults.sort_by_key(|drawn| std::cmp::Reverse(drawn.lasts));
+        faults.sort_by_key(|scheduled| std::cmp::Reverse(scheduled.lasts));
         let leaders = if self.may_add {
             faults.len()
         } else {
@@ -59,7 +59,7 @@ impl FaultMix {
                 at + lasts
             });
             for _ in 0..uniform(rng, 1, MAX_BURST) {
-                let follower = limits.follower(&fault, time, layout, rng);
+                let follower = limits.follower(&fault, time, candidates, rng);
                 let end = follower.at + follower.lasts;
                 let is_apart = |(index, other): (usize, &ScheduledFault)| {
                     index == next || other.at > end || other.at + other.lasts < follower.at
@@ -78,7 +78,7 @@ impl FaultMix {
                 time = millis(end);
             }
         }
-        faults.sort_by_key(|drawn| drawn.at);
+        faults.sort_by_key(|scheduled| scheduled.at);
         faults
     }
 }
@@ -90,19 +90,19 @@ impl FaultLimits {
         &self,
         leader: &Fault,
         time_ms: usize,
-        layout: FaultCandidates,
+        candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> ScheduledFault {
-        let mut fault = self.fault(layout, rng);
+        let mut fault = self.fault(candidates, rng);
         // Timeouts absorb most short faults, whereas even the shortest restart loses state.
         if !matches!(fault.effect, FaultEffect::Kill(_) | FaultEffect::PowerLoss) {
-            fault = self.fault(layout, rng);
+            fault = self.fault(candidates, rng);
         }
-        let mut related = self.candidates(fault.kind(), layout);
+        let mut related = self.candidates(fault.kind(), candidates);
         match fault.effect {
             FaultEffect::Partition { .. } => related.clear(),
             FaultEffect::Kill(program) | FaultEffect::Pause(program) => {
-                related.retain(|node| layout.runs(node, &[program]));
+                related.retain(|node| candidates.runs(node, &[program]));
             }
             FaultEffect::PowerLoss | FaultEffect::Skew(_) => {}
         }

@@ -92,7 +92,7 @@ struct ApplicationDocument {
 }
 
 /// Returns `true` if the plan's application is given as Kubernetes manifests.
-pub(super) fn has_manifests(part: &ScenarioInput) -> bool {
+pub(super) fn has_manifests(input: &ScenarioInput) -> bool {
     #[derive(Deserialize)]
     struct Plan {
         rescheduling: Section,
@@ -105,7 +105,8 @@ pub(super) fn has_manifests(part: &ScenarioInput) -> bool {
     struct Application {
         manifests: Option<IgnoredAny>,
     }
-    part.parse::<Plan>()
+    input
+        .parse::<Plan>()
         .is_ok_and(|plan| plan.rescheduling.application.manifests.is_some())
 }
 
@@ -173,13 +174,13 @@ impl ApplicationDocument {
 /// Reads the named files and, from named folders, the files that `kubectl apply --filename` would
 /// read.
 fn read_manifests(
-    part: &ScenarioInput,
+    input: &ScenarioInput,
     names: &[Located<String>],
 ) -> Result<Vec<(PathBuf, String)>, PlanBuildError> {
     let mut manifests = Vec::new();
     for name in names {
         let path = PathBuf::from(&name.value);
-        let files = match part.list(&path) {
+        let files = match input.list(&path) {
             Some(files) => files.into_iter().filter(|file| is_manifest(file)).collect(),
             None => vec![path],
         };
@@ -187,7 +188,7 @@ fn read_manifests(
             return Err(invalid(name, "this folder has no .yaml, .yml or .json file").into());
         }
         for file in files {
-            let text = String::from_utf8(part.read(&file)?)
+            let text = String::from_utf8(input.read(&file)?)
                 .map_err(|_| invalid(name, &format!("{} is not UTF-8", file.display())))?;
             manifests.push((file, text));
         }
@@ -212,15 +213,15 @@ fn workload(name: String) -> GraphService {
 }
 
 impl ClusterScenario {
-    pub(super) fn read(part: &ScenarioInput) -> Result<Self, PlanBuildError> {
-        let own: PlanSections = part.parse()?;
+    pub(super) fn read(input: &ScenarioInput) -> Result<Self, PlanBuildError> {
+        let own: PlanSections = input.parse()?;
         let document = &own.rescheduling.value;
         let application = &document.application;
-        delays_only(part)?;
+        delays_only(input)?;
         let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
         let (graph, paths) = application.requests()?;
-        let watch = watch(&document.trigger, document.traffic.as_ref())?;
-        if !(Span::from_secs(5)..=Span::from_secs(3_600)).contains(&watch.window) {
+        let trigger = watch(&document.trigger, document.traffic.as_ref())?;
+        if !(Span::from_secs(5)..=Span::from_secs(3_600)).contains(&trigger.window) {
             return Err(invalid(
                 &document.trigger.window,
                 "in a cluster, `window` must be from 5s to 1h",
@@ -232,26 +233,32 @@ impl ClusterScenario {
             .value
             .names(application.manifests.spot)
             .collect();
-        let manifests = read_manifests(part, &names)?;
+        let manifests = read_manifests(input, &names)?;
         let names: Vec<String> = names.into_iter().map(|name| name.value).collect();
-        let changes = timeline(part, &own.timeline, duration, |event, spot| match event {
-            EventDocument::Matrix(path) => {
-                Ok(TimelineEvent::Delays(event_matrix(part, path, spot)?))
-            }
-            EventDocument::Link(rule) => Ok(TimelineEvent::Link(LinkChangeEvent::new(rule))),
-            EventDocument::FailMove(_) => Err((
-                spot,
-                PlanErrorKind::Form(
-                    "`failMove` works only with synthetic services, not with manifests".to_owned(),
-                ),
-            )
-                .into()),
-        })?;
+        let changes = timeline(
+            input,
+            &own.timeline,
+            duration,
+            |event, location| match event {
+                EventDocument::Matrix(path) => {
+                    Ok(TimelineEvent::Delays(event_matrix(input, path, location)?))
+                }
+                EventDocument::Link(rule) => Ok(TimelineEvent::Link(LinkChangeEvent::new(rule))),
+                EventDocument::FailMove(_) => Err((
+                    location,
+                    PlanErrorKind::Form(
+                        "`failMove` works only with synthetic services, not with manifests"
+                            .to_owned(),
+                    ),
+                )
+                    .into()),
+            },
+        )?;
         let mut pinned = BTreeMap::new();
         for (name, start) in &document.pinned.0 {
             pinned.insert(
                 name.value.clone(),
-                start.as_ref().map(|name| node(name, part)).transpose()?,
+                start.as_ref().map(|name| node(name, input)).transpose()?,
             );
         }
         let plan = ReschedulingScenario {
@@ -262,15 +269,15 @@ impl ClusterScenario {
             text: String::new(),
             capacities: NodeCapacities::default(),
             pinned: Vec::new(),
-            start: start(document.start.as_ref())?,
-            load: load(&document.load, duration, &graph, part)?,
+            initial: start(document.start.as_ref())?,
+            load: load(&document.load, duration, &graph, input)?,
             application: graph,
             time: ServiceTime::Fixed(Span::ZERO),
             cores: 1,
             timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),
             local_rtt: Rtt::from_nanos(0),
             start_time: Span::ZERO,
-            watch,
+            trigger,
             changes,
         };
         let mut metrics = [&METRICS[..SHARED_METRICS], &OWN_METRICS].concat();
@@ -290,7 +297,7 @@ impl ClusterScenario {
             clients: document
                 .clients
                 .as_ref()
-                .map(|name| node(name, part))
+                .map(|name| node(name, input))
                 .transpose()?,
             metrics,
         })
@@ -308,7 +315,7 @@ impl ClusterScenario {
         let mut start = BTreeMap::new();
         for (index, (name, replicas)) in deployments.iter().enumerate() {
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
-            let first = match self.plan.start {
+            let first = match self.plan.initial {
                 InitialPlacement::Kubernetes => None,
                 InitialPlacement::Spread => Some(index),
                 InitialPlacement::Random => {
@@ -331,12 +338,12 @@ impl ClusterScenario {
     /// Returns the spec of the `Rescheduler` resource for a strategy. Its budget of moves is so
     /// large that in practice only the trigger conditions limit them.
     fn spec(&self, strategy: &Strategy) -> Value {
-        let watch = self.plan.watch;
+        let trigger = self.plan.trigger;
         let [every, window, target, cool_down] = [
-            watch.every,
-            watch.window,
-            watch.rule.target,
-            watch.rule.cool_down,
+            trigger.every,
+            trigger.window,
+            trigger.rule.target,
+            trigger.rule.cool_down,
         ]
         .map(|span| DurationWithUnit(span.as_duration()));
         let parameters: BTreeMap<&str, String> = strategy
@@ -353,19 +360,19 @@ impl ClusterScenario {
             "entry": entry,
             "policy": strategy.policy.name,
             "parameters": parameters,
-            "by": if watch.traffic == TrafficUnit::Calls { "calls" } else { "bytes" },
+            "by": if trigger.traffic == TrafficUnit::Calls { "calls" } else { "bytes" },
             "pinned": self.pinned.keys().collect::<Vec<_>>(),
             "trigger": {
                 "every": every,
                 "window": window,
                 "target": target,
                 "coolDown": cool_down,
-                "leastGain": format!("{:.3}%", 100.0 * watch.rule.least_gain),
+                "leastGain": format!("{:.3}%", 100.0 * trigger.rule.least_gain),
             },
             "budget": {"perRound": 100, "perHour": 1_000, "samePodAfter": "0s"},
         });
-        if watch.rule.errors < 1.0 {
-            spec["rollback"]["errors"] = json!(format!("{:.3}%", 100.0 * watch.rule.errors));
+        if trigger.rule.errors < 1.0 {
+            spec["rollback"]["errors"] = json!(format!("{:.3}%", 100.0 * trigger.rule.errors));
         }
         spec
     }
@@ -378,14 +385,14 @@ impl Scenario for ClusterScenario {
 
     fn words(&self) -> Vec<(String, String)> {
         let plan = &self.plan;
-        let mut words = ScenarioDescription::default();
-        words.add("duration", plan.duration);
-        words.add(
+        let mut description = ScenarioDescription::default();
+        description.add("duration", plan.duration);
+        description.add(
             "application",
             format!("{}, with entry point {}", plan.file, self.entry),
         );
-        words.add("requests", plan.requests_in_words());
-        words.add("rescheduling trigger", plan.trigger_in_words());
+        description.add("requests", plan.requests_in_words());
+        description.add("rescheduling trigger", plan.trigger_in_words());
         // These entries use the same wording as for synthetic services.
         let shared = [
             "client timeout",
@@ -396,7 +403,7 @@ impl Scenario for ClusterScenario {
             "at ",
         ];
         let rest = plan.in_words().0.into_iter();
-        words
+        description
             .0
             .extend(rest.filter(|(name, _)| shared.iter().any(|start| name.starts_with(start))));
         for (step, number) in self.steps.iter().zip(1..) {
@@ -405,13 +412,15 @@ impl Scenario for ClusterScenario {
                 step.plan.duration,
                 step.plan.requests_in_words()
             );
-            words.0.push((format!("load test, step {number}"), load));
+            description
+                .0
+                .push((format!("load test, step {number}"), load));
         }
         if !self.pinned.is_empty() {
             let names: Vec<&str> = self.pinned.keys().map(String::as_str).collect();
-            words.add("pinned services", names.join(", "));
+            description.add("pinned services", names.join(", "));
         }
-        words.0
+        description.0
     }
 
     fn facts(&self) -> ReportParameters {

@@ -88,8 +88,11 @@ impl ClusterScenario {
             })
             .collect();
 
-        let namespace =
-            TrialNamespace::create(&kubectl, self.plan.watch.window.as_duration(), &is_stopped)?;
+        let namespace = TrialNamespace::create(
+            &kubectl,
+            self.plan.trigger.window.as_duration(),
+            &is_stopped,
+        )?;
         namespace.deploy(objects, &nodes, &start_names)?;
         let address = namespace.address(&self.entry, self.port)?;
         let named = trial
@@ -155,7 +158,7 @@ impl ClusterScenario {
         conduct.note(
             &mut outcome,
             &departures,
-            plan.watch.rule.target,
+            plan.trigger.rule.target,
             TimeScale::ONE,
         );
         Ok(outcome)

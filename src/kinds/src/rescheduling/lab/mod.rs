@@ -52,7 +52,7 @@ impl RealProcessScenario for ReschedulingScenario {
             plan: self,
             lab,
             programs: TrialPrograms::default(),
-            placed: Vec::new(),
+            instances: Vec::new(),
             starting: BTreeMap::new(),
             to_fail: BTreeSet::new(),
             open: BTreeSet::new(),
@@ -73,7 +73,7 @@ impl RealProcessScenario for ReschedulingScenario {
             .iter()
             .map(|(_, record)| record.departure())
             .collect();
-        conduct.note(&mut outcome, &departures, self.watch.rule.target, scale);
+        conduct.note(&mut outcome, &departures, self.trigger.rule.target, scale);
         Ok(outcome)
     }
 }
@@ -113,7 +113,7 @@ struct LabApplication<'a> {
     lab: LabTrial<'a>,
     programs: TrialPrograms,
     /// All instances, including those that have ended.
-    placed: Vec<ServiceInstance>,
+    instances: Vec<ServiceInstance>,
     /// Instances that are starting, with their readiness deadlines.
     starting: BTreeMap<ServiceInstanceId, Instant>,
     /// Services whose next new instance is made to fail.
@@ -135,8 +135,8 @@ impl LabApplication<'_> {
             .replicas(services, trial.topology.matrix.names());
         for (replica, node) in begin(self.plan, trial)?.iter() {
             let service = replicas[replica].service;
-            self.open.insert(self.placed.len());
-            self.placed.push(ServiceInstance { service, node });
+            self.open.insert(self.instances.len());
+            self.instances.push(ServiceInstance { service, node });
         }
         self.write_instances()?;
         let scale = self.lab.scale;
@@ -146,7 +146,7 @@ impl LabApplication<'_> {
             self.programs
                 .add_proxy(&self.lab, &proxy(self.plan, timeout, node))?;
         }
-        for number in 0..self.placed.len() {
+        for number in 0..self.instances.len() {
             self.lab.check_stop()?;
             let service = self.service(number)?;
             self.programs.services.insert(number, service);
@@ -162,7 +162,7 @@ impl LabApplication<'_> {
     }
 
     fn service(&self, number: ServiceInstanceId) -> anyhow::Result<TrialProcess> {
-        let instance = self.placed[number];
+        let instance = self.instances[number];
         let args = service(
             self.plan,
             self.lab.scale,
@@ -175,7 +175,7 @@ impl LabApplication<'_> {
     }
 
     fn write_instances(&mut self) -> anyhow::Result<()> {
-        let instances = instances(self.plan, &self.placed, &self.open, self.lab.nodes());
+        let instances = instances(self.plan, &self.instances, &self.open, self.lab.nodes());
         self.programs.write_instances(&self.lab, &instances)
     }
 }

@@ -34,13 +34,13 @@ pub(super) fn instance_name(
 /// Returns the list of instances that the proxies should route requests to.
 pub(super) fn instances(
     plan: &ReschedulingScenario,
-    placed: &[ServiceInstance],
+    instances: &[ServiceInstance],
     open: &BTreeSet<ServiceInstanceId>,
     nodes: &[Node],
 ) -> Vec<Value> {
     open.iter()
         .map(|number| {
-            let instance = placed[*number];
+            let instance = instances[*number];
             json!({
                 "name": instance_name(plan, *number, instance),
                 "service": plan.application.services[instance.service].name,

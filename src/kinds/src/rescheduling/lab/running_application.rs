@@ -124,15 +124,15 @@ impl RunningApplication for LabApplication<'_> {
     }
 
     fn instance(&mut self, service: usize, node: NodeIndex) -> ServiceInstanceId {
-        self.placed.push(ServiceInstance { service, node });
-        self.placed.len() - 1
+        self.instances.push(ServiceInstance { service, node });
+        self.instances.len() - 1
     }
 
     fn execute(&mut self, command: InstanceCommand) -> anyhow::Result<()> {
         match command {
             InstanceCommand::Start(number) => {
                 let mut service = self.service(number)?;
-                if self.to_fail.remove(&self.placed[number].service) {
+                if self.to_fail.remove(&self.instances[number].service) {
                     service.kill();
                 }
                 self.programs.services.insert(number, service);
@@ -149,7 +149,7 @@ impl RunningApplication for LabApplication<'_> {
             InstanceCommand::Withdraw(number) => {
                 self.open.remove(&number);
                 self.write_instances()?;
-                let name = instance_name(self.plan, number, self.placed[number]);
+                let name = instance_name(self.plan, number, self.instances[number]);
                 self.wait_for_proxies(InstanceEvent::Idle(number), name);
             }
             InstanceCommand::End(number) => {

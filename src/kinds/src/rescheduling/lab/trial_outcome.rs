@@ -39,11 +39,11 @@ pub(super) fn counted(
     answers: &[Value],
 ) -> serde_json::Result<LoadCounters> {
     let services = &plan.application.services;
-    let mut counted = LoadCounters::default();
+    let mut counters = LoadCounters::default();
     for answer in answers {
         for row in longhaul_core::json::from_ref::<Vec<ProxyTrafficRow>>(answer)? {
             if row.caller.is_empty() {
-                let seen = &mut counted.seen;
+                let seen = &mut counters.seen;
                 seen.good += row.good;
                 seen.failed += row.failed;
                 seen.time = seen.time + scale.in_plan(Span::from_nanos(row.time_ns));
@@ -51,14 +51,14 @@ pub(super) fn counted(
                 service_index(services, &row.caller),
                 service_index(services, &row.service),
             ) {
-                let flow = counted.flows.entry((from, to)).or_default();
+                let flow = counters.traffic.entry((from, to)).or_default();
                 flow.calls += row.good + row.failed;
                 flow.request += row.request_bytes;
                 flow.response += row.response_bytes;
             }
         }
     }
-    Ok(counted)
+    Ok(counters)
 }
 
 fn service_index(services: &[GraphService], name: &str) -> Option<usize> {
@@ -108,11 +108,11 @@ pub(in crate::rescheduling) fn outcome_of_requests(
     requests: &[(usize, RequestRecord)],
     history: &[HistoryEntry],
 ) -> TrialOutcome {
-    let mut tally = RequestStats::default();
+    let mut stats = RequestStats::default();
     for (kind, record) in requests {
-        tally.end(ended(plan, *kind, record));
+        stats.end(ended(plan, *kind, record));
     }
-    let mut outcome = tally.outcome(plan, trial.topology.matrix.names(), history);
+    let mut outcome = stats.outcome(plan, trial.topology.matrix.names(), history);
     let every = requests.iter().map(|(kind, record)| RequestRow {
         request: plan.application.requests[*kind].name.clone(),
         intended_ms: record.intended.since(Moment::START).as_millis_f64(),
@@ -172,7 +172,7 @@ impl TableRow for CallRow {
 fn call_table(
     plan: &ReschedulingScenario,
     requests: &[(usize, RequestRecord)],
-    counted: &LoadCounters,
+    counters: &LoadCounters,
 ) -> ResultTable {
     let mut expected: BTreeMap<(usize, usize), u64> = BTreeMap::new();
     for (kind, record) in requests {
@@ -186,10 +186,10 @@ fn call_table(
             }
         }
     }
-    let pairs: BTreeSet<_> = expected.keys().chain(counted.flows.keys()).collect();
+    let pairs: BTreeSet<_> = expected.keys().chain(counters.traffic.keys()).collect();
     let services = &plan.application.services;
     ResultTable::from_rows(pairs.into_iter().map(|pair| {
-        let flow = counted.flows.get(pair).copied().unwrap_or_default();
+        let flow = counters.traffic.get(pair).copied().unwrap_or_default();
         CallRow {
             caller: services[pair.0].name.clone(),
             service: services[pair.1].name.clone(),

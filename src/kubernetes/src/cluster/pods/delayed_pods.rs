@@ -17,7 +17,7 @@ use crate::region_pod::RegionPod;
 pub(super) struct DelayedPods {
     claim: hold_request::DelayHolder,
     /// The agent session that keeps each pod's delays applied, by pod UID.
-    holders: BTreeMap<String, DelaySession>,
+    sessions: BTreeMap<String, DelaySession>,
     gates: BTreeMap<String, UnixListener>,
 }
 
@@ -38,17 +38,17 @@ impl DelayedPods {
                 by: object.clone(),
                 token: object,
             },
-            holders: BTreeMap::new(),
+            sessions: BTreeMap::new(),
             gates: BTreeMap::new(),
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.holders.len()
+        self.sessions.len()
     }
 
     pub(super) fn contains(&self, pod: &RegionPod) -> bool {
-        self.holders.contains_key(&pod.uid)
+        self.sessions.contains_key(&pod.uid)
     }
 
     /// Applies the delays in `rows` to their pods and removes the delays of all other pods. Unless
@@ -62,9 +62,9 @@ impl DelayedPods {
     ) -> ApplyOutcome {
         let mut tasks = JoinSet::new();
         for (pod, row) in rows {
-            let known = self.holders.remove(&pod.uid);
+            let known = self.sessions.remove(&pod.uid);
             let is_late = known.is_none() && !is_first && !pod.is_starting;
-            let mut holder = known.unwrap_or_else(|| {
+            let mut session = known.unwrap_or_else(|| {
                 DelaySession::new(
                     &pod.name,
                     pod.addresses.first().copied(),
@@ -72,12 +72,12 @@ impl DelayedPods {
                 )
             });
             tasks.spawn_blocking(move || {
-                let was_lost = holder.take_interruption();
-                let held = holder.hold(&row, backend).map(|_| holder);
+                let was_lost = session.take_interruption();
+                let held = session.hold(&row, backend).map(|_| session);
                 (pod, held, was_lost, is_late)
             });
         }
-        let gone = std::mem::take(&mut self.holders);
+        let gone = std::mem::take(&mut self.sessions);
         if !gone.is_empty() {
             // Drop the sessions on a blocking thread, as they may take a while to end.
             tokio::task::spawn_blocking(move || drop(gone));
@@ -102,7 +102,7 @@ impl DelayedPods {
                             rfc3339(SystemTime::now())
                         ));
                     }
-                    self.holders.insert(pod.uid, holder);
+                    self.sessions.insert(pod.uid, holder);
                 }
                 // The network of a terminating pod may already be gone.
                 Ok((pod, Err(_), ..)) if pod.is_ending => {}
@@ -112,7 +112,7 @@ impl DelayedPods {
                 Err(error) => outcome.failures.push(error.to_string()),
             }
         }
-        self.gates.retain(|uid, _| self.holders.contains_key(uid));
+        self.gates.retain(|uid, _| self.sessions.contains_key(uid));
         outcome.failures.sort();
         outcome
     }
@@ -153,14 +153,14 @@ impl DelayedPods {
 
     /// Verifies the delays by pinging from one of the pods. Returns `None` if there are no pods.
     pub(super) async fn prove(&mut self) -> Option<VerificationOutcome> {
-        Some(self.holders.values_mut().next()?.prove().await)
+        Some(self.sessions.values_mut().next()?.prove().await)
     }
 
     /// Removes all delays and closes the sockets that let waiting pods start.
     pub(super) async fn release(&mut self) {
         self.gates.clear();
         let mut tasks = JoinSet::new();
-        for holder in std::mem::take(&mut self.holders).into_values() {
+        for holder in std::mem::take(&mut self.sessions).into_values() {
             tasks.spawn_blocking(move || drop(holder));
         }
         tasks.join_all().await;

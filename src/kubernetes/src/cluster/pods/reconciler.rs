@@ -35,20 +35,20 @@ pub(super) type DelayedNamespaces = Arc<Mutex<BTreeMap<ObjectKey, Vec<String>>>>
 
 /// This node's part of one `PodDelays` object.
 ///
-/// `interruption`, `proof` and `has_applied` start afresh with each generation. `held` carries
-/// over, so that a new valid spec changes the delays without removing them first.
+/// `interruption`, `verification` and `has_applied` start afresh with each generation. `pods`
+/// carries over, so that a new valid spec changes the delays without removing them first.
 pub(super) struct PodDelaysReconciler {
     client: Client,
     node: String,
     key: ObjectKey,
     active: DelayedNamespaces,
-    held: DelayedPods,
+    pods: DelayedPods,
     writer: StatusWriter,
     /// The generation of the `PodDelays` object that is being reconciled.
     generation: i64,
     /// Describes the latest period in which the pods had no delays.
     interruption: Option<String>,
-    proof: Option<(Instant, VerificationResult)>,
+    verification: Option<(Instant, VerificationResult)>,
     /// True if the current generation's delays have been applied at least once.
     has_applied: bool,
 }
@@ -64,7 +64,7 @@ impl PodDelaysReconciler {
         active: DelayedNamespaces,
     ) -> Self {
         Self {
-            held: DelayedPods::new(format!("{POD_DELAYS_KIND} `{}/{}`", key.0, key.1)),
+            pods: DelayedPods::new(format!("{POD_DELAYS_KIND} `{}/{}`", key.0, key.1)),
             writer: StatusWriter::new(&client, node, &key),
             client,
             node: node.to_owned(),
@@ -72,7 +72,7 @@ impl PodDelaysReconciler {
             active,
             generation: 0,
             interruption: None,
-            proof: None,
+            verification: None,
             has_applied: false,
         }
     }
@@ -89,14 +89,14 @@ impl PodDelaysReconciler {
             self.interruption = predecessor
                 .take()
                 .and_then(|report| self.gap_since(&report));
-            self.proof = None;
+            self.verification = None;
             self.has_applied = false;
             if self.follow(current.as_ref(), &mut object).await.is_err() {
                 break;
             }
         }
-        let had_pods = self.held.len() > 0;
-        self.held.release().await;
+        let had_pods = self.pods.len() > 0;
+        self.pods.release().await;
         let report = had_pods.then(|| NodeReport {
             state: self.state(Vec::new()),
             stopped: Some(rfc3339(SystemTime::now())),
@@ -127,7 +127,7 @@ impl PodDelaysReconciler {
     fn state(&self, problems: Vec<String>) -> NodeState {
         NodeState {
             generation: self.generation,
-            delayed: self.held.len(),
+            delayed: self.pods.len(),
             problems,
             ..NodeState::default()
         }
@@ -146,7 +146,7 @@ impl PodDelaysReconciler {
     ) -> Result<(), ShutdownRequested> {
         let Some(current) = current else {
             self.set_active(&[]);
-            self.held.release().await;
+            self.pods.release().await;
             return object.changed().await.map_err(|_| ShutdownRequested);
         };
         let task = match ValidatedPodDelays::read(&json!(current)) {
@@ -194,7 +194,7 @@ impl PodDelaysReconciler {
     /// next check.
     async fn refuse(&mut self, why: &str, object: &DynamicObject) -> Duration {
         self.set_active(&[]);
-        self.held.release().await;
+        self.pods.release().await;
         let report = NodeReport {
             state: self.state(vec![why.to_owned()]),
             ..NodeReport::default()
@@ -248,8 +248,8 @@ impl PodDelaysReconciler {
     /// `PodDelays` object may be about to delay.
     async fn stand_by(&mut self, mut pods: Vec<RegionPod>, object: &DynamicObject) -> bool {
         self.set_active(&[]);
-        if self.held.len() > 0 {
-            self.held.release().await;
+        if self.pods.len() > 0 {
+            self.pods.release().await;
         }
         let delayed: Vec<String> = self
             .active
@@ -262,8 +262,8 @@ impl PodDelaysReconciler {
         pods.retain(|pod| {
             pod.node == self.node && pod.is_starting && !delayed.contains(&pod.namespace)
         });
-        self.held.retain_gates(&pods);
-        let are_open = self.held.open_gates(pods).await;
+        self.pods.retain_gates(&pods);
+        let are_open = self.pods.open_gates(pods).await;
         self.writer.report(object, None).await && are_open
     }
 
@@ -276,9 +276,9 @@ impl PodDelaysReconciler {
         object: &DynamicObject,
     ) -> bool {
         let pods = &snapshot.pods;
-        let rows = task.rows(pods, &snapshot.frontends, |pod| pod.node == self.node);
+        let rows = task.rows(pods, &snapshot.services, |pod| pod.node == self.node);
         let has_pods = !rows.is_empty();
-        let outcome = self.held.hold(rows, task.backend, !self.has_applied).await;
+        let outcome = self.pods.hold(rows, task.backend, !self.has_applied).await;
         self.interruption = outcome.interruption.or(self.interruption.take());
         let is_applied = outcome.failures.is_empty();
         let problems = snapshot
@@ -311,7 +311,7 @@ impl PodDelaysReconciler {
         }
         let report = (has_pods || !state.problems.is_empty()).then(|| NodeReport {
             state: state.clone(),
-            proof: self.proof.as_ref().map(|(_, proof)| proof.clone()),
+            proof: self.verification.as_ref().map(|(_, proof)| proof.clone()),
             interruption: self.interruption.clone(),
             stopped: None,
         });
@@ -321,11 +321,11 @@ impl PodDelaysReconciler {
         }
         let (covered, waiting): (Vec<RegionPod>, Vec<RegionPod>) = pods
             .iter()
-            .filter(|pod| pod.is_starting && self.held.contains(pod))
+            .filter(|pod| pod.is_starting && self.pods.contains(pod))
             .cloned()
             .partition(|pod| status.covers(self.generation, pod, pods));
         let is_proof_pending = needs_proof && !is_quiet;
-        self.held.open_gates(covered).await
+        self.pods.open_gates(covered).await
             && !is_proof_pending
             && is_applied
             && is_reported
@@ -335,9 +335,9 @@ impl PodDelaysReconciler {
     /// Returns `true` if the delays are due to be verified by ping. An unsuccessful verification is
     /// repeated sooner, as peers may have started since.
     fn needs_proof(&self) -> bool {
-        self.proof.as_ref().is_none_or(|(at, proof)| {
+        self.verification.as_ref().is_none_or(|(at, verification)| {
             at.elapsed()
-                >= if proof.status == "True" {
+                >= if verification.status == "True" {
                     VERIFY_INTERVAL
                 } else {
                     CHECK_INTERVAL
@@ -346,13 +346,13 @@ impl PodDelaysReconciler {
     }
 
     async fn prove(&mut self) {
-        self.proof = self.held.prove().await.map(|finding| {
-            let proof = VerificationResult {
+        self.verification = self.pods.prove().await.map(|finding| {
+            let verification = VerificationResult {
                 status: finding.status.to_owned(),
                 reason: finding.reason.to_owned(),
                 message: finding.message,
             };
-            (Instant::now(), proof)
+            (Instant::now(), verification)
         });
     }
 }

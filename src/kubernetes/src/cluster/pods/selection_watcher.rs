@@ -63,7 +63,7 @@ type StoreEvent = (usize, Option<Event<(String, Value)>>);
 
 pub(super) struct SelectionWatcher {
     changes: SelectAll<BoxStream<'static, StoreEvent>>,
-    stores: Vec<WatchCache>,
+    caches: Vec<WatchCache>,
 }
 
 /// A snapshot of the selected pods.
@@ -75,7 +75,7 @@ pub(super) struct SelectionSnapshot {
     pub(super) problems: Vec<(String, String)>,
     /// Error messages for the namespaces that do not allow delays.
     pub(super) refusals: Vec<String>,
-    pub(super) frontends: Vec<ClusterIpService>,
+    pub(super) services: Vec<ClusterIpService>,
 }
 
 /// Returns an error message if the API server rejects the object's label selector.
@@ -97,7 +97,7 @@ impl SelectionWatcher {
     pub(super) async fn watch(client: &Client, task: &ValidatedPodDelays) -> Self {
         let mut members = Self {
             changes: SelectAll::new(),
-            stores: Vec::new(),
+            caches: Vec::new(),
         };
         let nodes = Api::<PartialObjectMeta<Node>>::all(client.clone());
         members.add(WatchedKind::Node, watcher(nodes, watch_config()));
@@ -137,8 +137,8 @@ impl SelectionWatcher {
         kind: WatchedKind,
         events: impl Stream<Item = Result<Event<K>, watcher::Error>> + Send + 'static,
     ) {
-        let index = self.stores.len();
-        self.stores.push(WatchCache {
+        let index = self.caches.len();
+        self.caches.push(WatchCache {
             kind,
             known: None,
             listed: BTreeMap::new(),
@@ -167,17 +167,17 @@ impl SelectionWatcher {
             let Some((index, event)) = self.changes.next().await else {
                 return std::future::pending().await;
             };
-            if self.stores[index].apply(event) {
+            if self.caches[index].apply(event) {
                 break;
             }
         }
         while let Some(Some((index, event))) = self.changes.next().now_or_never() {
-            self.stores[index].apply(event);
+            self.caches[index].apply(event);
         }
     }
 
     fn all(&self, kind: WatchedKind) -> impl Iterator<Item = (&String, &Value)> {
-        self.stores
+        self.caches
             .iter()
             .filter(move |store| store.kind == kind)
             .flat_map(|store| store.known.iter().flatten())
@@ -196,7 +196,7 @@ impl SelectionWatcher {
     /// Returns the current state of the selected pods, or `None` until every watch has delivered
     /// its initial list.
     pub(super) fn snapshot(&self, task: &ValidatedPodDelays) -> Option<SelectionSnapshot> {
-        if self.stores.iter().any(|store| store.known.is_none()) {
+        if self.caches.iter().any(|store| store.known.is_none()) {
             return None;
         }
         let nodes = self.parsed(WatchedKind::Node);
@@ -212,7 +212,7 @@ impl SelectionWatcher {
             .filter(|name| !allowed.contains(name));
         let mut snapshot = SelectionSnapshot {
             refusals: refused.map(|name| not_allowed(name)).collect(),
-            frontends: cluster_ip_delays::frontends(
+            services: cluster_ip_delays::frontends(
                 &self.parsed(WatchedKind::Service),
                 &self.parsed(WatchedKind::Slice),
             ),

@@ -189,17 +189,21 @@ fn applied(
 
 /// Combines the verification results of all nodes. A single failure outweighs all successes.
 fn effective<'a>(
-    proofs: impl Iterator<Item = &'a VerificationResult>,
+    verifications: impl Iterator<Item = &'a VerificationResult>,
 ) -> (&'a str, &'a str, String) {
-    proofs
-        .min_by_key(|proof| {
+    verifications
+        .min_by_key(|verification| {
             ["False", "True"]
                 .iter()
-                .position(|status| *status == proof.status)
+                .position(|status| *status == verification.status)
                 .unwrap_or(2)
         })
-        .map_or(("Unknown", "NoProbes", String::new()), |proof| {
-            (&proof.status, &proof.reason, proof.message.clone())
+        .map_or(("Unknown", "NoProbes", String::new()), |verification| {
+            (
+                &verification.status,
+                &verification.reason,
+                verification.message.clone(),
+            )
         })
 }
 

@@ -81,7 +81,7 @@ struct RefreshController {
 /// The `NodeLatencies` objects of all nodes.
 struct LatencyObjects {
     /// Parsed objects by node name; `None` for an unreadable one.
-    rows: BTreeMap<String, Option<LatenciesObject>>,
+    objects: BTreeMap<String, Option<LatenciesObject>>,
     /// Parse errors, each with its object.
     faults: Vec<(ObjectReference, String)>,
 }
@@ -115,24 +115,26 @@ impl RefreshController {
         let agents = ready_agents(slices.items)?;
         let mut found = self.read_rows().await?;
         self.outputs.report_unreadable(&found.faults).await;
-        if self.write_rows(&agents, &found.rows).await? {
+        if self.write_rows(&agents, &found.objects).await? {
             found = self.read_rows().await?;
         }
-        let (readable, unreadable): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            found.rows.into_iter().partition(|(_, row)| row.is_some());
-        let rows: Vec<LatenciesObject> = readable.into_values().flatten().collect();
-        let mut found = latencies(&rows, SystemTime::now());
+        let (readable, unreadable): (BTreeMap<_, _>, BTreeMap<_, _>) = found
+            .objects
+            .into_iter()
+            .partition(|(_, row)| row.is_some());
+        let objects: Vec<LatenciesObject> = readable.into_values().flatten().collect();
+        let mut found = latencies(&objects, SystemTime::now());
         found.missing.extend(unreadable.into_keys());
         found.missing.sort();
-        self.outputs.publish(&rows, &found, &self.nodes).await?;
-        Ok(!rows.is_empty() && found.missing.is_empty())
+        self.outputs.publish(&objects, &found, &self.nodes).await?;
+        Ok(!objects.is_empty() && found.missing.is_empty())
     }
 
     async fn read_rows(&self) -> anyhow::Result<LatencyObjects> {
-        let mut rows = BTreeMap::new();
+        let mut objects = BTreeMap::new();
         let mut faults = Vec::new();
         for object in self.objects.list(&ListParams::default()).await? {
-            let (row, errors) = read_row(&serde_json::to_value(&object)?);
+            let (latencies_object, errors) = read_row(&serde_json::to_value(&object)?);
             let object_ref = ObjectReference {
                 api_version: Some(format!("{GROUP}/{VERSION}")),
                 kind: Some(KIND.to_owned()),
@@ -141,9 +143,9 @@ impl RefreshController {
                 ..ObjectReference::default()
             };
             faults.extend(errors.into_iter().map(|error| (object_ref.clone(), error)));
-            rows.insert(object.name_any(), row);
+            objects.insert(object.name_any(), latencies_object);
         }
-        Ok(LatencyObjects { rows, faults })
+        Ok(LatencyObjects { objects, faults })
     }
 
     /// Rewrites the `NodeLatencies` specs that have changed or cannot be parsed, and deletes the

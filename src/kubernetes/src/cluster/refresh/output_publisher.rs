@@ -80,7 +80,7 @@ impl OutputPublisher {
     /// others.
     pub(super) async fn publish(
         &mut self,
-        rows: &[LatenciesObject],
+        objects: &[LatenciesObject],
         found: &ClusterLatencies,
         nodes: &Api<Node>,
     ) -> anyhow::Result<()> {
@@ -93,11 +93,11 @@ impl OutputPublisher {
         }
         let zones = self.label_values(ZONE);
         // A small cluster without a new matrix keeps the last one.
-        if found.matrix.is_some() || rows.len() > MAX_FULL_MESH_NODES {
+        if found.matrix.is_some() || objects.len() > MAX_FULL_MESH_NODES {
             self.publish_matrix(found, &zones).await?;
         }
         self.report_missing(found).await;
-        let published = self.publish_metrics(rows, found, &zones).await;
+        let published = self.publish_metrics(objects, found, &zones).await;
         self.report_failure("metrics", published);
         let published = self.publish_topology(found, &zones).await;
         self.report_failure("network-topology", published);
@@ -248,7 +248,7 @@ impl OutputPublisher {
 
     async fn publish_metrics(
         &mut self,
-        rows: &[LatenciesObject],
+        objects: &[LatenciesObject],
         latencies: &ClusterLatencies,
         zones: &NodeLabels,
     ) -> anyhow::Result<()> {
@@ -259,7 +259,7 @@ impl OutputPublisher {
             .map_or(Ok(None), |settings| settings.value("pairs"));
         let text = if settings.is_some() {
             Some(metrics(&MetricsInput {
-                rows,
+                objects,
                 latencies,
                 zones,
                 delays: &self.delays().await,

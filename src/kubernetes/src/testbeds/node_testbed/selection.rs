@@ -27,31 +27,29 @@ impl TestbedSelection for NodeSelection {
     fn objects(
         &self,
         delays: &UnresolvedDelays,
-        lifetime: DelayExpiry,
+        expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
         let nodes = self.nodes(ConnectPurpose::Apply)?;
-        let target = self.connect_nodes(nodes.clone())?;
-        let intended = target.fit(delays.table.clone(), &delays.place)?;
+        let testbed = self.connect_nodes(nodes.clone())?;
+        let intended = testbed.fit(delays.table.clone(), &delays.place)?;
         let rows: Vec<_> = intended
-            .to_rows(target.nodes())
+            .to_rows(testbed.nodes())
             .into_iter()
-            .zip(delays.backends.choices(&target.scope(), &intended)?)
+            .zip(delays.backends.choices(&testbed.scope(), &intended)?)
             .collect();
-        Ok(self
-            .objects_of(&nodes)
-            .list(target.nodes(), &rows, lifetime))
+        Ok(self.objects_of(&nodes).list(testbed.nodes(), &rows, expiry))
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {
         let mut report = match self.delete_objects()? {
             (deleted, None) => OperationReport::success(without_testbed(deleted)),
             (deleted, Some(nodes)) => {
-                let mut target = self.connect_nodes(nodes)?;
-                let cleared = target.clear()?;
+                let mut testbed = self.connect_nodes(nodes)?;
+                let cleared = testbed.clear()?;
                 match deleted {
                     0 => cleared,
                     _ => OperationReport::success(format!(
-                        "cleared {target}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
+                        "cleared {testbed}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
                     )),
                 }
             }
@@ -67,10 +65,10 @@ impl TestbedSelection for NodeSelection {
     }
 
     fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
-        let sweep = || self.sweep_nodes(dry_run);
+        let report = || self.sweep_nodes(dry_run);
         if self.is_whole() {
-            return pod_cleanup::suspend_before(&self.kubectl, dry_run, sweep).map(Some);
+            return pod_cleanup::suspend_before(&self.kubectl, dry_run, report).map(Some);
         }
-        sweep().map(Some)
+        report().map(Some)
     }
 }

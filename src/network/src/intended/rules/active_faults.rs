@@ -111,7 +111,7 @@ impl Rules {
             let others = without.set_paths(&scope.nodes, from);
             let dropping: BTreeSet<_> = others
                 .iter()
-                .filter(|path| path.now.all.expected_loss() >= 1.0 && path.now.services.is_empty())
+                .filter(|path| path.now.all.expected_loss() >= 1.0 && path.now.ports.is_empty())
                 .map(|path| path.to)
                 .collect();
             let changed = with.set_paths(&scope.nodes, from).into_iter();

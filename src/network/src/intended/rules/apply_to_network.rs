@@ -23,15 +23,15 @@ impl Rules {
                 // Rows derive a stream and a seed for each path, which a network does not have yet.
                 let seed = path.all.seed;
                 path.all = changed.now.all.with_seed(seed).with_stream(0);
-                path.services = changed.now.services;
-                for (_, impairment) in &mut path.services {
+                path.ports = changed.now.ports;
+                for (_, impairment) in &mut path.ports {
                     *impairment = impairment.clone().with_seed(seed).with_stream(0);
                 }
             }
         }
         for (from, to) in self.cut_paths(scope) {
             let path = &mut network.paths[from * nodes.len() + to];
-            path.services.clear();
+            path.ports.clear();
             path.except.clear();
         }
         network

@@ -222,21 +222,21 @@ impl SenderSettings<'_> {
             intent.set_apart(service);
         }
         intent.all = impair(intent.all, effects_on(ProtocolPorts::All, settings));
-        for (service, impairment) in &mut intent.services {
-            *impairment = impair(impairment.clone(), effects_on(*service, settings));
+        for (ports, impairment) in &mut intent.ports {
+            *impairment = impair(impairment.clone(), effects_on(*ports, settings));
         }
         Some(intent)
     }
 }
 
-/// Returns the effects of the settings that cover `service`.
+/// Returns the effects of the settings that cover `ports`.
 fn effects_on<'a>(
-    service: ProtocolPorts,
+    ports: ProtocolPorts,
     settings: &'a [&'a PathSetting],
 ) -> impl Iterator<Item = &'a SettingEffect> {
     settings
         .iter()
-        .filter(move |setting| setting.service.is_none_or(|own| own.covers(&service)))
+        .filter(move |setting| setting.service.is_none_or(|own| own.covers(&ports)))
         .map(|setting| &setting.effect)
 }
 
@@ -273,11 +273,11 @@ pub(super) fn impair<'a>(
 }
 
 fn layer(impairment: Impairment) -> ImpairmentBuilder<'static> {
-    let origin = FieldSourceLocation {
+    let location = FieldSourceLocation {
         file: "",
-        spot: YamlLocation::File,
+        location: YamlLocation::File,
     };
-    ImpairmentBuilder::new(impairment, origin)
+    ImpairmentBuilder::new(impairment, location)
 }
 
 fn with_fields(below: Impairment, rule: &Rule) -> Impairment {
@@ -285,15 +285,15 @@ fn with_fields(below: Impairment, rule: &Rule) -> Impairment {
         Some(DistributionSpec::Named(distribution)) => Some((distribution.clone(), None)),
         _ => None,
     };
-    let mut layer = layer(below);
-    if rule.apply("", shape.clone(), &mut layer).is_err() {
+    let mut builder = layer(below);
+    if rule.apply("", shape.clone(), &mut builder).is_err() {
         // This base has no reordering that the rule could refine.
         let mut rest = rule.clone();
         rest.gap = None;
         rest.reorder_correlation = None;
-        let _ = rest.apply("", shape, &mut layer);
+        let _ = rest.apply("", shape, &mut builder);
     }
-    let mut impairment = layer.impairment;
+    let mut impairment = builder.impairment;
     if let Some(length) = rule.burst_length
         && let Ok(loss) = length.value.0.loss(impairment.expected_loss())
     {

@@ -469,10 +469,14 @@ impl Rules {
     }
 }
 
-fn paths_cut_by(cuts: &[ResolvedPartition], scope: &NameScope) -> Vec<NodePair> {
+fn paths_cut_by(partitions: &[ResolvedPartition], scope: &NameScope) -> Vec<NodePair> {
     scope
         .paths()
-        .filter(|path| cuts.iter().any(|cut| cut.paths.separates(scope, *path)))
+        .filter(|path| {
+            partitions
+                .iter()
+                .any(|cut| cut.paths.separates(scope, *path))
+        })
         .collect()
 }
 

@@ -75,7 +75,7 @@ impl NameScope {
     pub(super) fn may_gain(&self, paths: &PathSelection) -> bool {
         let is_one_node = paths.from == paths.to
             && (self.members.iter())
-                .any(|member| paths.from == RuleEndpoint::named(member.name.as_str()));
+                .any(|node| paths.from == RuleEndpoint::named(node.name.as_str()));
         let is_open = !self.absent.is_empty() || !self.entries.is_empty();
         is_open && !is_one_node
     }
@@ -86,7 +86,7 @@ impl NameScope {
         RuleEndpoint {
             names: members
                 .filter(|(_, is_inside)| **is_inside)
-                .map(|(member, _)| member.name.to_string())
+                .map(|(node, _)| node.name.to_string())
                 .collect(),
             ..RuleEndpoint::default()
         }
@@ -125,9 +125,10 @@ impl NameScope {
         // Numbers would shift as members come and go, and mislead beside names such as `n5`.
         let has_numbers = self.absent.is_empty()
             && self.entries.is_empty()
-            && self.members.iter().all(|member| {
-                member.service.is_none() && !lookup::is_numbered(member.name.as_str())
-            });
+            && self
+                .members
+                .iter()
+                .all(|node| node.service.is_none() && !lookup::is_numbered(node.name.as_str()));
         let node = lookup::find_node(&names, name)?;
         let is_own_name = names[node].as_str().eq_ignore_ascii_case(name);
         (is_own_name || has_numbers || !lookup::is_numbered(name))
@@ -164,7 +165,7 @@ impl NameScope {
         let by_label = [RuleEndpoint::region(name), RuleEndpoint::named(name)]
             .into_iter()
             .find(|side| {
-                let selected = self.members.iter().map(|member| side.contains(member));
+                let selected = self.members.iter().map(|node| side.contains(node));
                 selected.eq(inside.iter().copied())
             });
         Some(by_label.unwrap_or_else(|| self.listing(inside)))
@@ -174,16 +175,16 @@ impl NameScope {
         let known = || self.members.iter().chain(&self.absent);
         let region = RuleEndpoint::region(name);
         let named = RuleEndpoint::named(name);
-        let has_region = known().any(|member| region.contains(member));
+        let has_region = known().any(|node| region.contains(node));
         let entry = self.entries.iter().find(|entry| fold(entry) == fold(name));
         if is_region {
             return (has_region || entry.is_some()).then_some(region);
         }
         // A pattern is never a region, although `eu*` and `eu-` fold to the same text.
-        let is_node = name.contains('*') || known().any(|member| member.name.as_str() == name);
+        let is_node = name.contains('*') || known().any(|node| node.name.as_str() == name);
         if has_region && !is_node {
             Some(region)
-        } else if named.is_everyone() || known().any(|member| named.contains(member)) {
+        } else if named.is_everyone() || known().any(|node| named.contains(node)) {
             Some(named)
         } else {
             entry.map(|entry| RuleEndpoint::entries([entry.as_str()]))
@@ -223,12 +224,12 @@ impl RuleEndpoint {
         self.names.contains("*")
     }
 
-    pub(super) fn contains(&self, member: &LookupNode) -> bool {
+    pub(super) fn contains(&self, node: &LookupNode) -> bool {
         let matches =
             |name: &str| (self.names.iter()).any(|pattern| matches_pattern(pattern, name));
-        let region = member.region.as_ref().filter(|_| !self.regions.is_empty());
-        matches(member.name.as_str())
-            || member.service.as_deref().is_some_and(matches)
+        let region = node.region.as_ref().filter(|_| !self.regions.is_empty());
+        matches(node.name.as_str())
+            || node.service.as_deref().is_some_and(matches)
             || region.is_some_and(|region| self.regions.contains(&fold(region)))
     }
 

@@ -161,7 +161,7 @@ fn partition_lets_only_protected_traffic_pass() {
     with_network[1].networks = vec!["10.9.0.0/16".parse().unwrap()];
     let base = Row::from_intents(&with_network, 0, |_| PathImpairments {
         all: delay(10),
-        services: vec![(web, delay(5))],
+        ports: vec![(web, delay(5))],
         except: vec![dns],
     });
     let mut rules = Rules::default();

@@ -63,11 +63,11 @@ impl LinkDocument {
             spot,
         }) = &self.between
         else {
-            let spot = self
+            let location = self
                 .between
                 .as_ref()
                 .map_or(name.spot, |between| between.spot);
-            return Err((spot, SharedLinkError::Ends.into()));
+            return Err((location, SharedLinkError::Ends.into()));
         };
         let ends = [single(first)?, single(second)?];
         if ends[0].value == ends[1].value {
@@ -125,13 +125,13 @@ impl LinkDocument {
     }
 }
 
-fn single(ends: &Located<NodeSelector>) -> Result<Located<String>, LocatedFileError> {
-    match &ends.value {
+fn single(selectors: &Located<NodeSelector>) -> Result<Located<String>, LocatedFileError> {
+    match &selectors.value {
         NodeSelector::One(name) if !name.contains('*') => Ok(Located {
             value: name.strip_prefix(REGION).unwrap_or(name).to_owned(),
-            spot: ends.spot,
+            spot: selectors.spot,
         }),
-        _ => Err((ends.spot, SharedLinkError::Ends.into())),
+        _ => Err((selectors.spot, SharedLinkError::Ends.into())),
     }
 }
 

@@ -210,12 +210,7 @@ fn movable(topology: &Topology, intended: &IntendedNetwork) -> PerLinkImpairment
             };
             let links = Impairment::default().rerouted(Some(route)).collapsed();
             let intent = intended.path_intent(from, to);
-            for path in intent
-                .services
-                .iter()
-                .map(|(_, own)| own)
-                .chain([&intent.all])
-            {
+            for path in intent.ports.iter().map(|(_, own)| own).chain([&intent.all]) {
                 movable.jitter &= path.jitter == links.jitter;
                 movable.loss &= path.loss == links.loss;
                 movable.corrupt &= path.corrupt == links.corrupt;

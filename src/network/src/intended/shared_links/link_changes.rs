@@ -66,31 +66,35 @@ impl fmt::Display for LinkState {
 }
 
 /// Applies `rules` in order to one direction of the link `name`. Errors in fields that no rule sets
-/// are reported at `spot`.
+/// are reported at `location`.
 pub(super) fn changed(
     name: &str,
     impairment: Impairment,
     rules: &[&Rule],
-    spot: YamlLocation,
+    location: YamlLocation,
 ) -> Result<Impairment, LocatedFileError> {
     let invalid = |cause: String| {
         let link = name.to_owned();
         ImpairmentFileErrorKind::from(SharedLinkError::Invalid { link, cause })
     };
-    let mut layer = ImpairmentBuilder::new(impairment, FieldSourceLocation { file: "", spot });
+    let mut builder =
+        ImpairmentBuilder::new(impairment, FieldSourceLocation { file: "", location });
     for rule in rules {
         rule.check()?;
         let shape = ResolvedRule::named_shape(rule).map_err(|_| {
-            let spot = rule.distribution.as_ref().map_or(spot, |shape| shape.spot);
+            let location = rule
+                .distribution
+                .as_ref()
+                .map_or(location, |shape| shape.spot);
             (
-                spot,
+                location,
                 invalid("links support only the built-in jitter distributions".to_owned()),
             )
         })?;
-        rule.apply("", shape, &mut layer)?;
+        rule.apply("", shape, &mut builder)?;
         if let Some(change) = rule.delay {
-            let before = layer.impairment.delay;
-            layer.impairment.delay = change.value.0.applied(before).map_err(|less| {
+            let before = builder.impairment.delay;
+            builder.impairment.delay = change.value.0.applied(before).map_err(|less| {
                 (
                     change.spot,
                     invalid(format!("cannot subtract {less} from its delay of {before}")),
@@ -98,14 +102,17 @@ pub(super) fn changed(
             })?;
         }
     }
-    let delay = layer.impairment.delay;
+    let delay = builder.impairment.delay;
     if delay > MAX_DELAY {
         let cause = format!("a delay of {delay} exceeds the maximum of {MAX_DELAY}");
-        return Err((layer.origin(ImpairmentField::Delay).spot, invalid(cause)));
+        return Err((
+            builder.origin(ImpairmentField::Delay).location,
+            invalid(cause),
+        ));
     }
-    let impairment = layer.finish().map_err(|cause| {
+    let impairment = builder.finish().map_err(|cause| {
         (
-            layer.origin(cause.aspect()).spot,
+            builder.origin(cause.aspect()).location,
             invalid(cause.to_string()),
         )
     })?;
@@ -195,7 +202,7 @@ impl PathRule {
         failures: &mut LinkSet,
     ) -> Result<(), LocatedFileError> {
         let named = self.checked_links(topology)?;
-        let spot = self
+        let location = self
             .0
             .name
             .as_ref()
@@ -206,7 +213,7 @@ impl PathRule {
                 hop.impairment = if self.puts_back() {
                     original.impairment.clone()
                 } else {
-                    changed(&hop.link, hop.impairment.clone(), &[&self.0], spot)?
+                    changed(&hop.link, hop.impairment.clone(), &[&self.0], location)?
                 };
             }
         }

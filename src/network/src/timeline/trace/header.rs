@@ -25,7 +25,7 @@ const REQUIRED_FIELDS: usize = 3;
 /// The columns of a trace, by purpose.
 pub(super) struct TraceHeader {
     /// The columns of [`FIELDS`]. A column of round trips may take the place of the delays.
-    pub(super) columns: HeaderRow,
+    pub(super) header: HeaderRow,
     pub(super) links: LinkColumns,
     pub(super) further: ImpairmentColumns,
     /// The indices of the columns that are ignored with a note.
@@ -41,13 +41,13 @@ pub fn is_trace(text: &str) -> bool {
     header
         .as_ref()
         .and_then(HeaderRow::from_row)
-        .is_some_and(|columns| {
+        .is_some_and(|header| {
             // In a list of `from,to,time`, the times are the delays.
-            let has_paths = columns.find(ColumnMeaning::From).is_some()
-                && columns.all().len() > REQUIRED_FIELDS;
-            let has_nodes = LinkColumns::from_header(&columns)
+            let has_paths =
+                header.find(ColumnMeaning::From).is_some() && header.all().len() > REQUIRED_FIELDS;
+            let has_nodes = LinkColumns::from_header(&header)
                 .is_ok_and(|links| links.node().or(links.link()).is_some());
-            columns.find(ColumnMeaning::Time).is_some()
+            header.find(ColumnMeaning::Time).is_some()
                 && (has_paths || has_nodes)
                 && !sheet.repeats_names()
         })
@@ -92,8 +92,8 @@ pub(super) fn header_error(
     }
 }
 
-fn missing_header(sheet: &Sheet<'_>, header: &Row, field: ColumnMeaning) -> TraceError {
-    let problem = TraceErrorKind::NoHeader(field.name());
+fn missing_header(sheet: &Sheet<'_>, header: &Row, meaning: ColumnMeaning) -> TraceError {
+    let problem = TraceErrorKind::NoHeader(meaning.name());
     TraceError::at_line(sheet.file(), header.line, problem)
 }
 
@@ -107,12 +107,12 @@ pub(super) fn parse_header(
 ) -> Result<TraceHeader, TraceError> {
     let error = |(index, problem)| header_error(sheet, header, index, problem);
     let all = HeaderRow::from_row(header)
-        .filter(|columns| columns.find(ColumnMeaning::Time).is_some() && !sheet.repeats_names())
+        .filter(|header| header.find(ColumnMeaning::Time).is_some() && !sheet.repeats_names())
         .ok_or_else(|| missing_header(sheet, header, ColumnMeaning::Time))?;
     let links = LinkColumns::from_header(&all).map_err(error)?;
     let owner = links.link().or(links.node()).map(|column| column.index);
     if has_target {
-        let ends = [ColumnMeaning::From, ColumnMeaning::To].map(|field| all.find(field));
+        let ends = [ColumnMeaning::From, ColumnMeaning::To].map(|meaning| all.find(meaning));
         if let Some(index) = owner.or(ends[0].or(ends[1]).map(|column| column.place)) {
             return Err(error((index, TraceErrorKind::NamedTwice)));
         }
@@ -121,16 +121,16 @@ pub(super) fn parse_header(
     }
     let further = ImpairmentColumns::find(&all).map_err(error)?;
     let taken: Vec<usize> = further.indices().chain(links.indices()).collect();
-    let columns = all.without(&taken);
-    let mut unused: Vec<usize> = columns
+    let header_row = all.without(&taken);
+    let mut unused: Vec<usize> = header_row
         .all()
         .iter()
         .filter(|column| is_remark(column))
         .map(|column| column.place)
         .collect();
     match (
-        columns.find(ColumnMeaning::Rtt),
-        columns.find(ColumnMeaning::Delay),
+        header_row.find(ColumnMeaning::Rtt),
+        header_row.find(ColumnMeaning::Delay),
         split,
     ) {
         (Some(rtt), None, None) => {
@@ -140,7 +140,7 @@ pub(super) fn parse_header(
         (Some(other), Some(_), None) | (Some(_), Some(other), Some(_)) => unused.push(other.place),
         _ => {}
     }
-    let columns = columns.without(&unused);
+    let columns = header_row.without(&unused);
     let rtt = columns.find(ColumnMeaning::Rtt).map(|column| column.place);
     if let Err((index, mut problem)) = columns.without(rtt.as_slice()).check(&FIELDS) {
         if let SheetErrorKind::UnusedColumn { known, .. } = &mut problem {
@@ -171,7 +171,7 @@ pub(super) fn parse_header(
         }
     }
     Ok(TraceHeader {
-        columns,
+        header: columns,
         links,
         further,
         unused,

@@ -17,9 +17,9 @@ pub(super) struct ImpairmentColumns(Vec<(usize, RuleField)>);
 
 impl ImpairmentColumns {
     /// Finds the columns in a header. Errors carry the column's index.
-    pub(super) fn find(columns: &HeaderRow) -> Result<Self, (usize, TraceErrorKind)> {
+    pub(super) fn find(header_row: &HeaderRow) -> Result<Self, (usize, TraceErrorKind)> {
         let mut found: Vec<(usize, RuleField)> = Vec::new();
-        for header in columns.all() {
+        for header in header_row.all() {
             let Some(field) = RuleField::named(&header.text)
                 .filter(|field| !READ_ELSEWHERE.contains(&field.name))
             else {

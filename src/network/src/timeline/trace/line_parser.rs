@@ -59,7 +59,7 @@ pub(super) struct TraceReader<'s> {
     gaps: BTreeMap<usize, (u64, usize)>,
     /// The lines with an empty cell for a rate.
     empty_rates: BTreeSet<u64>,
-    pub(super) roster: NodeNameIndex,
+    pub(super) name_index: NodeNameIndex,
 }
 
 impl<'s> TraceReader<'s> {
@@ -76,7 +76,7 @@ impl<'s> TraceReader<'s> {
             return Err(TraceError::at_line(sheet.file(), note.line, problem));
         }
         let TraceHeader {
-            columns,
+            header: columns,
             links,
             further,
             unused,
@@ -103,24 +103,24 @@ impl<'s> TraceReader<'s> {
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
             gaps: BTreeMap::new(),
             empty_rates: BTreeSet::new(),
-            roster: NodeNameIndex::default(),
+            name_index: NodeNameIndex::default(),
         };
         reader.apply_notes_before(header.line)?;
 
         for field in FIELDS {
-            let field = if field == ColumnMeaning::Delay && rtt.is_some() {
+            let meaning = if field == ColumnMeaning::Delay && rtt.is_some() {
                 ColumnMeaning::Rtt
             } else {
                 field
             };
-            let Some(column) = columns.find(field).cloned() else {
+            let Some(column) = columns.find(meaning).cloned() else {
                 reader.columns.push(None);
                 continue;
             };
             let unit = column
-                .unit_for(field)
+                .unit_for(meaning)
                 .map_err(|problem| header_error(sheet, header, column.place, problem.into()))?;
-            if field == ColumnMeaning::Time
+            if meaning == ColumnMeaning::Time
                 && unit.is_none()
                 && let Some(note) = sheet
                     .notes()
@@ -174,7 +174,7 @@ impl<'s> TraceReader<'s> {
                 samples.extend(
                     [ColumnMeaning::Jitter, ColumnMeaning::Loss]
                         .into_iter()
-                        .filter_map(|field| self.index(field)),
+                        .filter_map(|meaning| self.index(meaning)),
                 );
                 samples.extend(self.further.indices());
                 self.index(ColumnMeaning::Rate).into_iter().collect()
@@ -195,8 +195,8 @@ impl<'s> TraceReader<'s> {
         }
     }
 
-    fn index(&self, field: ColumnMeaning) -> Option<usize> {
-        self.column(field).map(|(column, _)| column.place)
+    fn index(&self, meaning: ColumnMeaning) -> Option<usize> {
+        self.column(meaning).map(|(column, _)| column.place)
     }
 
     /// Fails if a directive such as `# unit:` follows the last line.
@@ -284,13 +284,13 @@ impl<'s> TraceReader<'s> {
             return Err((None, TraceErrorKind::PathAndNode));
         }
         let node = self
-            .roster
+            .name_index
             .get_or_insert(row.get(index), row.line)
             .map_err(|problem| (Some((index, "node")), TraceErrorKind::from(problem)))?;
         let entry = NodeEntry {
             line: row.line,
             at: Span::ZERO,
-            node: self.roster.names()[node].clone(),
+            node: self.name_index.names()[node].clone(),
             up,
             down,
             queue,
@@ -396,13 +396,14 @@ impl<'s> TraceReader<'s> {
         Ok(())
     }
 
-    fn in_column(&self, field: Option<ColumnMeaning>, problem: TraceErrorKind) -> CellError {
-        let column = field.and_then(|field| Some((self.column(field)?.0.place, field.name())));
+    fn in_column(&self, meaning: Option<ColumnMeaning>, problem: TraceErrorKind) -> CellError {
+        let column =
+            meaning.and_then(|meaning| Some((self.column(meaning)?.0.place, meaning.name())));
         (column, problem)
     }
 
-    fn column(&self, field: ColumnMeaning) -> Option<&(ColumnHeader, Option<DeclaredUnit>)> {
-        self.columns[FIELDS.iter().position(|known| *known == field)?].as_ref()
+    fn column(&self, meaning: ColumnMeaning) -> Option<&(ColumnHeader, Option<DeclaredUnit>)> {
+        self.columns[FIELDS.iter().position(|known| *known == meaning)?].as_ref()
     }
 
     fn entry(&mut self, row: &Row) -> Result<PathLine, CellError> {
@@ -445,8 +446,8 @@ impl<'s> TraceReader<'s> {
             jitter =
                 jitter.and_then(|span| Span::from_millis_f64(span.as_millis_f64() * FRAC_1_SQRT_2));
         }
-        let [has_jitter, has_loss, has_rate] = [Jitter, Loss, Rate].map(|field| {
-            self.index(field)
+        let [has_jitter, has_loss, has_rate] = [Jitter, Loss, Rate].map(|meaning| {
+            self.index(meaning)
                 .is_some_and(|index| is_sample(row.get(index)))
         });
         Ok(PathValues {
@@ -459,37 +460,37 @@ impl<'s> TraceReader<'s> {
         })
     }
 
-    fn in_field(&self, field: ColumnMeaning) -> impl Fn(TraceErrorKind) -> CellError {
-        move |problem| self.in_column(Some(field), problem)
+    fn in_field(&self, meaning: ColumnMeaning) -> impl Fn(TraceErrorKind) -> CellError {
+        move |problem| self.in_column(Some(meaning), problem)
     }
 
-    /// Returns the numeric cell for `field`, or `None` if it is empty or has no column.
+    /// Returns the numeric cell for `meaning`, or `None` if it is empty or has no column.
     fn cell<'r>(
         &self,
         row: &'r Row,
-        field: ColumnMeaning,
+        meaning: ColumnMeaning,
     ) -> Result<Option<NumericCell<'r>>, SheetErrorKind> {
-        let Some((column, scale)) = self.column(field) else {
+        let Some((column, scale)) = self.column(meaning) else {
             return Ok(None);
         };
         let text = self.numbers.plain(row.get(column.place))?;
         Ok(text.map(|text| (text, *scale)))
     }
 
-    fn text<'r>(&self, row: &'r Row, field: ColumnMeaning) -> &'r str {
-        self.column(field)
+    fn text<'r>(&self, row: &'r Row, meaning: ColumnMeaning) -> &'r str {
+        self.column(meaning)
             .map_or("", |(column, _)| row.get(column.place))
     }
 
-    fn node(&mut self, row: &Row, field: ColumnMeaning) -> Result<NodeName, CellError> {
+    fn node(&mut self, row: &Row, meaning: ColumnMeaning) -> Result<NodeName, CellError> {
         let text = match self.target {
-            Some(TraceTarget::Path(from, _)) if field == ColumnMeaning::From => from.as_str(),
+            Some(TraceTarget::Path(from, _)) if meaning == ColumnMeaning::From => from.as_str(),
             Some(TraceTarget::Path(_, to)) => to.as_str(),
-            _ => self.text(row, field),
+            _ => self.text(row, meaning),
         };
-        match self.roster.get_or_insert(text, row.line) {
-            Ok(index) => Ok(self.roster.names()[index].clone()),
-            Err(problem) => Err(self.in_column(Some(field), problem.into())),
+        match self.name_index.get_or_insert(text, row.line) {
+            Ok(index) => Ok(self.name_index.names()[index].clone()),
+            Err(problem) => Err(self.in_column(Some(meaning), problem.into())),
         }
     }
 }

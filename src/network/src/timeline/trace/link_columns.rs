@@ -101,9 +101,9 @@ impl LinkColumn {
 
 impl LinkColumns {
     /// Finds the columns in a header. Errors carry the column's index.
-    pub(super) fn from_header(columns: &HeaderRow) -> Result<Self, (usize, TraceErrorKind)> {
+    pub(super) fn from_header(header_row: &HeaderRow) -> Result<Self, (usize, TraceErrorKind)> {
         let mut found = Self::default();
-        for header in columns.all() {
+        for header in header_row.all() {
             let Some(column) = LinkColumn::from_header(&header.text, header.place) else {
                 continue;
             };

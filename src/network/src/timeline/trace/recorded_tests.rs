@@ -269,10 +269,7 @@ fn delays_play_beside_deliveries() {
     let path = &replay(&exact, &base).unwrap().intent(1).paths[1];
     assert_eq!(path.all.delay.to_string(), "80ms");
     assert_eq!(path.all.deliveries, Some(times.clone()));
-    assert_eq!(
-        path.services[0].1.clone().with_loss(LossModel::None),
-        path.all
-    );
+    assert_eq!(path.ports[0].1.clone().with_loss(LossModel::None), path.all);
 
     let mut rates = parse("time,from,to,rate\n1,a,b,1mbit\n");
     rates.add_deliveries(ends(), times, delays.length());

@@ -129,7 +129,7 @@ fn indices(is_inside: &[bool]) -> Rc<[NodeIndex]> {
 
 fn set_uplink(intent: &mut PathImpairments, uplink: Option<AccessLink>) {
     intent.all.uplink = uplink;
-    for (_, impairment) in &mut intent.services {
+    for (_, impairment) in &mut intent.ports {
         impairment.uplink = uplink;
     }
 }

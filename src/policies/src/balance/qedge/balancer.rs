@@ -25,27 +25,27 @@ use super::instance_stats::{InstanceStats, drop_before};
 pub(super) struct QEdge {
     pub(super) records: Roster<InstanceStats>,
     swrr: SmoothWeightedRoundRobin,
-    rule: QEdgeConfig,
+    config: QEdgeConfig,
     /// The share of requests used for exploration (ε).
     pub(super) epsilon: f64,
     /// Time and success of each request of this node within the sliding window.
     results: VecDeque<(Moment, bool)>,
     /// Time at which to look for a better instance while the only candidate is in cooldown.
-    recheck: Option<Moment>,
-    sorted: Vec<f64>,
+    recheck_at: Option<Moment>,
+    sort_buffer: Vec<f64>,
     rng: ChaCha8Rng,
 }
 
 impl QEdge {
-    pub(super) fn new(rule: QEdgeConfig, rng: ChaCha8Rng) -> Self {
+    pub(super) fn new(config: QEdgeConfig, rng: ChaCha8Rng) -> Self {
         Self {
             records: Roster::default(),
             swrr: SmoothWeightedRoundRobin::default(),
-            rule,
-            epsilon: rule.epsilon,
+            config,
+            epsilon: config.epsilon,
             results: VecDeque::new(),
-            recheck: None,
-            sorted: Vec::new(),
+            recheck_at: None,
+            sort_buffer: Vec::new(),
             rng,
         }
     }
@@ -53,7 +53,7 @@ impl QEdge {
     /// Returns `true` if an instance may receive requests (the paper's feasible set F).
     pub(super) fn is_usable(&self, index: usize, now: Moment) -> bool {
         let record = &self.records.kept()[index];
-        record.admitted && record.is_within_reach(&self.rule) && !record.is_cooling(now)
+        record.admitted && record.is_within_reach(&self.config) && !record.is_cooling(now)
     }
 
     /// Assigns request shares from the current success estimates (algorithm 1 of the paper, lines
@@ -66,8 +66,8 @@ impl QEdge {
             .iter()
             .map(|index| records[*index].estimate)
             .collect();
-        let shares = self.rule.shares(&estimates, self.epsilon);
-        self.recheck = None;
+        let shares = self.config.shares(&estimates, self.epsilon);
+        self.recheck_at = None;
         let records = self.records.kept_mut();
         for record in &mut *records {
             record.share = 0.0;
@@ -79,7 +79,7 @@ impl QEdge {
             && let Some(index) = self.last_resort(now)
         {
             self.records.kept_mut()[index].share = 1.0;
-            self.recheck = self
+            self.recheck_at = self
                 .earliest_cooldown_end(now)
                 .filter(|_| self.records.kept()[index].is_cooling(now));
         }
@@ -97,7 +97,7 @@ impl QEdge {
             .iter()
             .enumerate()
             .map(|(index, record)| {
-                let beyond = !record.is_within_reach(&self.rule);
+                let beyond = !record.is_within_reach(&self.config);
                 let rtt = record.rtt.unwrap_or(Rtt::from_nanos(u64::MAX));
                 (beyond, record.is_cooling(now), rtt, record.rank, index)
             })
@@ -146,7 +146,7 @@ impl QEdge {
             self.renormalise(now);
         } else {
             self.records.kept_mut()[index].share = old_share;
-            self.recheck = self.earliest_cooldown_end(now);
+            self.recheck_at = self.earliest_cooldown_end(now);
         }
     }
 
@@ -158,44 +158,44 @@ impl QEdge {
             return true;
         };
         // The RTT alone exceeds the bound, whatever the processing time.
-        if rtt.as_millis_f64() > self.rule.within.as_millis_f64() {
+        if rtt.as_millis_f64() > self.config.within.as_millis_f64() {
             return false;
         }
-        let rule = &self.rule;
-        let sorted = &mut self.sorted;
+        let config = &self.config;
+        let sorted = &mut self.sort_buffer;
         let best = self
             .records
             .kept()
             .iter()
             .enumerate()
             .filter(|(other, _)| *other != index)
-            .filter_map(|(_, record)| record.processing(now, rule, sorted))
+            .filter_map(|(_, record)| record.processing(now, config, sorted))
             .min_by(f64::total_cmp);
-        rtt.as_millis_f64() + best.unwrap_or(0.0) <= rule.within.as_millis_f64()
+        rtt.as_millis_f64() + best.unwrap_or(0.0) <= config.within.as_millis_f64()
     }
 
-    /// Counts the usable instances with a positive share that are exploited or explored, as `part`
+    /// Counts the usable instances with a positive share that are exploited or explored, as `role`
     /// specifies.
-    fn count_active(&self, part: PoolRole, now: Moment) -> usize {
+    fn count_active(&self, role: PoolRole, now: Moment) -> usize {
         self.records
             .kept()
             .iter()
             .enumerate()
             .filter(|(index, record)| record.share > 0.0 && self.is_usable(*index, now))
-            .filter(|(_, record)| self.rule.part(record.estimate) == part)
+            .filter(|(_, record)| self.config.part(record.estimate) == role)
             .count()
     }
 
     /// Returns the initial weight of a new instance (w₀), or `None` if no instance currently meets
     /// the target.
     fn newcomer_share(&self, now: Moment) -> Option<f64> {
-        let share = if self.rule.newcomer > 0.0 {
-            self.rule.newcomer
+        let share = if self.config.newcomer > 0.0 {
+            self.config.newcomer
         } else {
             self.epsilon / (self.count_active(PoolRole::Explored, now) + 1) as f64
         };
         (self.count_active(PoolRole::Exploited, now) > 0)
-            .then_some(share.max(self.rule.min_newcomer))
+            .then_some(share.max(self.config.min_newcomer))
     }
 }
 
@@ -231,7 +231,7 @@ impl Balancer for QEdge {
             self.swrr.remove(index);
             // If it was the last one within reach, a distant instance may now be better than one
             // that is in cooldown.
-            self.recheck = self.recheck.map(|_| now);
+            self.recheck_at = self.recheck_at.map(|_| now);
             self.renormalise(now);
         }
     }
@@ -246,18 +246,18 @@ impl Balancer for QEdge {
             self.records.kept_mut()[index].admitted = self.passes_admission(index, now);
         }
         // The instance may now be better than one that is in cooldown.
-        self.recheck = self.recheck.map(|_| now);
+        self.recheck_at = self.recheck_at.map(|_| now);
     }
 
     fn interval(&self) -> Option<Span> {
-        Some(self.rule.interval)
+        Some(self.config.interval)
     }
 
     /// Updates the estimates and shares (algorithm 1 of the paper). Membership changes were already
     /// handled by `add` and `remove`.
     fn maintain(&mut self, now: Moment) {
         for record in self.records.kept_mut() {
-            record.update_estimate(now, &self.rule, &mut self.sorted);
+            record.update_estimate(now, &self.config, &mut self.sort_buffer);
         }
         for index in 0..self.records.len() {
             if !self.records.kept()[index].admitted {
@@ -265,21 +265,23 @@ impl Balancer for QEdge {
             }
         }
         self.assign(now);
-        drop_before(&mut self.results, now, self.rule.window, |result| result.0);
+        drop_before(&mut self.results, now, self.config.window, |result| {
+            result.0
+        });
         let good = self.results.iter().filter(|(_, good)| *good).count();
         if self.results.is_empty() {
             return;
         }
-        self.epsilon = if (good as f64) < self.rule.target * self.results.len() as f64 {
-            self.rule.epsilon
+        self.epsilon = if (good as f64) < self.config.target * self.results.len() as f64 {
+            self.config.epsilon
         } else {
-            (self.rule.decay * self.epsilon).max(self.rule.min_epsilon)
+            (self.config.decay * self.epsilon).max(self.config.min_epsilon)
         };
     }
 
     /// Picks an instance (algorithm 2 of the paper, lines 1 to 4).
     fn pick(&mut self, now: Moment, _request: RequestId) -> Option<InstanceId> {
-        if self.recheck.is_some_and(|at| at <= now) {
+        if self.recheck_at.is_some_and(|at| at <= now) {
             self.assign(now);
         }
         self.swrr.next().map(|index| self.records.id(index))
@@ -289,18 +291,20 @@ impl Balancer for QEdge {
     /// instance count only towards the node's totals.
     fn complete(&mut self, now: Moment, completion: &Completion) {
         let qos = Qos {
-            within: self.rule.within,
-            at_least: self.rule.target,
-            window: self.rule.window,
+            within: self.config.within,
+            at_least: self.config.target,
+            window: self.config.window,
         };
         let good = completion.is_good(&qos);
-        drop_before(&mut self.results, now, self.rule.window, |result| result.0);
+        drop_before(&mut self.results, now, self.config.window, |result| {
+            result.0
+        });
         self.results.push_back((now, good));
         let Some(index) = self.records.index_of(completion.instance) else {
             return;
         };
-        let latency = completion.latency_or(self.rule.failure);
-        if self.records.kept_mut()[index].record_result(now, latency, good, &self.rule) {
+        let latency = completion.latency_or(self.config.failure);
+        if self.records.kept_mut()[index].record_result(now, latency, good, &self.config) {
             self.start_cooldown(index, now);
         }
     }
@@ -320,62 +324,62 @@ mod tests {
 
     fn driven(given: &[(&str, &str)], rtts: &[f64]) -> TestBalancer<QEdge> {
         let balancer = QEdge::new(rule(given), ChaCha8Rng::seed_from_u64(1));
-        let mut driven = TestBalancer::new(Box::new(balancer), &[]);
+        let mut balancer = TestBalancer::new(Box::new(balancer), &[]);
         for (instance, rtt) in (1..).zip(rtts) {
-            driven.add(instance, Some(*rtt));
+            balancer.add(instance, Some(*rtt));
         }
-        driven
+        balancer
     }
 
-    fn assert_close(driven: &TestBalancer<QEdge>, expected: &[f64]) {
-        driven.assert_shares(expected, 1e-9);
+    fn assert_close(balancer: &TestBalancer<QEdge>, expected: &[f64]) {
+        balancer.assert_shares(expected, 1e-9);
     }
 
     /// Serves 40 requests over one second, then runs the maintenance if it is due.
-    fn second(driven: &mut TestBalancer<QEdge>, ms: impl Fn(u32) -> f64) -> Vec<u32> {
+    fn second(balancer: &mut TestBalancer<QEdge>, ms: impl Fn(u32) -> f64) -> Vec<u32> {
         let picked = (0..40)
             .map(|_| {
-                driven.now += Span::from_millis(25);
-                driven.served_in(&ms)
+                balancer.now += Span::from_millis(25);
+                balancer.served_in(&ms)
             })
             .collect();
-        if driven.now.as_nanos().is_multiple_of(5_000_000_000) {
-            driven.maintain();
+        if balancer.now.as_nanos().is_multiple_of(5_000_000_000) {
+            balancer.maintain();
         }
         picked
     }
 
     #[test]
     fn instances_within_latency_limit_start_with_equal_shares() {
-        let driven = driven(&[], &[5.0, 30.0, 80.0, 200.0]);
-        assert_close(&driven, &[0.5, 0.5, 0.0, 0.0]);
+        let balancer = driven(&[], &[5.0, 30.0, 80.0, 200.0]);
+        assert_close(&balancer, &[0.5, 0.5, 0.0, 0.0]);
     }
 
     #[test]
     fn falls_back_to_nearest_instance() {
-        let mut driven = driven(&[], &[200.0, 120.0, 130.0]);
-        assert_close(&driven, &[0.0, 1.0, 0.0]);
-        driven.add(4, None);
-        assert_close(&driven, &[0.0, 0.0, 0.0, 1.0]);
-        driven.measured(4, 300.0);
-        driven.maintain();
-        assert_close(&driven, &[0.0, 1.0, 0.0, 0.0]);
-        (1..=4).for_each(|instance| driven.remove(instance));
-        assert_eq!(driven.pick(), None);
+        let mut balancer = driven(&[], &[200.0, 120.0, 130.0]);
+        assert_close(&balancer, &[0.0, 1.0, 0.0]);
+        balancer.add(4, None);
+        assert_close(&balancer, &[0.0, 0.0, 0.0, 1.0]);
+        balancer.measured(4, 300.0);
+        balancer.maintain();
+        assert_close(&balancer, &[0.0, 1.0, 0.0, 0.0]);
+        (1..=4).for_each(|instance| balancer.remove(instance));
+        assert_eq!(balancer.pick(), None);
     }
 
     #[test]
     fn exploration_decays_and_resets() {
-        let mut driven = driven(&[], &[5.0, 5.0]);
-        driven.maintain();
-        let epsilon = driven.balancer.epsilon;
+        let mut balancer = driven(&[], &[5.0, 5.0]);
+        balancer.maintain();
+        let epsilon = balancer.balancer.epsilon;
         assert!((epsilon - 0.3).abs() < 1e-12, "no requests, no verdict");
-        (0..10).for_each(|_| _ = second(&mut driven, |_| 20.0));
-        assert!((driven.balancer.epsilon - 0.3 * 0.81).abs() < 1e-12);
-        (0..400).for_each(|_| _ = second(&mut driven, |_| 20.0));
-        assert!((driven.balancer.epsilon - 0.005).abs() < 1e-12);
-        (0..5).for_each(|_| _ = second(&mut driven, |_| 100.0));
-        assert!((driven.balancer.epsilon - 0.3).abs() < 1e-12);
+        (0..10).for_each(|_| _ = second(&mut balancer, |_| 20.0));
+        assert!((balancer.balancer.epsilon - 0.3 * 0.81).abs() < 1e-12);
+        (0..400).for_each(|_| _ = second(&mut balancer, |_| 20.0));
+        assert!((balancer.balancer.epsilon - 0.005).abs() < 1e-12);
+        (0..5).for_each(|_| _ = second(&mut balancer, |_| 100.0));
+        assert!((balancer.balancer.epsilon - 0.3).abs() < 1e-12);
     }
 
     fn second_is_late(instance: u32) -> f64 {
@@ -384,15 +388,17 @@ mod tests {
 
     #[test]
     fn consecutive_violations_trigger_cooldown() {
-        let mut driven = driven(&[], &[5.0, 5.0, 5.0]);
-        let before: Vec<u32> = (0..18).map(|_| driven.served_in(second_is_late)).collect();
+        let mut balancer = driven(&[], &[5.0, 5.0, 5.0]);
+        let before: Vec<u32> = (0..18)
+            .map(|_| balancer.served_in(second_is_late))
+            .collect();
         assert_eq!(before.iter().filter(|instance| **instance == 2).count(), 6);
-        assert_close(&driven, &[0.5, 0.0, 0.5]);
-        assert!((0..100).all(|_| driven.served_in(second_is_late) != 2));
+        assert_close(&balancer, &[0.5, 0.0, 0.5]);
+        assert!((0..100).all(|_| balancer.served_in(second_is_late) != 2));
         // After the cooldown it is explored again.
-        driven.now += Span::from_secs(5);
-        driven.maintain();
-        let [_, share, _] = driven.shares()[..] else {
+        balancer.now += Span::from_secs(5);
+        balancer.maintain();
+        let [_, share, _] = balancer.shares()[..] else {
             panic!("three")
         };
         assert!((share - 0.3).abs() < 1e-9, "the only one explored: {share}");
@@ -400,38 +406,38 @@ mod tests {
 
     #[test]
     fn last_instance_serves_during_cooldown() {
-        let mut driven = driven(&[], &[5.0, 200.0]);
-        (0..20).for_each(|_| assert_eq!(driven.served_in(|_| 100.0), 1));
-        assert!(driven.balancer.records.kept()[0].is_cooling(driven.now));
-        driven.add(3, Some(20.0));
-        assert_eq!(driven.picks(5), [3; 5]);
+        let mut balancer = driven(&[], &[5.0, 200.0]);
+        (0..20).for_each(|_| assert_eq!(balancer.served_in(|_| 100.0), 1));
+        assert!(balancer.balancer.records.kept()[0].is_cooling(balancer.now));
+        balancer.add(3, Some(20.0));
+        assert_eq!(balancer.picks(5), [3; 5]);
     }
 
     /// Both instances are in cooldown and the nearer one serves. The other recovers first and takes
     /// over without maintenance.
     #[test]
     fn recovered_instance_takes_over() {
-        let mut driven = driven(&[], &[5.0, 10.0]);
+        let mut balancer = driven(&[], &[5.0, 10.0]);
         (0..12).for_each(|_| {
-            _ = driven.served_in(|instance| if instance == 2 { 100.0 } else { 20.0 });
+            _ = balancer.served_in(|instance| if instance == 2 { 100.0 } else { 20.0 });
         });
-        driven.now += Span::from_secs(1);
-        (0..6).for_each(|_| assert_eq!(driven.served_in(|_| 100.0), 1));
-        assert_eq!(driven.picks(2), [1, 1]);
-        driven.now += Span::from_secs(4);
-        assert_eq!(driven.picks(2), [2, 2]);
+        balancer.now += Span::from_secs(1);
+        (0..6).for_each(|_| assert_eq!(balancer.served_in(|_| 100.0), 1));
+        assert_eq!(balancer.picks(2), [1, 1]);
+        balancer.now += Span::from_secs(4);
+        assert_eq!(balancer.picks(2), [2, 2]);
     }
 
     /// Instance 1 serves during its cooldown, as the only one within reach is in cooldown too.
     #[test]
     fn removing_an_instance_reselects_the_fallback() {
-        let mut driven = driven(&[], &[5.0, 10.0, 150.0]);
-        (0..12).for_each(|_| _ = driven.served_in(second_is_late));
-        driven.measured(1, 200.0);
-        (0..6).for_each(|_| assert_eq!(driven.served_in(|_| 300.0), 1));
-        assert_eq!(driven.picks(2), [1, 1]);
-        driven.remove(2);
-        assert_eq!(driven.picks(2), [3, 3]);
+        let mut balancer = driven(&[], &[5.0, 10.0, 150.0]);
+        (0..12).for_each(|_| _ = balancer.served_in(second_is_late));
+        balancer.measured(1, 200.0);
+        (0..6).for_each(|_| assert_eq!(balancer.served_in(|_| 300.0), 1));
+        assert_eq!(balancer.picks(2), [1, 1]);
+        balancer.remove(2);
+        assert_eq!(balancer.picks(2), [3, 3]);
     }
 
     fn first_is_faster(instance: u32) -> f64 {
@@ -440,18 +446,18 @@ mod tests {
 
     #[test]
     fn new_instance_is_judged_by_known_processing_times() {
-        let mut driven = driven(&[], &[5.0]);
+        let mut balancer = driven(&[], &[5.0]);
         // The RTT is 5 ms, so processing takes 45 ms.
-        (0..5).for_each(|_| _ = second(&mut driven, |_| 50.0));
-        assert_close(&driven, &[1.0]);
-        driven.add(2, Some(36.0));
-        assert_close(&driven, &[1.0, 0.0]);
-        driven.add(3, Some(35.0));
-        let epsilon = driven.balancer.epsilon;
-        assert_close(&driven, &[1.0 - epsilon, 0.0, epsilon]);
-        driven.add(4, Some(35.0));
+        (0..5).for_each(|_| _ = second(&mut balancer, |_| 50.0));
+        assert_close(&balancer, &[1.0]);
+        balancer.add(2, Some(36.0));
+        assert_close(&balancer, &[1.0, 0.0]);
+        balancer.add(3, Some(35.0));
+        let epsilon = balancer.balancer.epsilon;
+        assert_close(&balancer, &[1.0 - epsilon, 0.0, epsilon]);
+        balancer.add(4, Some(35.0));
         assert_close(
-            &driven,
+            &balancer,
             &[
                 (1.0 - epsilon) * (1.0 - epsilon / 2.0),
                 0.0,
@@ -461,11 +467,11 @@ mod tests {
         );
         // The share of the removed instance is redistributed. Processing is faster now, so instance
         // 2 is admitted.
-        driven.remove(4);
-        driven.now += Span::from_secs(11);
-        (0..5).for_each(|_| _ = second(&mut driven, first_is_faster));
-        driven.maintain();
-        assert!(driven.shares()[1] > 0.0, "{:?}", driven.shares());
+        balancer.remove(4);
+        balancer.now += Span::from_secs(11);
+        (0..5).for_each(|_| _ = second(&mut balancer, first_is_faster));
+        balancer.maintain();
+        assert!(balancer.shares()[1] > 0.0, "{:?}", balancer.shares());
     }
 
     fn latency_ms(instance: u32) -> f64 {
@@ -476,10 +482,10 @@ mod tests {
     /// minute.
     #[test]
     fn converges_to_target() {
-        let mut driven = driven(&[], &[5.0, 10.0, 20.0]);
-        (0..60).for_each(|_| _ = second(&mut driven, latency_ms));
+        let mut balancer = driven(&[], &[5.0, 10.0, 20.0]);
+        (0..60).for_each(|_| _ = second(&mut balancer, latency_ms));
         let picks: Vec<u32> = (0..60)
-            .flat_map(|_| second(&mut driven, latency_ms))
+            .flat_map(|_| second(&mut balancer, latency_ms))
             .collect();
         let good = picks
             .iter()

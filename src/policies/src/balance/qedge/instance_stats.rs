@@ -49,8 +49,8 @@ impl InstanceStats {
     }
 
     /// Returns `true` if the RTT is unknown or leaves time for an answer within the latency limit.
-    pub(super) fn is_within_reach(&self, rule: &QEdgeConfig) -> bool {
-        self.rtt.is_none_or(|rtt| Span::from(rtt) < rule.within)
+    pub(super) fn is_within_reach(&self, config: &QEdgeConfig) -> bool {
+        self.rtt.is_none_or(|rtt| Span::from(rtt) < config.within)
     }
 
     /// Returns `true` if the instance is in cooldown.
@@ -69,9 +69,9 @@ impl InstanceStats {
         now: Moment,
         latency: Span,
         good: bool,
-        rule: &QEdgeConfig,
+        config: &QEdgeConfig,
     ) -> bool {
-        if self.samples.len() >= rule.sample_cap {
+        if self.samples.len() >= config.sample_cap {
             self.samples.pop_front();
         }
         self.samples.push_back(LatencySample {
@@ -80,19 +80,19 @@ impl InstanceStats {
             processing: self.rtt.map(|rtt| latency.saturating_sub(rtt.into())),
         });
         if good {
-            if rule.consecutive {
+            if config.consecutive {
                 self.violations.clear();
             }
             return false;
         }
-        if !rule.consecutive {
-            drop_before(&mut self.violations, now, rule.window, |at| *at);
+        if !config.consecutive {
+            drop_before(&mut self.violations, now, config.window, |at| *at);
         }
         self.violations.push_back(now);
-        let exceeded = self.violations.len() > rule.error_count;
+        let exceeded = self.violations.len() > config.error_count;
         if exceeded {
             self.violations.clear();
-            self.cooldown = now + rule.cooldown;
+            self.cooldown = now + config.cooldown;
         }
         exceeded
     }
@@ -101,13 +101,13 @@ impl InstanceStats {
     pub(super) fn update_estimate(
         &mut self,
         now: Moment,
-        rule: &QEdgeConfig,
+        config: &QEdgeConfig,
         sorted: &mut Vec<f64>,
     ) {
-        drop_before(&mut self.samples, now, rule.window, |sample| sample.at);
+        drop_before(&mut self.samples, now, config.window, |sample| sample.at);
         let latencies = self.samples.iter().map(|sample| sample.latency);
         sort_into(sorted, latencies);
-        self.estimate = kernel_density::success(sorted, rule.within, rule.bandwidth);
+        self.estimate = kernel_density::success(sorted, config.within, config.bandwidth);
     }
 
     /// Returns the configured percentile of the processing times in the window, in milliseconds, or
@@ -115,15 +115,15 @@ impl InstanceStats {
     pub(super) fn processing(
         &self,
         now: Moment,
-        rule: &QEdgeConfig,
+        config: &QEdgeConfig,
         sorted: &mut Vec<f64>,
     ) -> Option<f64> {
         let recent = self
             .samples
             .iter()
-            .filter(|sample| now.since(sample.at) <= rule.window);
+            .filter(|sample| now.since(sample.at) <= config.window);
         sort_into(sorted, recent.filter_map(|sample| sample.processing));
-        interpolated(sorted, rule.percentile)
+        interpolated(sorted, config.percentile)
     }
 }
 
@@ -159,8 +159,8 @@ mod tests {
         Moment::START + Span::from_secs(second)
     }
 
-    fn record_failure(record: &mut InstanceStats, second: u64, rule: &QEdgeConfig) -> bool {
-        record.record_result(at(second), MS(100), false, rule)
+    fn record_failure(record: &mut InstanceStats, second: u64, config: &QEdgeConfig) -> bool {
+        record.record_result(at(second), MS(100), false, config)
     }
 
     #[test]
@@ -201,32 +201,32 @@ mod tests {
 
     #[test]
     fn estimate_respects_time_window_and_sample_limit() {
-        let rule = rule(&[("sample-cap", "3")]);
+        let config = rule(&[("sample-cap", "3")]);
         let mut sorted = Vec::new();
         let mut record = InstanceStats::new(Some(Rtt::from_millis(10)));
-        record.update_estimate(at(0), &rule, &mut sorted);
+        record.update_estimate(at(0), &config, &mut sorted);
         assert_eq!(record.estimate, None);
         for (second, latency) in [(1, 500), (2, 20), (3, 30), (4, 40)] {
-            record.record_result(at(second), MS(latency), true, &rule);
+            record.record_result(at(second), MS(latency), true, &config);
         }
-        let processing = record.processing(at(4), &rule, &mut sorted);
+        let processing = record.processing(at(4), &config, &mut sorted);
         assert_eq!(processing, Some(28.0), "10, 20 and 30 ms at the 90th");
-        record.update_estimate(at(13), &rule, &mut sorted);
+        record.update_estimate(at(13), &config, &mut sorted);
         assert_eq!(sorted, [30.0, 40.0]);
-        record.update_estimate(at(20), &rule, &mut sorted);
+        record.update_estimate(at(20), &config, &mut sorted);
         assert_eq!(record.estimate, None);
-        assert_eq!(record.processing(at(20), &rule, &mut sorted), None);
+        assert_eq!(record.processing(at(20), &config, &mut sorted), None);
     }
 
     #[test]
     fn unknown_rtt_counts_as_within_latency_limit() {
-        let rule = rule(&[]);
+        let config = rule(&[]);
         let mut record = InstanceStats::new(None);
-        assert!(record.is_within_reach(&rule));
-        record.record_result(at(1), MS(50), true, &rule);
-        assert_eq!(record.processing(at(1), &rule, &mut Vec::new()), None);
+        assert!(record.is_within_reach(&config));
+        record.record_result(at(1), MS(50), true, &config);
+        assert_eq!(record.processing(at(1), &config, &mut Vec::new()), None);
         record.rtt = Some(Rtt::from_millis(80));
-        let is_within = record.is_within_reach(&rule);
+        let is_within = record.is_within_reach(&config);
         assert!(!is_within, "as long as the bound is too long");
     }
 }

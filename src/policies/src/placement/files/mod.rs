@@ -42,10 +42,10 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    fn error(&self, (spot, message): LocatedError) -> FileError {
+    fn error(&self, (location, message): LocatedError) -> FileError {
         FileError {
             file: self.name.to_owned(),
-            spot,
+            spot: location,
             message,
         }
     }

@@ -34,7 +34,7 @@ pub(super) fn edges(bytes: &[u8], services: &[Service]) -> Result<ParsedTraffic,
     match records {
         // The proxy has not seen any request.
         Some(sheet) if sheet.width() == 0 => Ok((Vec::new(), None)),
-        Some(sheet) => read(&sheet, services).map_err(|(spot, message)| match spot {
+        Some(sheet) => read(&sheet, services).map_err(|(location, message)| match location {
             YamlLocation::Line(line @ 2..) => (
                 YamlLocation::FILE,
                 format!("record {}: {message}", line - 1),
@@ -103,7 +103,7 @@ fn unit_bytes(unit: DeclaredUnit) -> Option<u64> {
 
 /// Converts a table parsing error to a position and a message.
 fn locate(error: &SheetError) -> LocatedError {
-    let spot = match error.line {
+    let location = match error.line {
         0 => YamlLocation::FILE,
         line => YamlLocation::Line(line),
     };
@@ -111,7 +111,7 @@ fn locate(error: &SheetError) -> LocatedError {
         0 => error.problem.to_string(),
         column => format!("column {column}: {}", error.problem),
     };
-    (spot, message)
+    (location, message)
 }
 
 fn cell_error(sheet: &Sheet<'_>, line: u64, index: Option<usize>, message: &str) -> LocatedError {
@@ -169,14 +169,10 @@ impl<'a> ServiceNameIndex<'a> {
 
 /// Returns the columns that are safe to ignore because they cannot affect a byte count: times,
 /// remarks, call counts, text that is not a unit, and a proxy's other fields.
-fn ignorable_columns(sheet: &Sheet<'_>, columns: &HeaderRow, is_from_proxy: bool) -> Vec<usize> {
+fn ignorable_columns(sheet: &Sheet<'_>, header: &HeaderRow, is_from_proxy: bool) -> Vec<usize> {
     let mut ignorable = Vec::new();
     let mut unknown = Vec::new();
-    for column in columns
-        .all()
-        .iter()
-        .filter(|column| !column.text.is_empty())
-    {
+    for column in header.all().iter().filter(|column| !column.text.is_empty()) {
         match column.field {
             Some(
                 ColumnMeaning::From
@@ -186,13 +182,13 @@ fn ignorable_columns(sheet: &Sheet<'_>, columns: &HeaderRow, is_from_proxy: bool
                 | ColumnMeaning::Unit,
             ) => {}
             Some(ColumnMeaning::Time | ColumnMeaning::Remark) => ignorable.push(column.place),
-            _ if is_from_proxy && columns.find(ColumnMeaning::Request).is_some() => {
+            _ if is_from_proxy && header.find(ColumnMeaning::Request).is_some() => {
                 ignorable.push(column.place);
             }
             Some(ColumnMeaning::Stress) => {}
             // `longhaul traffic` writes this column next to the byte counts.
             _ if column.text.eq_ignore_ascii_case("calls")
-                && columns.find(ColumnMeaning::Request).is_some() =>
+                && header.find(ColumnMeaning::Request).is_some() =>
             {
                 ignorable.push(column.place);
             }
@@ -242,17 +238,18 @@ impl<'a> TrafficColumns<'a> {
             let message = format!("{message}, not `{}`", excerpt(&line));
             (YamlLocation::Line(header.line), message)
         };
-        let columns = HeaderRow::from_row(header).ok_or_else(header_error)?;
-        let find = |field| columns.find(field).ok_or_else(header_error);
+        let header_row = HeaderRow::from_row(header).ok_or_else(header_error)?;
+        let find = |meaning| header_row.find(meaning).ok_or_else(header_error);
         let from = find(ColumnMeaning::From)?.place;
-        let service = columns.all().iter().find(|column| {
-            column.text.eq_ignore_ascii_case("service") && columns.find(ColumnMeaning::To).is_none()
+        let service = header_row.all().iter().find(|column| {
+            column.text.eq_ignore_ascii_case("service")
+                && header_row.find(ColumnMeaning::To).is_none()
         });
         let is_from_proxy = service.is_some() && header.get(from).eq_ignore_ascii_case("caller");
         let to = service.map_or_else(|| find(ColumnMeaning::To), Ok)?.place;
-        let fields = match columns
+        let fields = match header_row
             .find(ColumnMeaning::Request)
-            .and(columns.find(ColumnMeaning::Response))
+            .and(header_row.find(ColumnMeaning::Response))
         {
             Some(_) => [ColumnMeaning::Request, ColumnMeaning::Response],
             None => [ColumnMeaning::Stress; 2],
@@ -265,13 +262,13 @@ impl<'a> TrafficColumns<'a> {
             &used[..]
         };
         let at = |index, message: &str| cell_error(sheet, header.line, Some(index), message);
-        let mut unused = ignorable_columns(sheet, &columns, is_from_proxy);
+        let mut unused = ignorable_columns(sheet, &header_row, is_from_proxy);
         unused.retain(|index| *index != to);
-        columns
+        header_row
             .without(&[&unused[..], &[to]].concat())
             .check(used)
             .map_err(|(index, problem)| at(index, &problem.to_string()))?;
-        columns
+        header_row
             .check_unnamed(sheet)
             .map_err(|error| locate(&error))?;
         unused.retain(|index| {
@@ -293,7 +290,7 @@ impl<'a> TrafficColumns<'a> {
             from,
             to,
             amounts: [amount(amounts[0])?, amount(amounts[1])?],
-            width: columns.all().len(),
+            width: header_row.all().len(),
             is_from_proxy,
             unused,
         })

@@ -85,7 +85,7 @@ pub(super) fn current(bytes: &[u8]) -> Result<CurrentPlacement, LocatedError> {
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedError> {
-    yaml::parse(bytes).map_err(|complaint| (complaint.spot, complaint.words))
+    yaml::parse(bytes).map_err(|error| (error.spot, error.words))
 }
 
 fn check_version(version: &Located<String>) -> Result<(), LocatedError> {

@@ -150,13 +150,13 @@ impl Annealing {
     /// Anneals over the placements of a group. Returns the resulting nodes and the number of steps.
     fn walk_group(
         &mut self,
-        joint: &mut GroupEvaluator<'_>,
+        evaluator: &mut GroupEvaluator<'_>,
         nodes: usize,
         time_up: TimeUp<'_>,
     ) -> (Vec<NodeIndex>, u64) {
-        let pods = joint.nodes().len();
+        let pods = evaluator.nodes().len();
         let moves = self.moves.unwrap_or((pods * nodes).div_ceil(8));
-        let mut best = joint.nodes().to_vec();
+        let mut best = evaluator.nodes().to_vec();
         let mut best_worth = 0.0;
         let mut worth = 0.0;
         let mut tried = 0;
@@ -168,22 +168,22 @@ impl Annealing {
                 tried += 1;
                 let pod = below(&mut self.rng, pods);
                 let to = below(&mut self.rng, nodes);
-                if !joint.fits(pod, to) {
+                if !evaluator.fits(pod, to) {
                     continue;
                 }
-                let gain = joint.gain(pod, to);
+                let gain = evaluator.gain(pod, to);
                 if self.accepts(gain, temperature) {
-                    joint.apply(pod, to);
+                    evaluator.apply(pod, to);
                     worth += gain;
                     if worth > best_worth + 1e-9 {
                         best_worth = worth;
-                        best.copy_from_slice(joint.nodes());
+                        best.copy_from_slice(evaluator.nodes());
                     }
                 }
             }
         }
         if self.answers_last {
-            best.copy_from_slice(joint.nodes());
+            best.copy_from_slice(evaluator.nodes());
         }
         (best, tried)
     }
@@ -214,11 +214,11 @@ impl GroupScheduler for Annealing {
         time_up: TimeUp<'_>,
     ) -> GroupPlan {
         let mut nodes = greedy(&self.objectives, cluster, pods);
-        let mut joint = GroupEvaluator::new(&self.objectives, cluster, settled(pods, &nodes));
-        let (found, tried) = if joint.nodes().is_empty() {
+        let mut evaluator = GroupEvaluator::new(&self.objectives, cluster, settled(pods, &nodes));
+        let (found, tried) = if evaluator.nodes().is_empty() {
             (Vec::new(), 0)
         } else {
-            self.walk_group(&mut joint, cluster.problem().hosts().len(), time_up)
+            self.walk_group(&mut evaluator, cluster.problem().hosts().len(), time_up)
         };
         for (node, found) in nodes.iter_mut().flatten().zip(found) {
             *node = found;

@@ -99,12 +99,12 @@ struct AntColony {
     objectives: Objectives,
     alpha: f64,
     beta: f64,
-    exploit: f64,
+    exploit_probability: f64,
     evaporation: f64,
     ants: u64,
     iterations: u64,
     /// True if the best ant chooses a single service's node, instead of the final pheromone levels.
-    answers_ant: bool,
+    uses_best_ant: bool,
     rng: ChaCha8Rng,
     /// Pheromone by group and node.
     trails: BTreeMap<u32, Vec<f64>>,
@@ -133,8 +133,8 @@ impl RouletteWheel {
         }
     }
 
-    /// Returns the best index with probability `exploit`, and otherwise samples in proportion to
-    /// attraction.
+    /// Returns the best index with probability `exploit_probability`, and otherwise samples in
+    /// proportion to attraction.
     fn choose(&self, exploit: f64, rng: &mut ChaCha8Rng) -> usize {
         if unit_interval(rng) < exploit {
             return self.best;
@@ -153,11 +153,11 @@ impl AntColony {
             objectives: Objectives::new(parameters),
             alpha: parameters.number(ALPHA.name),
             beta: parameters.number(BETA.name),
-            exploit: parameters.number(EXPLOIT.name),
+            exploit_probability: parameters.number(EXPLOIT.name),
             evaporation: parameters.number(EVAPORATION.name),
             ants: parameters.count(ANTS.name),
             iterations: parameters.count(ITERATIONS.name),
-            answers_ant: parameters.choice(ANSWER.name) == "ant",
+            uses_best_ant: parameters.choice(ANSWER.name) == "ant",
             rng: setting.stream,
             trails: BTreeMap::new(),
         }
@@ -203,9 +203,9 @@ impl AntColony {
         let mut found: Option<usize> = None;
         for _ in 0..self.iterations {
             let wheel = RouletteWheel::new(&self.attractions(trail, nodes, heuristics));
-            let mut best = wheel.choose(self.exploit, &mut self.rng);
+            let mut best = wheel.choose(self.exploit_probability, &mut self.rng);
             for _ in 1..self.ants {
-                let chosen = wheel.choose(self.exploit, &mut self.rng);
+                let chosen = wheel.choose(self.exploit_probability, &mut self.rng);
                 if heuristics[chosen] > heuristics[best] {
                     best = chosen;
                 }
@@ -240,7 +240,7 @@ impl AntColony {
                 .collect();
             let node = (!nodes.is_empty()).then(|| {
                 let wheel = RouletteWheel::new(&self.attractions(trail, &nodes, &heuristics));
-                nodes[wheel.choose(self.exploit, &mut self.rng)]
+                nodes[wheel.choose(self.exploit_probability, &mut self.rng)]
             });
             if let Some(node) = node {
                 cluster.put(*pod, node);
@@ -278,7 +278,7 @@ impl Scorer for AntColony {
         let group = cluster.problem().services()[service].group;
         let mut trail = self.trail(group, cluster.problem().hosts().len());
         let found = self.search(&mut trail, nodes, &heuristics);
-        let scores = if self.answers_ant {
+        let scores = if self.uses_best_ant {
             favoured(found, &values, self.objectives.rounded)
         } else {
             let attractions: Vec<f64> = nodes

@@ -19,7 +19,7 @@ use super::objectives::{NormalisedWeights, Objectives, highest};
 #[derive(Debug, Clone)]
 pub(super) struct GroupEvaluator<'a> {
     objectives: Objectives,
-    weighing: NormalisedWeights,
+    weights: NormalisedWeights,
     problem: &'a Problem,
     pods: Vec<ServiceIndex>,
     nodes: Vec<NodeIndex>,
@@ -46,9 +46,9 @@ impl<'a> GroupEvaluator<'a> {
         let (pods, nodes): (Vec<ServiceIndex>, Vec<NodeIndex>) = placed.unzip();
         let zeros = vec![0.0; problem.hosts().len()];
         let peers = pods.first().map_or(0, |pod| cluster.peers(*pod));
-        let mut joint = Self {
+        let mut evaluator = Self {
             objectives: *objectives,
-            weighing: objectives.weighing(problem),
+            weights: objectives.weighing(problem),
             problem,
             loads: cluster.loads().clone(),
             counts: vec![0; zeros.len()],
@@ -58,20 +58,26 @@ impl<'a> GroupEvaluator<'a> {
             pods,
             nodes,
         };
-        if let Some(group) = joint.pods.first().map(|pod| problem.services()[*pod].group) {
+        if let Some(group) = evaluator
+            .pods
+            .first()
+            .map(|pod| problem.services()[*pod].group)
+        {
             let members = cluster
                 .placed()
                 .filter(|(service, _)| problem.services()[*service].group == group);
-            members.for_each(|(_, node)| joint.update_outgoing(node, 1.0));
+            members.for_each(|(_, node)| evaluator.update_outgoing(node, 1.0));
         }
-        for index in 0..joint.pods.len() {
-            let node = joint.nodes[index];
-            joint.loads.add(node, problem.demand(joint.pods[index]));
-            joint.counts[node] += 1;
-            joint.update_outgoing(node, 1.0);
-            joint.update_incoming(node, 1.0);
+        for index in 0..evaluator.pods.len() {
+            let node = evaluator.nodes[index];
+            evaluator
+                .loads
+                .add(node, problem.demand(evaluator.pods[index]));
+            evaluator.counts[node] += 1;
+            evaluator.update_outgoing(node, 1.0);
+            evaluator.update_incoming(node, 1.0);
         }
-        joint
+        evaluator
     }
 
     /// Returns the node of each pod.
@@ -96,7 +102,7 @@ impl<'a> GroupEvaluator<'a> {
     /// Computes the group's score from scratch, from 0 to 1.
     pub(super) fn worth(&self) -> f64 {
         let [cpu, memory, latency] = self.parts();
-        self.weighing.resources([cpu, memory]) + self.weighing.latency * latency
+        self.weights.resources([cpu, memory]) + self.weights.latency * latency
     }
 
     /// Returns the mean CPU, memory and latency terms, each from 0 to 1.
@@ -113,7 +119,7 @@ impl<'a> GroupEvaluator<'a> {
             }
             let [cpu, memory] =
                 self.objectives
-                    .usages(&self.weighing, &self.loads, self.problem, node, &none);
+                    .usages(&self.weights, &self.loads, self.problem, node, &none);
             sums[0] += *here as f64 * cpu;
             sums[1] += *here as f64 * memory;
         }
@@ -152,7 +158,7 @@ impl<'a> GroupEvaluator<'a> {
         } else {
             (own + peers) / self.others as f64
         };
-        (usage + self.weighing.latency * near) / self.pods.len() as f64
+        (usage + self.weights.latency * near) / self.pods.len() as f64
     }
 
     pub(super) fn apply(&mut self, index: usize, to: NodeIndex) {
@@ -198,8 +204,8 @@ impl<'a> GroupEvaluator<'a> {
             .map(|(asked, more)| after(*asked, *more));
         let usages = self
             .objectives
-            .usages_for(&self.weighing, self.problem, node, asked);
-        count as f64 * self.weighing.resources(usages)
+            .usages_for(&self.weights, self.problem, node, asked);
+        count as f64 * self.weights.resources(usages)
     }
 
     /// Updates `outgoing` for a group member added to `node` (`sign` 1) or removed from it (-1).

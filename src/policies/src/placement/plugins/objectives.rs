@@ -85,7 +85,7 @@ impl Objectives {
     ) -> NodeScorer<'a> {
         NodeScorer {
             objectives: *self,
-            weighing: self.weighing(cluster.problem()),
+            weights: self.weighing(cluster.problem()),
             cluster,
             service,
         }
@@ -113,7 +113,7 @@ impl Objectives {
     /// problem lacks gives 0.
     pub(super) fn usages_for(
         &self,
-        weighing: &NormalisedWeights,
+        weights: &NormalisedWeights,
         problem: &Problem,
         node: NodeIndex,
         asked: impl Iterator<Item = u64>,
@@ -130,9 +130,9 @@ impl Objectives {
                 (asked as f64 / capacity as f64).min(1.0)
             };
             let benefit = if self.packing { used } else { 1.0 - used };
-            if weighing.cpu.0 == Some(index) {
+            if weights.cpu.0 == Some(index) {
                 cpu = benefit;
-            } else if weighing.memory.0 == Some(index) {
+            } else if weights.memory.0 == Some(index) {
                 memory = benefit;
             }
         }
@@ -142,7 +142,7 @@ impl Objectives {
     /// Returns the CPU and memory terms of a node after adding `more` to its load.
     pub(super) fn usages(
         &self,
-        weighing: &NormalisedWeights,
+        weights: &NormalisedWeights,
         loads: &Loads<'_>,
         problem: &Problem,
         node: NodeIndex,
@@ -153,7 +153,7 @@ impl Objectives {
             .iter()
             .zip(more)
             .map(|(asked, more)| asked.saturating_add(*more));
-        self.usages_for(weighing, problem, node, asked)
+        self.usages_for(weights, problem, node, asked)
     }
 }
 
@@ -179,7 +179,7 @@ impl NormalisedWeights {
 #[derive(Debug)]
 pub(super) struct NodeScorer<'a> {
     objectives: Objectives,
-    weighing: NormalisedWeights,
+    weights: NormalisedWeights,
     cluster: &'a Cluster<'a>,
     service: ServiceIndex,
 }
@@ -192,7 +192,7 @@ impl NodeScorer<'_> {
         let loads = self.cluster.loads();
         let [cpu, memory] = self
             .objectives
-            .usages(&self.weighing, loads, problem, node, demand);
+            .usages(&self.weights, loads, problem, node, demand);
         let delay = self.cluster.mean_delay_ms(self.service, node);
         Parts {
             cpu,
@@ -203,7 +203,7 @@ impl NodeScorer<'_> {
 
     /// Returns the score of `node` for the service, from 0 to 1 (S(p, n) in the study).
     pub(super) fn value(&self, node: NodeIndex) -> f64 {
-        self.weighing.mean(&self.parts(node))
+        self.weights.mean(&self.parts(node))
     }
 
     /// Returns the score of each of `nodes` for the service, from 0 to 1.

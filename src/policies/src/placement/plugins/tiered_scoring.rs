@@ -44,7 +44,7 @@ pub enum Step<A> {
 pub struct Question<A> {
     deadline: Moment,
     fast: Option<A>,
-    better: SlowTierState<A>,
+    slow_tier: SlowTierState<A>,
     answered: bool,
 }
 
@@ -62,7 +62,7 @@ impl<A> Question<A> {
         Self {
             deadline: now + timeout,
             fast: None,
-            better: SlowTierState::Working,
+            slow_tier: SlowTierState::Working,
             answered: false,
         }
     }
@@ -79,7 +79,7 @@ impl<A> Question<A> {
 
     /// Records the slow plug-in's answer, which arrived at `now`.
     pub fn better(&mut self, now: Moment, answer: A) {
-        self.better = if now <= self.deadline {
+        self.slow_tier = if now <= self.deadline {
             SlowTierState::InTime(answer)
         } else {
             SlowTierState::Late(answer)
@@ -88,7 +88,7 @@ impl<A> Question<A> {
 
     /// Records that the slow plug-in will not answer.
     pub fn gave_up(&mut self) {
-        self.better = SlowTierState::GaveUp;
+        self.slow_tier = SlowTierState::GaveUp;
     }
 
     /// Returns the next action at `now`. The answer is returned only once.
@@ -96,9 +96,9 @@ impl<A> Question<A> {
         if self.answered {
             return Step::Done;
         }
-        let over = now >= self.deadline || !matches!(self.better, SlowTierState::Working);
+        let over = now >= self.deadline || !matches!(self.slow_tier, SlowTierState::Working);
         let (answer, tier) = match (
-            std::mem::replace(&mut self.better, SlowTierState::Working),
+            std::mem::replace(&mut self.slow_tier, SlowTierState::Working),
             self.fast.take(),
         ) {
             (SlowTierState::InTime(answer), _) | (SlowTierState::Late(answer), None) => {
@@ -106,7 +106,7 @@ impl<A> Question<A> {
             }
             (_, Some(fast)) if over => (fast, Tier::Fast),
             (better, fast) => {
-                self.better = better;
+                self.slow_tier = better;
                 self.fast = fast;
                 return Step::Wait((!over).then_some(self.deadline));
             }

@@ -164,10 +164,10 @@ impl<'a> Annealer<'a> {
         while done < schedule.trials && !self.active.is_empty() && !time_up() {
             for _ in 0..BATCH.min(schedule.trials - done) {
                 let limit = temperature * self.delay_table.tolerance(&mut fast_rng);
-                if let Some(trial) = self.trial(&mut fast_rng)
-                    && trial.cost <= limit
+                if let Some(candidate) = self.trial(&mut fast_rng)
+                    && candidate.cost <= limit
                 {
-                    self.apply(trial);
+                    self.apply(candidate);
                 }
             }
             done += BATCH;
@@ -300,10 +300,10 @@ impl<'a> Annealer<'a> {
         (more <= 0 || !full).then(|| price * f64::from(more))
     }
 
-    fn apply(&mut self, trial: CandidateMove) {
-        let home = self.evaluator.node(trial.service);
-        self.transfer(trial.service, trial.to, trial.delta);
-        if let Some(partner) = trial.partner {
+    fn apply(&mut self, candidate: CandidateMove) {
+        let home = self.evaluator.node(candidate.service);
+        self.transfer(candidate.service, candidate.to, candidate.delta);
+        if let Some(partner) = candidate.partner {
             self.transfer(partner, home, 0.0);
         }
     }

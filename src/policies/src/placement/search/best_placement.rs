@@ -86,8 +86,8 @@ pub(super) fn revert_useless_moves(problem: &Problem, placement: Placement) -> P
 
 /// Improves `start` until no move of one service, move of two services or swap makes it better.
 pub(super) fn descend(problem: &Problem, start: Placement, time_up: TimeUp<'_>) -> Placement {
-    let mut descent = LocalSearch::new(Evaluator::new(problem, start));
-    descent.wake_all();
-    descent.run(time_up);
-    descent.into_placement()
+    let mut search = LocalSearch::new(Evaluator::new(problem, start));
+    search.wake_all();
+    search.run(time_up);
+    search.into_placement()
 }

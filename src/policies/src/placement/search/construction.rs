@@ -188,11 +188,11 @@ fn improve_outline(
 }
 
 /// Builds a placement from scratch and returns it with the number of trials used. Merges
-/// communicating services and anneals from the coarsest level down. `seed` selects whether services
-/// are first assigned to regions.
+/// communicating services and anneals from the coarsest level down. `start` selects whether
+/// services are first assigned to regions.
 fn grow(
     space: &SearchSpace<'_>,
-    seed: ConstructionStart,
+    start: ConstructionStart,
     trials: u64,
     time_up: TimeUp<'_>,
     rng: &mut ChaCha8Rng,
@@ -206,7 +206,7 @@ fn grow(
     let Some((regions, delay_table)) = space
         .regions
         .as_ref()
-        .filter(|_| !matches!(seed, ConstructionStart::Nothing))
+        .filter(|_| !matches!(start, ConstructionStart::Nothing))
     else {
         scales.merge(PLAIN_PART, None, rng);
         let initial = scales.begin(time_up);

@@ -105,11 +105,17 @@ fn cycle(
             .merge(REGION_PART, Some(here.clone()), rng)
             .unwrap_or(here);
         let from = from * REGIONAL_HEAT;
-        let heat = LevelTemperatures::Fixed {
+        let temperatures = LevelTemperatures::Fixed {
             from,
             to: from * COOLING_RATIO,
         };
-        let chosen = scales.anneal(merged, trials / REGIONAL_TRIALS_DIVISOR, heat, context, rng);
+        let chosen = scales.anneal(
+            merged,
+            trials / REGIONAL_TRIALS_DIVISOR,
+            temperatures,
+            context,
+            rng,
+        );
         initial = regions.grow(space.problem, &chosen, Some(base));
     }
     let mut scales = CoarseningLevels::new(space.problem, &space.delay_table);

@@ -273,22 +273,22 @@ impl Search {
 
     /// Applies up to `max_kicks` random perturbations to `best` and returns how many were applied.
     fn kick(&mut self, best: &mut BestPlacement<'_>, max_kicks: u64, time_up: TimeUp<'_>) -> u64 {
-        let mut descent = LocalSearch::new(Evaluator::new(best.problem, best.placement.clone()));
+        let mut search = LocalSearch::new(Evaluator::new(best.problem, best.placement.clone()));
         let mut kicks = 0;
         while kicks < max_kicks && !best.is_ideal() && !time_up() {
             kicks += 1;
-            let before = descent.evaluator().rank();
-            let kicked = kick::kick(&mut descent, &mut self.stream);
+            let before = search.evaluator().rank();
+            let kicked = kick::kick(&mut search, &mut self.stream);
             if kicked {
-                descent.run(time_up);
+                search.run(time_up);
             }
-            let after = descent.evaluator().rank();
+            let after = search.evaluator().rank();
             if !kicked || before.beats(after) {
-                descent.undo();
+                search.undo();
             } else {
-                descent.keep();
+                search.keep();
                 if after.beats(before) {
-                    best.offer(descent.evaluator().placement().clone());
+                    best.offer(search.evaluator().placement().clone());
                 }
             }
         }

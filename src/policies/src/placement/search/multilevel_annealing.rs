@@ -115,14 +115,14 @@ impl<'a> CoarseningLevels<'a> {
         &self,
         mut placement: Placement,
         trials: u64,
-        heat: LevelTemperatures,
+        temperatures: LevelTemperatures,
         context: &mut SearchContext<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Placement {
         let share = (trials / (self.levels.len() + 1) as u64).max(1);
         for depth in (0..=self.levels.len()).rev() {
             let mut anneal = Annealer::new(self.at(depth), self.delay_table, placement);
-            let (from, to) = match heat {
+            let (from, to) = match temperatures {
                 LevelTemperatures::Fixed { from, to } => (from, to),
                 LevelTemperatures::Shares { top, below, end } => {
                     let typical = anneal.typical_cost_increase(rng);
@@ -148,7 +148,7 @@ impl<'a> CoarseningLevels<'a> {
                     context.time_up,
                 );
             }
-            placement = match heat {
+            placement = match temperatures {
                 LevelTemperatures::Fixed { .. } => anneal.into_last(),
                 LevelTemperatures::Shares { .. } => anneal.into_best(),
             };

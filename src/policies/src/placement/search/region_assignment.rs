@@ -79,8 +79,8 @@ pub(super) fn outline(
     {
         return None;
     }
-    let sites = NodeData::new(problem);
-    let graph = Graph::new(problem, &sites);
+    let nodes = NodeData::new(problem);
+    let graph = Graph::new(problem, &nodes);
     let size = (problem.services().len() * problem.hosts().len()) as u64;
     let max_trials = (trials / ROUND_DIVISOR)
         .min(size.saturating_mul(MAX_TRIALS))
@@ -89,7 +89,7 @@ pub(super) fn outline(
     let mut fast_rng = FastRng::new(rng.next_u64());
     let probe_trials = (max_trials / size.max(1) / PROBE_DIVISOR).min(MAX_PROBE_TRIALS);
     let are_apart = has_applications(
-        (&graph, &sites),
+        (&graph, &nodes),
         size * probe_trials,
         context,
         &mut fast_rng,
@@ -97,13 +97,13 @@ pub(super) fn outline(
     let left = end.saturating_sub(context.trials);
     let best = if are_apart {
         evolve(
-            (&graph, &sites),
+            (&graph, &nodes),
             (plan_evolution(size, left), end),
             context,
             &mut fast_rng,
         )
     } else {
-        solve_by_agreement((&graph, &sites), left, context, &mut fast_rng)
+        solve_by_agreement((&graph, &nodes), left, context, &mut fast_rng)
     };
     Some(best?.placement())
 }
@@ -112,7 +112,7 @@ pub(super) fn outline(
 /// into large groups costs much less than merging them into small ones. Builds one assignment per
 /// group size, with `trials` trials. Returns `None` if the services do not fit.
 fn has_applications(
-    (graph, sites): (&Graph, &NodeData),
+    (graph, nodes): (&Graph, &NodeData),
     trials: u64,
     context: &mut SearchContext<'_>,
     fast_rng: &mut FastRng,
@@ -131,7 +131,7 @@ fn has_applications(
             priced: false,
         };
         (
-            grow((graph, sites), growth, &mut own, fast_rng).map(|grown| grown.total),
+            grow((graph, nodes), growth, &mut own, fast_rng).map(|grown| grown.total),
             own.trials,
         )
     });
@@ -232,15 +232,15 @@ mod tests {
                 .expect("a problem");
             let space = SearchSpace::new(&problem);
             let (RegionProblem { problem, .. }, _) = space.regions.as_ref().expect("regions");
-            let sites = NodeData::new(problem);
-            let graph = Graph::new(problem, &sites);
+            let nodes = NodeData::new(problem);
+            let graph = Graph::new(problem, &nodes);
             let mut context = SearchContext {
                 trials: 0,
                 time_up: NO_DEADLINE,
                 on_progress: IGNORE_PROGRESS,
             };
             let found = has_applications(
-                (&graph, &sites),
+                (&graph, &nodes),
                 100_000,
                 &mut context,
                 &mut FastRng::new(1),

@@ -75,7 +75,7 @@ pub struct BatchEvaluation {
 #[derive(Debug, Default)]
 pub struct BatchReport {
     pub moves: Vec<MoveRecord>,
-    pub judgement: Option<BatchEvaluation>,
+    pub evaluation: Option<BatchEvaluation>,
     pub error: Option<MoveError>,
 }
 
@@ -118,21 +118,21 @@ impl MoveBatch<'_> {
             .iter()
             .any(|record| !matches!(record.phase, Phase::Refused | Phase::Undone));
         if let Some(monitor) = monitor.filter(|_| has_moved) {
-            let mut judgement = self.judge(&monitor, &report.moves)?;
+            let mut evaluation = self.judge(&monitor, &report.moves)?;
             let probes =
                 Evidence::from_probes(&monitor.sensors.probes, monitor.started).responses();
             if let Some(probes) = probes.filter(|probes| probes.failed > 0.0) {
-                judgement.message = format!(
+                evaluation.message = format!(
                     "{}; {} of {} probes have failed since the first move",
-                    judgement.message,
+                    evaluation.message,
                     probes.failed,
                     probes.good + probes.failed
                 );
             }
             monitor.announce_probes();
             // After an error a move may still be running, so it cannot be called harmless.
-            if result.is_ok() || judgement.outcome != BatchOutcome::Kept {
-                report.judgement = Some(judgement);
+            if result.is_ok() || evaluation.outcome != BatchOutcome::Kept {
+                report.evaluation = Some(evaluation);
             }
         }
         result
@@ -258,7 +258,7 @@ impl MoveBatch<'_> {
             .before
             .responses()
             .map_or(0.0, |found| found.mean_ms);
-        let mut judgement = BatchEvaluation {
+        let mut evaluation = BatchEvaluation {
             outcome: if verdict == RollbackVerdict::Kept {
                 BatchOutcome::Kept
             } else {
@@ -270,29 +270,29 @@ impl MoveBatch<'_> {
             unreversed: Vec::new(),
         };
         if !verdict.is_harmful() {
-            return Ok(judgement);
+            return Ok(evaluation);
         }
-        let harm = judgement.message.clone();
+        let harm = evaluation.message.clone();
         let is_outage = verdict == RollbackVerdict::Failing;
         (self.progress)(&format!("rolling back: {harm}"));
         let last = moves.last().map_or("", |record| &record.name);
-        (judgement.outcome, judgement.message) =
+        (evaluation.outcome, evaluation.message) =
             match self.roll_back(&monitor.checkpoints, last, is_outage) {
                 RollbackProgress::Restored { placement, .. } => {
                     let (outcome, responses) = self.await_recovery(monitor);
                     (outcome, format!("{harm}; now {placement}; {responses}"))
                 }
                 RollbackProgress::Moving(why) | RollbackProgress::Blocked(why) => {
-                    judgement.unreversed = monitor.checkpoints.iter().rev().cloned().collect();
+                    evaluation.unreversed = monitor.checkpoints.iter().rev().cloned().collect();
                     if let Ok(snapshot) = ClusterSnapshot::read(self.api, self.namespace) {
-                        judgement
+                        evaluation
                             .unreversed
                             .retain(|moved| moved.misplaced_pod(&snapshot).is_some());
                     }
                     (BatchOutcome::RollbackBlocked, why)
                 }
             };
-        Ok(judgement)
+        Ok(evaluation)
     }
 
     /// Describes a moved pod that is unready. Other replicas can hide that from the probes.

@@ -166,7 +166,7 @@ impl<'a> BatchMonitor<'a> {
             after,
             windows: None,
             delays: self.sensors.delays.as_ref(),
-            limits: RollbackThresholds::default(),
+            thresholds: RollbackThresholds::default(),
         }
     }
 }

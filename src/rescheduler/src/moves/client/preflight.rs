@@ -34,10 +34,10 @@ pub fn check(
     let mut checks = Vec::new();
     for spec in moves {
         checks.push(match admit(spec, &snapshot) {
-            Ok(subject) => {
+            Ok(moved_pod) => {
                 let mut impact = None;
                 if let Some(index) = snapshot.pods.iter().position(|pod| {
-                    pod.metadata.name == subject.pod && pod.metadata.uid == subject.pod_uid
+                    pod.metadata.name == moved_pod.pod && pod.metadata.uid == moved_pod.pod_uid
                 }) {
                     impact = Some(MoveImpact::new(
                         &snapshot,
@@ -49,21 +49,17 @@ pub fn check(
                 }
                 PreflightResult {
                     impact: impact.filter(|_| !spec.rollback),
-                    discards: subject.discards,
+                    discards: moved_pod.discards,
                     ..PreflightResult::default()
                 }
             }
-            Err(refusal) => explain(&snapshot, spec, &refusal),
+            Err(error) => explain(&snapshot, spec, &error),
         });
     }
     checks
 }
 
-fn explain(
-    snapshot: &ClusterSnapshot,
-    spec: &MoveSpec,
-    refusal: &AdmissionError,
-) -> PreflightResult {
+fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) -> PreflightResult {
     let replicas = snapshot
         .workloads()
         .remove(&spec.workload)
@@ -79,14 +75,14 @@ fn explain(
                     .is_none_or(|name| *name == pod.metadata.name)
         });
     let mut check = PreflightResult {
-        refusal: Some(refusal.to_string()),
+        refusal: Some(error.to_string()),
         consents: Vec::new(),
         impact: None,
         discards: pod
             .and_then(|pod| snapshot.local_data(pod))
             .map(|data| data.to_string()),
     };
-    if let (Some(pod), AdmissionError::Immovable(first)) = (pod, refusal)
+    if let (Some(pod), AdmissionError::Immovable(first)) = (pod, error)
         && first.consent().is_some()
     {
         let mut risks = snapshot.blockers(pod, &replicas);

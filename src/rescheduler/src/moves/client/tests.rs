@@ -120,7 +120,7 @@ impl World {
     fn judge(&self) -> BatchEvaluation {
         let report = self.run(&[cart("n2", "n1")]);
         assert!(report.error.is_none(), "{report:?}");
-        report.judgement.unwrap()
+        report.evaluation.unwrap()
     }
 }
 
@@ -244,9 +244,9 @@ impl ApiClient for World {
 #[test]
 fn faster_move_is_kept_with_its_gain() {
     let world = World::new(|state| answer(if state.has_moved() { 1.0 } else { 41.0 }));
-    let judgement = world.judge();
+    let evaluation = world.judge();
     assert_eq!(
-        (judgement.outcome, judgement.measured_gain_ms),
+        (evaluation.outcome, evaluation.measured_gain_ms),
         (BatchOutcome::Kept, Some(40.0))
     );
     assert!(world.0.lock().has_moved());
@@ -291,7 +291,7 @@ fn burst_stops_the_running_move_and_the_later_ones() {
         (report.moves.len(), report.moves[0].phase),
         (1, Phase::Starting)
     );
-    assert_eq!(report.judgement.unwrap().outcome, BatchOutcome::RolledBack);
+    assert_eq!(report.evaluation.unwrap().outcome, BatchOutcome::RolledBack);
     let samples = world.since(at(0));
     assert_eq!(
         samples
@@ -343,9 +343,9 @@ fn only_observed_outcomes_are_reported() {
 fn probe_that_misses_the_moved_pod_is_inconclusive() {
     let world = World::new(|_| answer(1.0));
     world.0.lock().is_bypassed = true;
-    let judgement = world.judge();
-    assert_eq!(judgement.outcome, BatchOutcome::Inconclusive);
-    assert!(judgement.message.contains("no probe reaches cart"));
+    let evaluation = world.judge();
+    assert_eq!(evaluation.outcome, BatchOutcome::Inconclusive);
+    assert!(evaluation.message.contains("no probe reaches cart"));
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn balanced(edges: &str) -> TrafficGraph {
 fn advise(
     snapshot: &ClusterSnapshot,
     edges: &str,
-    by: CostObjective,
+    objective: CostObjective,
 ) -> Result<Recommendation, RecommendError> {
     let mut traffic = balanced(edges);
     traffic.resolve(snapshot);
@@ -39,7 +39,7 @@ fn advise(
         snapshot,
         traffic: &traffic,
         delays: Some(&delays(snapshot.nodes.len(), |_, _| 20_000)),
-        by,
+        objective,
         entries: &[],
         restrictions: &MoveRestrictions {
             pinned: [("front".to_owned(), "it is pinned".to_owned())].into(),
@@ -67,7 +67,7 @@ fn moves(found: &Recommendation) -> Vec<String> {
 
 fn why<'a>(found: &'a Recommendation, workload: &str) -> &'a str {
     &found
-        .stays
+        .unmoved
         .iter()
         .find(|stay| stay.workload == workload)
         .unwrap()
@@ -77,12 +77,12 @@ fn why<'a>(found: &'a Recommendation, workload: &str) -> &'a str {
 #[test]
 fn called_workloads_move_to_node_of_entry_workload() {
     // Each edge has 660 kB a minute, and one round trip of 40 ms per request.
-    for (by, gain) in [
+    for (objective, gain) in [
         (CostObjective::Calls, "40.0 ms"),
         (CostObjective::Bytes, "6600 KB·ms"),
         (CostObjective::Zones, "0.950 GB a day"),
     ] {
-        let found = advise(&shop(), CHAIN, by).unwrap();
+        let found = advise(&shop(), CHAIN, objective).unwrap();
         assert_eq!(
             moves(&found),
             [format!("cart n2 n1 {gain}"), format!("store n3 n1 {gain}")]
@@ -324,7 +324,7 @@ fn moves_satisfy_constraints_in_random_clusters() {
             delays: Some(&delays(world.zones.len(), |_, _| {
                 rng.random_range(1..50_000)
             })),
-            by: CostObjective::Calls,
+            objective: CostObjective::Calls,
             entries: &[],
             restrictions: &MoveRestrictions::default(),
         };

@@ -202,7 +202,7 @@ impl Application {
             snapshot: &snapshot,
             traffic: &self.observe(has_pairs),
             delays: Some(&self.delays),
-            by: CostObjective::Calls,
+            objective: CostObjective::Calls,
             entries: &["w0".to_owned()],
             restrictions: &restrictions,
         };

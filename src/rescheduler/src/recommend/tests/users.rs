@@ -25,7 +25,7 @@ fn advise_on(
         snapshot,
         traffic,
         delays: Some(&delays(3, |_, _| 20_000)),
-        by: CostObjective::Calls,
+        objective: CostObjective::Calls,
         entries: &[],
         restrictions: &MoveRestrictions {
             pinned: [("front".to_owned(), String::new())].into(),

@@ -133,7 +133,7 @@ fn add_report(
         {
             amounts = kubelet_probes::subtract(&flow.amounts, pod, report.window())
                 .and(amounts)
-                .and_then(|amounts| kubelet_probes::subtract(&amounts, pod, counted));
+                .and_then(|totals| kubelet_probes::subtract(&totals, pod, counted));
         }
         if let Some(amounts) = amounts {
             let edge = edge(&FlowTotals { amounts, ..*flow }, book).scaled(scale);
@@ -156,18 +156,18 @@ fn add_report(
 
 fn edge(flow: &FlowTotals, book: &AddressBook<'_>) -> TrafficEdge {
     let server = book.pod(flow.server);
-    let amounts = &flow.amounts;
+    let totals = &flow.amounts;
     TrafficEdge {
-        request: Some(amounts.request as f64),
-        response: Some(amounts.response as f64),
-        calls: Some(amounts.calls as f64),
-        connections: Some(amounts.connections as f64),
+        request: Some(totals.request as f64),
+        response: Some(totals.response as f64),
+        calls: Some(totals.calls as f64),
+        connections: Some(totals.connections as f64),
         excess_calls: call_count_error::excess(flow, book.snapshot, server) as f64,
         // In HTTP/2, the last segments of a socket need not be a request and its response.
         samples: if call_count_error::is_http2(flow, book.snapshot, server) {
-            amounts.samples.without_responses()
+            totals.samples.without_responses()
         } else {
-            amounts.samples
+            totals.samples
         },
         ..TrafficEdge::default()
     }

@@ -20,26 +20,24 @@ pub(super) fn is_http2(
     snapshot: &ClusterSnapshot,
     server: Option<&Pod>,
 ) -> bool {
-    let amounts = &flow.amounts;
-    let calls = amounts.calls.max(1);
+    let totals = &flow.amounts;
+    let calls = totals.calls.max(1);
     server
         .and_then(|pod| declares_http2(snapshot, pod, flow.port))
         .unwrap_or(
-            amounts.request / calls < MIN_REQUEST_BYTES
-                || amounts.request.max(amounts.response) / calls < SMALL_BYTES,
+            totals.request / calls < MIN_REQUEST_BYTES
+                || totals.request.max(totals.response) / calls < SMALL_BYTES,
         )
 }
 
 /// Returns the largest number of counted calls that may not be calls.
 pub(super) fn excess(flow: &FlowTotals, snapshot: &ClusterSnapshot, server: Option<&Pod>) -> u64 {
-    let amounts = &flow.amounts;
-    let mut certain = amounts.calls.saturating_sub(amounts.uncertain_calls);
+    let totals = &flow.amounts;
+    let mut certain = totals.calls.saturating_sub(totals.uncertain_calls);
     if is_http2(flow, snapshot, server) {
         certain /= MAX_SEGMENTS_PER_CALL;
     }
-    amounts
-        .calls
-        .saturating_sub(certain.max(amounts.connections))
+    totals.calls.saturating_sub(certain.max(totals.connections))
 }
 
 /// Returns whether a pod's port serves HTTP/2, if its Services agree on a known protocol.

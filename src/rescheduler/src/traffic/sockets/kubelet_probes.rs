@@ -16,7 +16,7 @@ const MIN_SAMPLED_SHARE: f64 = 0.75;
 
 /// Returns the traffic that the probes during `window` do not explain, if there is any.
 pub(super) fn subtract(
-    amounts: &TrafficTotals,
+    totals: &TrafficTotals,
     pod: &Pod,
     window: Duration,
 ) -> Option<TrafficTotals> {
@@ -36,23 +36,23 @@ pub(super) fn subtract(
         segments = segments.max(probe.max_segments());
     }
     if limit == 0 {
-        return Some(*amounts);
+        return Some(*totals);
     }
-    let probes = if amounts.connections <= limit {
-        amounts.connections
+    let probes = if totals.connections <= limit {
+        totals.connections
     } else {
         expected
     };
-    let calls = amounts.calls.saturating_sub(probes * segments);
+    let calls = totals.calls.saturating_sub(probes * segments);
     // One probe may have connected before the window.
     if calls <= segments {
         return None;
     }
-    let share = calls as f64 / amounts.calls as f64;
-    let mut rest = amounts.part(share);
-    rest.connections = amounts.connections - probes;
+    let share = calls as f64 / totals.calls as f64;
+    let mut rest = totals.part(share);
+    rest.connections = totals.connections - probes;
     if share >= MIN_SAMPLED_SHARE {
-        rest.samples = amounts.samples;
+        rest.samples = totals.samples;
     }
     Some(rest)
 }
@@ -78,12 +78,12 @@ mod tests {
             let probe: serde_json::Value = object(probe, &json!({"periodSeconds": 5}));
             let patch = json!({"spec": {"containers": [{"readinessProbe": probe}]}});
             let pod = object(pod("cart", 0, "n1"), &patch);
-            let amounts = TrafficTotals {
+            let totals = TrafficTotals {
                 calls,
                 connections,
                 ..TrafficTotals::default()
             };
-            let rest = subtract(&amounts, &pod, Duration::from_secs(60));
+            let rest = subtract(&totals, &pod, Duration::from_secs(60));
             assert_eq!(rest.map(|rest| rest.calls), expected, "{probe}");
         }
     }

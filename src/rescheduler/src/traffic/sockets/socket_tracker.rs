@@ -169,7 +169,7 @@ impl SocketTracker {
             }
             ((socket.local, socket.port), socket.peer, received, sent)
         };
-        let amounts = TrafficTotals {
+        let totals = TrafficTotals {
             request,
             response,
             calls,
@@ -183,7 +183,7 @@ impl SocketTracker {
                 server: server.into(),
                 caller,
             },
-            &amounts,
+            &totals,
         );
     }
 }
@@ -236,7 +236,7 @@ mod tests {
         ledger.record_closed(&socket(1, 80, 35), &mut flows);
         ledger.record_closed(&socket(2, 80, 1), &mut flows);
         ledger.record_closed(&outgoing, &mut flows);
-        let [(_, accepted), (key, outgoing)] = Vec::from_iter(flows.amounts)[..] else {
+        let [(_, accepted), (key, outgoing)] = Vec::from_iter(flows.totals)[..] else {
             panic!("expected two flows");
         };
         let counts = [
@@ -267,7 +267,7 @@ mod tests {
         tracker.record_dump(&[socket(0, 80, 0), waiting(1)], &mut flows);
         tracker.record_dump(&[socket(1, 80, 3)], &mut flows);
         tracker.record_closed(&waiting(3), &mut flows);
-        let samples = Vec::from_iter(flows.amounts)[0].1.samples;
+        let samples = Vec::from_iter(flows.totals)[0].1.samples;
         assert_eq!(samples.response_bytes, Moments::repeated(5_000.0, 1.0));
         assert_eq!(samples.response_ms, Moments::from_iter([40.0, 3_000.0]));
     }

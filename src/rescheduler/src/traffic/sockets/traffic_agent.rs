@@ -140,7 +140,7 @@ impl TrafficAgent {
     /// Starts counting traffic. Traffic that open connections carried earlier is excluded.
     pub fn start(folder: &Path) -> io::Result<Self> {
         let start = Instant::now();
-        let mut observer = Self {
+        let mut agent = Self {
             folder: folder.to_owned(),
             networks: BTreeMap::new(),
             history: TrafficHistory::new(read_clocks(start)),
@@ -148,10 +148,10 @@ impl TrafficAgent {
             last_scan: start,
             last_dump: start,
         };
-        observer.scan()?;
-        observer.for_each(PodNetwork::dump);
-        observer.history = TrafficHistory::new(observer.now());
-        Ok(observer)
+        agent.scan()?;
+        agent.for_each(PodNetwork::dump);
+        agent.history = TrafficHistory::new(agent.now());
+        Ok(agent)
     }
 
     fn now(&self) -> ClockReading {

@@ -34,24 +34,24 @@ pub(super) struct FlowKey {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FlowTable {
-    pub(super) amounts: BTreeMap<FlowKey, TrafficTotals>,
+    pub(super) totals: BTreeMap<FlowKey, TrafficTotals>,
     /// The number of times that some traffic could not be counted.
     pub(super) gaps: u64,
 }
 
 impl FlowTable {
-    pub(super) fn add(&mut self, mut key: FlowKey, amounts: &TrafficTotals) {
-        if *amounts == TrafficTotals::default() {
+    pub(super) fn add(&mut self, mut key: FlowKey, totals: &TrafficTotals) {
+        if *totals == TrafficTotals::default() {
             return;
         }
-        if self.amounts.len() >= MAX_FLOWS && !self.amounts.contains_key(&key) {
+        if self.totals.len() >= MAX_FLOWS && !self.totals.contains_key(&key) {
             if key.is_outgoing {
                 key.server = (Ipv4Addr::UNSPECIFIED, 0).into();
             } else {
                 key.caller = Ipv4Addr::UNSPECIFIED.into();
             }
         }
-        self.amounts.entry(key).or_default().add(amounts);
+        self.totals.entry(key).or_default().add(totals);
     }
 }
 
@@ -72,10 +72,10 @@ struct TrafficInterval {
 impl TrafficInterval {
     fn merge(&mut self, later: &Self) {
         let mut table = FlowTable::default();
-        for (key, amounts) in self.flows.iter().chain(&later.flows) {
-            table.add(*key, amounts);
+        for (key, totals) in self.flows.iter().chain(&later.flows) {
+            table.add(*key, totals);
         }
-        self.flows = Vec::from_iter(table.amounts);
+        self.flows = Vec::from_iter(table.totals);
         self.end = later.end;
         self.length = self.length + later.length;
         self.gaps += later.gaps;
@@ -134,7 +134,7 @@ impl TrafficHistory {
             length: now.elapsed.since(self.start.elapsed),
             is_quiet: is_in_time && slot.is_quiet(),
             slot: (is_in_time && self.start.wall <= slot.start() + GUARD).then_some(slot),
-            flows: Vec::from_iter(self.open.amounts.clone()),
+            flows: Vec::from_iter(self.open.totals.clone()),
             gaps: self.open.gaps,
         }
     }
@@ -193,17 +193,17 @@ impl TrafficHistory {
             if interval.is_quiet {
                 quiet_time += interval.length.as_duration().mul_f64(share);
             }
-            for (key, amounts) in &interval.flows {
+            for (key, traffic_totals) in &interval.flows {
                 let [all, quiet] = totals.entry(*key).or_default();
-                let part = amounts.part(share);
-                all.add(&part);
+                let chunk = traffic_totals.part(share);
+                all.add(&chunk);
                 if interval.is_quiet {
-                    quiet.add(&part);
+                    quiet.add(&chunk);
                 }
             }
         }
         report.quiet_milliseconds = quiet_time.as_millis().try_into().ok();
-        for (key, [amounts, quiet]) in totals {
+        for (key, [totals, quiet]) in totals {
             let flows = if key.is_outgoing {
                 &mut report.outgoing
             } else {
@@ -213,7 +213,7 @@ impl TrafficHistory {
                 server: key.server.ip(),
                 port: Some(key.server.port()),
                 caller: key.caller,
-                amounts,
+                amounts: totals,
                 quiet,
             });
         }
@@ -235,8 +235,8 @@ impl TrafficHistory {
             .filter_map(|interval| {
                 let seconds = interval.length.as_duration().as_secs_f64();
                 let mut rates = BTreeMap::new();
-                for (key, amounts) in interval.flows.iter().filter(|(key, _)| !key.is_outgoing) {
-                    *rates.entry(key.server.ip()).or_default() += amounts.calls as f64 / seconds;
+                for (key, totals) in interval.flows.iter().filter(|(key, _)| !key.is_outgoing) {
+                    *rates.entry(key.server.ip()).or_default() += totals.calls as f64 / seconds;
                 }
                 Some((interval.slot?.0, rates))
             })
@@ -304,8 +304,8 @@ mod tests {
         for caller in 1..=5_000 {
             add(&mut flows, caller, 100);
         }
-        assert_eq!(flows.amounts.len(), MAX_FLOWS + 1);
-        let calls: u64 = flows.amounts.values().map(|amounts| amounts.calls).sum();
+        assert_eq!(flows.totals.len(), MAX_FLOWS + 1);
+        let calls: u64 = flows.totals.values().map(|totals| totals.calls).sum();
         assert_eq!(calls, 500_000);
     }
 

@@ -39,9 +39,9 @@ impl RawSockets {
         Self([AddressFamily::Inet, AddressFamily::Inet6].map(open))
     }
 
-    fn send(&self, probe: &TestPacket) {
-        let packet = probe.packet();
-        let sent = match probe.destination {
+    fn send(&self, test_packet: &TestPacket) {
+        let packet = test_packet.packet();
+        let sent = match test_packet.destination {
             IpAddr::V4(to) => {
                 let to = SockaddrIn::from(std::net::SocketAddrV4::new(to, 0));
                 sendto(self.0[0].as_raw_fd(), &packet, &to, MsgFlags::empty())
@@ -51,7 +51,7 @@ impl RawSockets {
                 sendto(self.0[1].as_raw_fd(), &packet, &to, MsgFlags::empty())
             }
         };
-        assert_eq!(sent, Ok(packet.len()), "{probe:?}");
+        assert_eq!(sent, Ok(packet.len()), "{test_packet:?}");
     }
 }
 
@@ -151,15 +151,15 @@ fn try_packets(
     let mut taken = 0;
     let mut expected = BTreeMap::new();
     for _ in 0..60 {
-        let probe = any_probe().new_tree(runner).unwrap().current();
-        let meets = probe.meets(row).map(|impairment| impairment.delay);
+        let packet = any_probe().new_tree(runner).unwrap().current();
+        let meets = packet.meets(row).map(|impairment| impairment.delay);
         let before = counts("sink0")[1];
-        sockets.send(&probe);
+        sockets.send(&packet);
         let left = counts("sink0")[1] - before;
         assert_eq!(
             left,
             u64::from(meets.is_none()),
-            "{backend}: {probe:?} should meet {meets:?} of {row:?}"
+            "{backend}: {packet:?} should meet {meets:?} of {row:?}"
         );
         taken += u64::from(meets.is_some());
         if let Some(delay) = meets {

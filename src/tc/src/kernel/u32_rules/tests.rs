@@ -68,7 +68,7 @@ impl List {
                     continue 'rules;
                 }
             }
-            match &rule.verdict {
+            match &rule.action {
                 RuleAction::Link { table, hash } => {
                     let divisor = match self.0.get(table) {
                         Some(U32Options::Table { divisor }) => *divisor,

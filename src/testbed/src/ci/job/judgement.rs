@@ -10,16 +10,16 @@ impl Job<'_> {
     /// Returns counters that grow with the traffic between nodes. Those of the agents serve only if
     /// there are no others, as they end with their containers.
     pub(super) fn delayed_packets(&mut self) -> Result<Vec<u64>, CiError> {
-        let target = self.subject.target();
-        match target.evidence()?.and_then(|evidence| evidence.packets) {
+        let testbed = self.system.target();
+        match testbed.evidence()?.and_then(|evidence| evidence.packets) {
             Some(total) => Ok(vec![total]),
-            None => Ok(target.delayed_packets()?),
+            None => Ok(testbed.delayed_packets()?),
         }
     }
 
     /// Reports the evidence, and returns the reason why the test proves nothing, if there is one.
     pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Option<CiError>, CiError> {
-        let faults = self.subject.target().evidence()?.unwrap_or_default().faults;
+        let faults = self.system.target().evidence()?.unwrap_or_default().faults;
         let mut unused = Vec::new();
         for record in &faults {
             if record.packets > 0 {
@@ -36,7 +36,7 @@ impl Job<'_> {
             && !packets_before.is_empty()
             && packets_before == self.delayed_packets()?
         {
-            let advice = self.subject.advice_without_packets();
+            let advice = self.system.advice_without_packets();
             self.frontend
                 .print(&format!("note: {NO_PACKETS}; {advice}"));
             unused.extend(faults.is_empty().then(|| NO_PACKETS.to_owned()));
@@ -45,7 +45,7 @@ impl Job<'_> {
         self.results.requires_traffic = self.config.requires_traffic;
         self.results.is_judged = true;
         let (hiding, harmless): (Vec<_>, Vec<_>) = self
-            .subject
+            .system
             .repeated_runs()
             .into_iter()
             .partition(RepeatedRun::hides_failure);
@@ -79,7 +79,7 @@ impl Job<'_> {
                 others: others.len(),
             });
         }
-        if let Some([first, others @ ..]) = self.subject.crashes() {
+        if let Some([first, others @ ..]) = self.system.crashes() {
             return Some(CiError::Crashes {
                 first: first.clone(),
                 others: others.len(),

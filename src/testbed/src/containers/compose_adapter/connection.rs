@@ -15,18 +15,18 @@ use longhaul_network::intended::LookupNode;
 
 impl TestbedSelection for ComposeSelector {
     fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
-        let roster = self.roster(ConnectPurpose::Apply)?;
+        let project_nodes = self.find_nodes(ConnectPurpose::Apply)?;
         // Check this before reading the file, because the members determine whether the file may be
         // a table of regions.
-        if roster.residents.is_empty() {
-            roster.check()?;
+        if project_nodes.nodes.is_empty() {
+            project_nodes.check()?;
             return Err(self.no_nodes());
         }
-        let members = roster.members();
-        Ok(members
+        let nodes = project_nodes.nodes();
+        Ok(nodes
             .iter()
-            .any(|member| member.region.is_some())
-            .then_some(members))
+            .any(|node| node.region.is_some())
+            .then_some(nodes))
     }
 
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
@@ -35,11 +35,11 @@ impl TestbedSelection for ComposeSelector {
         {
             return holder.into_target(self);
         }
-        let roster = self.roster(purpose)?;
+        let project_nodes = self.find_nodes(purpose)?;
         if purpose == ConnectPurpose::Apply {
-            roster.check()?;
-            if let [only] = roster.members().as_slice()
-                && !roster.residents.is_empty()
+            project_nodes.check()?;
+            if let [only] = project_nodes.nodes().as_slice()
+                && !project_nodes.nodes.is_empty()
             {
                 let message = format!(
                     "only service `{}` is running; delays need at least two services",
@@ -48,10 +48,10 @@ impl TestbedSelection for ComposeSelector {
                 return Err(TestbedError::new(ErrorKind::NoNodes, message));
             }
         }
-        if roster.residents.is_empty() {
+        if project_nodes.nodes.is_empty() {
             return Err(self.no_nodes());
         }
-        self.target(roster)
+        self.target(project_nodes)
     }
 
     fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
@@ -88,7 +88,7 @@ impl TestbedSelection for ComposeSelector {
     fn clear(&self) -> Result<OperationReport, TestbedError> {
         let had_holders = self.stop_holders()?;
         match self.connect(ConnectPurpose::Inspect) {
-            Ok(mut target) => target.clear(),
+            Ok(mut testbed) => testbed.clear(),
             Err(error) if error.kind() != ErrorKind::NoNodes => {
                 Err(error.with_advice("`longhaul panic --compose …` removes the delays anyway"))
             }
@@ -99,13 +99,13 @@ impl TestbedSelection for ComposeSelector {
 
     fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
         let had_holders = !dry_run && self.stop_holders()?;
-        let roster = ProjectNodes {
+        let project_nodes = ProjectNodes {
             machine: None,
-            ..self.roster(ConnectPurpose::Inspect)?
+            ..self.find_nodes(ConnectPurpose::Inspect)?
         };
-        if !roster.residents.is_empty() {
+        if !project_nodes.nodes.is_empty() {
             return sweep_hosts(
-                &roster.inventory(&self.name)?,
+                &project_nodes.inventory(&self.name)?,
                 &RemoteShell::Here,
                 false,
                 dry_run,

@@ -64,15 +64,15 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
 
     pub(in crate::containers) fn into_target(
         self,
-        project: &ComposeSelector,
+        selector: &ComposeSelector,
     ) -> Result<ConnectedTestbed, TestbedError> {
         let testbed = self.clone().into_testbed()?;
         let name = testbed.description.inventory.testbed.clone();
         let identity = identity(&name);
         let adapter = RelayedProjectAdapter {
             client: self,
-            project: project.clone(),
-            members: testbed.description.members.clone(),
+            selector: selector.clone(),
+            nodes: testbed.description.members.clone(),
         };
         let connector = Arc::new(move || {
             let client = Self::connect(&name)
@@ -108,15 +108,15 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
         &self,
         delays: &UnresolvedDelays,
     ) -> Result<(), TestbedError> {
-        let call = ControlRequest::Apply {
+        let request = ControlRequest::Apply {
             table: Box::new((&delays.table).into()),
             place: delays.place.clone(),
         };
-        self.call(&call).map(drop)
+        self.call(&request).map(drop)
     }
 
-    fn call(&self, call: &ControlRequest) -> Result<ControlReply, TestbedError> {
-        match self.exchange(call) {
+    fn call(&self, request: &ControlRequest) -> Result<ControlReply, TestbedError> {
+        match self.exchange(request) {
             Ok(ControlReply::Failed(message)) => Err(message.into()),
             Ok(ControlReply::Mismatch(message)) => Err(mismatch(message)),
             Ok(reply) => Ok(reply),
@@ -128,11 +128,11 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
         }
     }
 
-    fn exchange(&self, call: &ControlRequest) -> io::Result<ControlReply> {
+    fn exchange(&self, request: &ControlRequest) -> io::Result<ControlReply> {
         let mut stream = &*self.0;
         stream.set_read_timeout(Some(TIMEOUT))?;
         // A refusal can be read even if the holder has closed the connection already.
-        let sent = write_json(&mut stream, call);
+        let sent = write_json(&mut stream, request);
         let mut line = String::new();
         if BufReader::new(stream).read_line(&mut line)? == 0 {
             return sent.and(Err(io::ErrorKind::UnexpectedEof.into()));
@@ -187,8 +187,8 @@ impl Testbed for RelayedTestbed {
 
 struct RelayedProjectAdapter {
     client: Client,
-    project: ComposeSelector,
-    members: Vec<LookupNode>,
+    selector: ComposeSelector,
+    nodes: Vec<LookupNode>,
 }
 
 impl TestbedAdapter for RelayedProjectAdapter {
@@ -197,13 +197,13 @@ impl TestbedAdapter for RelayedProjectAdapter {
     }
 
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
-        fit_members(&self.members, table, source)
+        fit_members(&self.nodes, table, source)
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {
         NameScope {
             nodes: nodes.to_vec(),
-            members: self.members.clone(),
+            members: self.nodes.clone(),
             ..NameScope::default()
         }
     }
@@ -238,13 +238,13 @@ impl TestbedAdapter for RelayedProjectAdapter {
     ) -> Result<RuleEditOutcome, TestbedError> {
         let names = |inside: &[bool]| {
             let members = self
-                .members
+                .nodes
                 .iter()
                 .zip(inside)
                 .filter(|(_, is_inside)| **is_inside);
-            members.map(|(member, _)| member.name.to_string()).collect()
+            members.map(|(node, _)| node.name.to_string()).collect()
         };
-        let reply = self.project.try_with_services(|services| {
+        let reply = self.selector.try_with_services(|services| {
             self.client
                 .call(&ControlRequest::Change(Box::new(ChangeRequest {
                     change: change.clone(),
@@ -268,7 +268,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
         else {
             return Err(unexpected());
         };
-        let changed = RuleEditOutcome {
+        let outcome = RuleEditOutcome {
             leaks: Vec::new(),
             nodes,
             paths: Vec::new(),
@@ -279,6 +279,6 @@ impl TestbedAdapter for RelayedProjectAdapter {
             pending,
             notes,
         };
-        Ok(changed.selecting(&paths))
+        Ok(outcome.selecting(&paths))
     }
 }

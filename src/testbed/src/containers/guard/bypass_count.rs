@@ -63,13 +63,13 @@ impl BridgeMonitor {
                         .cloned()
                         .unwrap_or_else(|| BridgeEndpoint::unlisted(address))
                 });
-            if let Some(bypass) = judge(
+            if let Some(undelayed) = judge(
                 flow,
                 &from,
                 &to,
                 senders.contains(&(flow.to, flow.destination)),
             ) {
-                self.add(bypass, packets - judged);
+                self.add(undelayed, packets - judged);
             }
         }
         self.forget_removed_ports(&flows, present)
@@ -102,36 +102,36 @@ impl BridgeMonitor {
         self.write()
     }
 
-    pub(super) fn add(&mut self, bypass: UndelayedTraffic, packets: u64) {
+    pub(super) fn add(&mut self, undelayed: UndelayedTraffic, packets: u64) {
         let due = Some(Instant::now() + REPORT_DELAY);
-        self.tallies
-            .entry(bypass)
+        self.counts
+            .entry(undelayed)
             .or_insert(UndelayedPacketCount { packets: 0, due })
             .packets += packets;
     }
 
     pub(super) fn report(&mut self, is_final: bool) -> Vec<MonitorEvent> {
         let mut events = Vec::new();
-        for (bypass, tally) in &mut self.tallies {
+        for (undelayed, tally) in &mut self.counts {
             let is_due = tally.due.take_if(|due| *due <= Instant::now()).is_some();
             if tally.packets == 0 || !(is_due || is_final) {
                 continue;
             }
-            let text = bypass.describe(
+            let text = undelayed.describe(
                 std::mem::take(&mut tally.packets),
                 &self.project,
                 start_gate::advice(),
             );
             // Many programs announce themselves by multicast without anyone listening.
-            events.push(match bypass.cause {
+            events.push(match undelayed.cause {
                 BypassCause::Multicast => {
-                    MonitorEvent::Note(format!("note: `{}` {text}", bypass.node))
+                    MonitorEvent::Note(format!("note: `{}` {text}", undelayed.node))
                 }
-                _ => gap(&bypass.node, text),
+                _ => gap(&undelayed.node, text),
             });
         }
         if is_final {
-            self.tallies.clear();
+            self.counts.clear();
             if std::mem::take(&mut self.has_overflowed) {
                 let cause = format!(
                     "could not be checked for undelayed packets, because this machine's network \

@@ -245,8 +245,8 @@ mod tests {
             ..flow(1, 9)
         };
         assert_eq!(judge(&flooded, &from, &to, false), None);
-        let bypass = judge(&flooded, &from, &to, true).unwrap();
-        assert_eq!(bypass.cause, BypassCause::AddedAddress(address(9)));
+        let undelayed = judge(&flooded, &from, &to, true).unwrap();
+        assert_eq!(undelayed.cause, BypassCause::AddedAddress(address(9)));
     }
 
     #[test]

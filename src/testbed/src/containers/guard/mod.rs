@@ -62,7 +62,7 @@ pub(super) struct BridgeMonitor {
     held: Vec<(Instant, HeldPacket)>,
     /// The number of packets of each flow that have been judged.
     judged: BTreeMap<FlowKey, u64>,
-    tallies: BTreeMap<UndelayedTraffic, UndelayedPacketCount>,
+    counts: BTreeMap<UndelayedTraffic, UndelayedPacketCount>,
     next_count: Instant,
     next_scan: Instant,
     /// The time at which each port was first seen.
@@ -104,7 +104,7 @@ impl BridgeMonitor {
             bridges: BTreeSet::new(),
             held: Vec::new(),
             judged: BTreeMap::new(),
-            tallies: BTreeMap::new(),
+            counts: BTreeMap::new(),
             next_count: Instant::now(),
             next_scan: Instant::now(),
             first_seen: BTreeMap::new(),
@@ -136,17 +136,17 @@ impl BridgeMonitor {
     /// in `unchanged`. Call it before any delays are changed.
     pub(super) fn prepare(
         &mut self,
-        roster: &ProjectNodes,
+        project_nodes: &ProjectNodes,
         uncovered: &[(ProjectNode, String)],
         listed: &[Container],
         unchanged: &BTreeSet<u32>,
     ) -> io::Result<()> {
         let ports = BridgePorts::read()?;
         for ProjectNode {
-            member, container, ..
-        } in &roster.residents
+            node, container, ..
+        } in &project_nodes.nodes
         {
-            let name = member.name.as_str();
+            let name = node.name.as_str();
             let own = self.record(&ports, container, name, &EndpointRole::Node);
             self.bridges
                 .extend(own.iter().filter_map(|port| ports.bridge_of(*port)));
@@ -161,7 +161,7 @@ impl BridgeMonitor {
         }
         for (
             ProjectNode {
-                member, container, ..
+                node, container, ..
             },
             why,
         ) in uncovered
@@ -169,15 +169,15 @@ impl BridgeMonitor {
             self.record(
                 &ports,
                 container,
-                member.name.as_str(),
+                node.name.as_str(),
                 &EndpointRole::Uncovered(why.clone()),
             );
         }
-        let members = roster
-            .residents
+        let members = project_nodes
+            .nodes
             .iter()
             .chain(uncovered.iter().map(|(resident, _)| resident));
-        let members: BTreeSet<_> = members.map(|resident| &resident.container.id).collect();
+        let members: BTreeSet<_> = members.map(|node| &node.container.id).collect();
         for container in listed
             .iter()
             .filter(|container| !members.contains(&container.id))
@@ -203,9 +203,9 @@ impl BridgeMonitor {
         delayed: &ProjectNodes,
     ) -> io::Result<()> {
         let pids: BTreeSet<_> = delayed
-            .residents
+            .nodes
             .iter()
-            .map(|resident| resident.container.pid)
+            .map(|node| node.container.pid)
             .collect();
         self.sets.addresses.clear();
         for (port, endpoint) in &mut self.endpoints {
@@ -228,19 +228,19 @@ impl BridgeMonitor {
         Ok(())
     }
 
-    /// Cuts these paths between the nodes of `roster`, and no others, for multicast and for
+    /// Cuts these paths between the nodes of `project_nodes`, and no others, for multicast and for
     /// addresses that the nodes do not know.
     pub(super) fn cut(
         &mut self,
-        roster: &ProjectNodes,
+        project_nodes: &ProjectNodes,
         paths: &[(NodeIndex, NodeIndex)],
     ) -> io::Result<()> {
         let mut ports: Vec<Vec<BridgePortIndex>> = Vec::new();
-        for resident in &roster.residents {
+        for node in &project_nodes.nodes {
             let own = self
                 .endpoints
                 .iter()
-                .filter(|(_, endpoint)| endpoint.pid == resident.container.pid);
+                .filter(|(_, endpoint)| endpoint.pid == node.container.pid);
             ports.push(own.map(|(port, _)| *port).collect());
         }
         ports.push(vec![MACHINE]);
@@ -423,12 +423,12 @@ impl BridgeMonitor {
                     && !is_flooded
                     && let Some(to) = to.filter(|to| to.role.is_in_project())
                 {
-                    let bypass = UndelayedTraffic {
+                    let undelayed = UndelayedTraffic {
                         node: to.name.clone(),
                         peer: packet.source.to_string(),
                         cause: BypassCause::Vanished,
                     };
-                    self.add(bypass, 1);
+                    self.add(undelayed, 1);
                 }
             } else if ports.iter().all(|port| self.sets.open.contains(port)) {
                 if !is_flooded && let Some(pid) = from.and_then(|from| from.pid) {

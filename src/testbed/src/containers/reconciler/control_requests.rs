@@ -19,13 +19,13 @@ impl Reconciler {
     /// Lets `user` call, and lets rules name `services` before they run.
     pub(in crate::containers) fn serve(&mut self, user: Option<Uid>, services: &[LookupNode]) {
         self.server.admit(user);
-        self.layers.services = services.to_vec();
+        self.rule_state.services = services.to_vec();
     }
 
     /// Starts with no changes, whichever an earlier command has left with the agents.
     pub(in crate::containers) fn discard_earlier_rules(&mut self) {
-        self.layers.rules = Rules::for_table(&self.delays.table);
-        self.layers.ignores_agents = true;
+        self.rule_state.rules = Rules::for_table(&self.delays.table);
+        self.rule_state.ignores_agents = true;
     }
 
     /// Performs any pending work. With `is_final`, forces a lookup and reports all remaining
@@ -36,10 +36,10 @@ impl Reconciler {
         is_final: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
         let mut events = self.follow_members(testbed, is_final)?;
-        if self.connected.is_none() {
+        if self.connections.is_none() {
             return Ok(events);
         }
-        if let Some(until) = self.layers.rules.next_expiry()
+        if let Some(until) = self.rule_state.rules.next_expiry()
             && until.time() + TIMER_GRACE < SystemTime::now()
             && self.job.is_some()
             && !self.is_cleared
@@ -51,8 +51,8 @@ impl Reconciler {
             };
             self.change_current_members(&call, testbed, &mut events)?;
         }
-        for (call, client) in self.server.pending() {
-            let reply = match self.answer(call, testbed, &mut events) {
+        for (request, client) in self.server.pending() {
+            let reply = match self.answer(request, testbed, &mut events) {
                 Ok(reply) => reply,
                 Err(error) if error.kind() == ErrorKind::Mismatch => {
                     ControlReply::Mismatch(error.to_string())
@@ -67,11 +67,11 @@ impl Reconciler {
 
     fn answer(
         &mut self,
-        call: ControlRequest,
+        control_request: ControlRequest,
         testbed: &mut Box<dyn Testbed>,
         events: &mut Vec<MonitorEvent>,
     ) -> Result<ControlReply, TestbedError> {
-        match call {
+        match control_request {
             ControlRequest::Describe => self.describe(&**testbed).map(ControlReply::Description),
             ControlRequest::Rules => self.rules(&mut **testbed).map(ControlReply::Rules),
             ControlRequest::Evidence => Ok(ControlReply::Evidence(
@@ -81,7 +81,7 @@ impl Reconciler {
             ControlRequest::Survey => {
                 let mut survey = survey(
                     &self.project,
-                    &self.roster().cloned().unwrap_or_default(),
+                    &self.project_nodes().cloned().unwrap_or_default(),
                     true,
                 )?;
                 survey.rejections = self.rejections.list();
@@ -96,26 +96,26 @@ impl Reconciler {
                 })
                 .map(ControlReply::Rejected),
             ControlRequest::Change(call) => {
-                let changed = self.change_current_members(&call, testbed, events)?;
+                let outcome = self.change_current_members(&call, testbed, events)?;
                 Ok(ControlReply::Changed {
-                    paths: changed
+                    paths: outcome
                         .paths
                         .iter()
                         .map(|path| (path.from, path.to))
                         .collect(),
-                    nodes: changed.nodes,
-                    rows: changed.rows,
-                    rules: changed.rules,
-                    operations: changed.operations,
-                    backend_note: changed.backend_note,
-                    pending: changed.pending,
-                    notes: changed.notes,
+                    nodes: outcome.nodes,
+                    rows: outcome.rows,
+                    rules: outcome.rules,
+                    operations: outcome.operations,
+                    backend_note: outcome.backend_note,
+                    pending: outcome.pending,
+                    notes: outcome.notes,
                 })
             }
             ControlRequest::Apply { table, place } => {
                 self.delays.table = (*table).try_into().map_err(mismatch)?;
                 self.delays.place = place;
-                self.layers.rules.clear();
+                self.rule_state.rules.clear();
                 self.apply(&mut **testbed, None, events)?;
                 self.rules(&mut **testbed).map(ControlReply::Rules)
             }
@@ -129,22 +129,22 @@ impl Reconciler {
 
     fn rules(&mut self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
         let statuses = testbed.statuses()?;
-        self.layers
+        self.rule_state
             .adopt(statuses.iter().flatten().map(|status| &status.row))?;
-        Ok(self.layers.rules.clone())
+        Ok(self.rule_state.rules.clone())
     }
 
     fn describe(&self, testbed: &dyn Testbed) -> Result<ProjectDescription, TestbedError> {
-        let roster = self.roster().cloned().unwrap_or_default();
+        let project_nodes = self.project_nodes().cloned().unwrap_or_default();
         let count = testbed.nodes().len();
         let ways_from = |from| {
             let ways = (0..count).map(|to| [false, true].map(|ipv6| testbed.way(from, to, ipv6)));
             ways.collect()
         };
         Ok(ProjectDescription {
-            inventory: roster.inventory(&self.project)?,
+            inventory: project_nodes.inventory(&self.project)?,
             nodes: testbed.nodes().to_vec(),
-            members: roster.members(),
+            members: project_nodes.nodes(),
             machine: testbed.machine(),
             ways: (0..count).map(ways_from).collect(),
         })
@@ -164,10 +164,10 @@ impl Reconciler {
             if outcome.is_ok() || Instant::now() >= deadline {
                 return outcome;
             }
-            let before = self.roster().cloned();
+            let before = self.project_nodes().cloned();
             if self.reconcile(testbed, events).is_err() {
                 std::thread::sleep(RETRY_DELAY);
-            } else if self.roster() == before.as_ref() {
+            } else if self.project_nodes() == before.as_ref() {
                 return outcome;
             }
         }
@@ -178,7 +178,7 @@ impl Reconciler {
         call: &ChangeRequest,
         testbed: &mut dyn Testbed,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let Some(connected) = self.connected.as_ref().filter(|_| !self.is_cleared) else {
+        let Some(connections) = self.connections.as_ref().filter(|_| !self.is_cleared) else {
             return Err(
                 "another command has cleared the project's delays; apply them again"
                     .to_owned()
@@ -186,9 +186,11 @@ impl Reconciler {
             );
         };
         if !call.services.is_empty() {
-            self.layers.services.clone_from(&call.services);
+            self.rule_state.services.clone_from(&call.services);
         }
-        let mut scope = self.layers.scope(&connected.roster, &connected.nodes);
+        let mut scope = self
+            .rule_state
+            .scope(&connections.project_nodes, &connections.nodes);
         let entries = self.delays.table.matrix().names();
         scope.entries = entries.iter().map(ToString::to_string).collect();
         let mut regions = Regions::default();
@@ -200,29 +202,29 @@ impl Reconciler {
             regions.add(region, inside.collect());
         }
         let edit = RuleEdit {
-            known: self.layers.rules.clone(),
+            known: self.rule_state.rules.clone(),
             ..RuleEdit::new(&call.change, &regions, scope)
         };
-        let mut changed = change_rules(testbed, &identity(&self.project), &edit)
-            .map_err(|error| explain_sidecar(error, &connected.roster))?;
+        let mut outcome = change_rules(testbed, &identity(&self.project), &edit)
+            .map_err(|error| explain_sidecar(error, &connections.project_nodes))?;
         if call.change.cuts() {
-            changed.notes.extend(self.admission.left_out(&self.project));
+            outcome.notes.extend(self.admission.left_out(&self.project));
         }
-        self.layers.rules.clone_from(&changed.rules);
+        self.rule_state.rules.clone_from(&outcome.rules);
         self.admission
-            .cut(connected, changed.rows.iter().map(|(_, after)| after))?;
+            .cut(connections, outcome.rows.iter().map(|(_, after)| after))?;
         self.update_faults()?;
-        Ok(changed)
+        Ok(outcome)
     }
 }
 
 /// Replaces the error for an unknown name if that is the name of a container without a network.
-fn explain_sidecar(error: TestbedError, roster: &ProjectNodes) -> TestbedError {
+fn explain_sidecar(error: TestbedError, project_nodes: &ProjectNodes) -> TestbedError {
     let message = error.to_string();
-    roster
+    project_nodes
         .unconnected
         .iter()
-        .map(|resident| &resident.member.name)
+        .map(|node| &node.node.name)
         .find(|name| {
             message.contains(&ImpairmentFileErrorKind::UnknownNode(name.to_string()).to_string())
         })

@@ -33,27 +33,27 @@ impl Reconciler {
     /// Takes note of a change of the nodes or the rules. Call it before new containers are
     /// admitted.
     pub(super) fn update_faults(&mut self) -> Result<(), TestbedError> {
-        let Some(connected) = &self.connected else {
+        let Some(connections) = &self.connections else {
             return Ok(());
         };
-        let roster = &connected.roster;
-        let scope = &self.layers.scope(roster, &connected.nodes);
-        let rules = &self.layers.rules;
+        let project_nodes = &connections.project_nodes;
+        let scope = &self.rule_state.scope(project_nodes, &connections.nodes);
+        let rules = &self.rule_state.rules;
         if self.job.is_some() {
-            let pids = roster
-                .residents
+            let pids = project_nodes
+                .nodes
                 .iter()
                 .filter_map(|resident| resident.container.pid);
             let ids = pids.map(|pid| pid as usize).chain([MACHINE]);
             self.meter.collect(|_| Vec::new());
             self.meter.switch(
                 ids.zip(&scope.nodes),
-                &rules.active_faults(scope, &connected.baseline),
+                &rules.active_faults(scope, &connections.baseline),
                 start_counter,
             );
         }
         Ok(self.rejections.update(ProjectView {
-            roster,
+            project_nodes,
             scope,
             rules,
         })?)
@@ -63,18 +63,18 @@ impl Reconciler {
         &mut self,
         request: &RejectRequest,
     ) -> Result<RejectOutcome, TestbedError> {
-        let connected = self
-            .connected
+        let connections = self
+            .connections
             .as_ref()
             .ok_or_else(|| "the project has not started yet".to_owned())?;
-        let roster = &connected.roster;
-        let scope = &self.layers.scope(roster, &connected.nodes);
+        let project_nodes = &connections.project_nodes;
+        let scope = &self.rule_state.scope(project_nodes, &connections.nodes);
         Ok(self.rejections.request(
             request,
             ProjectView {
-                roster,
+                project_nodes,
                 scope,
-                rules: &self.layers.rules,
+                rules: &self.rule_state.rules,
             },
         )?)
     }

@@ -16,14 +16,14 @@ pub(super) fn subscribe(
     let events = EventStreams::subscribe({
         let gate = gate.clone();
         let project = project.to_owned();
-        move |notice| {
-            if let ContainerAction::Created { labels } = &notice.action
+        move |event| {
+            if let ContainerAction::Created { labels } = &event.action
                 && (is_relevant(&project, labels)
                     || adoption
                         .as_ref()
-                        .is_some_and(|adoption| adoption.covers(&notice.id, labels)))
+                        .is_some_and(|adoption| adoption.covers(&event.id, labels)))
             {
-                gate.watch(&notice.id);
+                gate.watch(&event.id);
             }
         }
     });

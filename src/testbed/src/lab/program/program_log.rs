@@ -76,14 +76,14 @@ impl<W: Write> ProgramLog<W> {
     }
 
     fn end_line(&mut self, is_missing: bool) {
-        let line = std::mem::take(&mut self.line);
-        if is_missing && line.starts_with(METRIC) && line.len() < self.left_for_metrics {
-            self.left_for_metrics -= line.len();
+        let entry = std::mem::take(&mut self.line);
+        if is_missing && entry.starts_with(METRIC) && entry.len() < self.left_for_metrics {
+            self.left_for_metrics -= entry.len();
             self.write(b"\n");
-            self.write(&line);
+            self.write(&entry);
         }
-        if !line.trim_ascii().is_empty() {
-            self.last = line;
+        if !entry.trim_ascii().is_empty() {
+            self.last = entry;
         }
     }
 
@@ -112,11 +112,11 @@ mod tests {
 
     #[test]
     fn truncates_log_but_keeps_metrics() {
-        let mut output = ProgramLog::new(Vec::new(), 8);
-        output.append(b"one\ntwo\nthree\n{\"metric\": ");
-        output.append(b"\"p99\"}\nfour");
-        assert_eq!(output.end(), b"four");
-        let text = String::from_utf8_lossy(&output.log).into_owned();
+        let mut log = ProgramLog::new(Vec::new(), 8);
+        log.append(b"one\ntwo\nthree\n{\"metric\": ");
+        log.append(b"\"p99\"}\nfour");
+        assert_eq!(log.end(), b"four");
+        let text = String::from_utf8_lossy(&log.log).into_owned();
         let expected =
             "one\ntwo\n\n{\"metric\": \"p99\"}\n[longhaul: 28 further bytes are left out]\n";
         assert_eq!(text, expected);
@@ -124,9 +124,9 @@ mod tests {
 
     #[test]
     fn short_log_is_unchanged() {
-        let mut output = ProgramLog::new(Vec::new(), 100);
-        output.append(b"fatal: no\n\n");
-        assert_eq!(output.end(), b"fatal: no");
-        assert_eq!(output.log, b"fatal: no\n\n");
+        let mut log = ProgramLog::new(Vec::new(), 100);
+        log.append(b"fatal: no\n\n");
+        assert_eq!(log.end(), b"fatal: no");
+        assert_eq!(log.log, b"fatal: no\n\n");
     }
 }

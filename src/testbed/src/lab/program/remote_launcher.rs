@@ -71,7 +71,7 @@ fn send(message: &impl serde::Serialize) -> io::Result<()> {
 }
 
 struct RemoteLauncher {
-    place: TrialPaths,
+    paths: TrialPaths,
     /// The open trial folder. Keeping it open reserves its inode, which distinguishes it from a
     /// later trial's folder at the same path.
     own: fs::File,
@@ -125,7 +125,7 @@ impl RemoteLauncher {
         };
         let seen = at.as_ref().map_or(folder, MountPoint::path);
         Ok(Self {
-            place: TrialPaths {
+            paths: TrialPaths {
                 folder: folder.to_path_buf(),
                 at: seen.to_path_buf(),
                 plain,
@@ -142,7 +142,7 @@ impl RemoteLauncher {
 
     fn run(&mut self) -> Result<(), TestbedError> {
         send(&LauncherNotice::Reports(true)).map_err(system("cannot reply to `longhaul run`"))?;
-        send(&LauncherMessage::Here(self.place.clone()))
+        send(&LauncherMessage::Here(self.paths.clone()))
             .map_err(system("cannot reply to `longhaul run`"))?;
         let mut last_input = Instant::now();
         loop {
@@ -241,20 +241,20 @@ impl RemoteLauncher {
     }
 
     fn prepare(&mut self, names: &str) -> io::Result<()> {
-        let folders = ProgramFolders::of_node(&self.place.folder, &self.place.at);
-        if self.place.plain {
+        let folders = ProgramFolders::of_node(&self.paths.folder, &self.paths.at);
+        if self.paths.plain {
             self.pod = Some(PodRestoreGuard::with_names(names)?);
         } else {
             let own = fs::read_to_string("/etc/hosts").unwrap_or_default();
             fs::write(&folders.hosts, format!("{names}{END_OF_NODES}{own}"))?;
             fs::set_permissions(&folders.hosts, Permissions::from_mode(0o644))?;
-            self.lookup_rules = prefer_hosts_file(&self.place.folder)?;
+            self.lookup_rules = prefer_hosts_file(&self.paths.folder)?;
         }
         folders.make()
     }
 
     fn start_program(&mut self, id: u64, mut config: ProgramConfig) -> io::Result<()> {
-        config.plain = self.place.plain;
+        config.plain = self.paths.plain;
         config.binds.extend_from_slice(&self.lookup_rules);
         match hold(&config) {
             Ok(held) => {
@@ -331,7 +331,7 @@ impl Drop for RemoteLauncher {
             let _ = held.child.wait();
         }
         self.pod = None;
-        let folder = &self.place.folder;
+        let folder = &self.paths.folder;
         let own = self.own.metadata().map(|own| own.ino()).ok();
         if fs::metadata(folder).is_ok_and(|found| Some(found.ino()) == own) {
             let _ = remove_all(folder);

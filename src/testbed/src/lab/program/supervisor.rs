@@ -58,8 +58,7 @@ pub fn main(config: Option<&OsStr>) -> i32 {
 fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
     let signals = take_signals().map_err(system("cannot block signals"))?;
     let log = config.log.display();
-    let output =
-        ProgramLog::open(&config.log).map_err(system(format_args!("cannot write {log}")))?;
+    let log = ProgramLog::open(&config.log).map_err(system(format_args!("cannot write {log}")))?;
     let (read, write) =
         pipe2(OFlag::O_CLOEXEC).map_err(|errno| system("cannot create a pipe")(errno.into()))?;
     let group =
@@ -95,7 +94,7 @@ fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
         plain: config.plain,
         signals,
         pipe: Some(std::fs::File::from(read)),
-        output,
+        log,
         port: config.port,
     };
     held.wait().map_err(system("cannot wait for the program"))
@@ -121,7 +120,7 @@ fn take_signals() -> io::Result<SignalFd> {
 
 /// Enters new namespaces for the program and applies its bind mounts.
 fn isolate(binds: &[BindMount]) -> Result<(), TestbedError> {
-    create_namespaces().map_err(|failure| diagnose(failure, &SystemSettings::read()).one_line())?;
+    create_namespaces().map_err(|error| diagnose(error, &SystemSettings::read()).one_line())?;
     for mount in binds {
         let what = format!(
             "cannot bind-mount {} on {}",
@@ -172,7 +171,7 @@ struct RunningProgram {
     signals: SignalFd,
     /// The program's output; `None` once all writers have closed it.
     pipe: Option<std::fs::File>,
-    output: ProgramLog,
+    log: ProgramLog,
     /// The port to probe for readiness; `None` once it has accepted a connection.
     port: Option<(Ipv4Addr, u16)>,
 }
@@ -215,7 +214,7 @@ impl RunningProgram {
                 while self.pipe.is_some() {
                     self.read_output()?;
                 }
-                self.output.finish(code);
+                self.log.finish(code);
                 return Ok(code);
             }
             self.try_port();
@@ -229,7 +228,7 @@ impl RunningProgram {
         };
         match pipe.read(&mut bytes) {
             Ok(0) => self.pipe = None,
-            Ok(length) => self.output.append(&bytes[..length]),
+            Ok(length) => self.log.append(&bytes[..length]),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }

@@ -114,9 +114,9 @@ impl UserAccount {
             }
             return Ok(());
         }
-        let facts = SystemSettings::read();
-        enter_user_namespace(self.uid.as_raw(), self.gid.as_raw()).map_err(|failure| {
-            let reason = diagnose(failure, &facts).one_line();
+        let settings = SystemSettings::read();
+        enter_user_namespace(self.uid.as_raw(), self.gid.as_raw()).map_err(|error| {
+            let reason = diagnose(error, &settings).one_line();
             io::Error::other(format!("cannot apply `user:`: {reason}"))
         })
     }

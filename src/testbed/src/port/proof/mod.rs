@@ -345,7 +345,7 @@ fn time_in_flight(
 
 /// Returns the maximum of `time` over all services of a path.
 fn longest(intent: &PathImpairments, time: fn(&Impairment) -> Duration) -> Duration {
-    let services = intent.services.iter().map(|(_, service)| time(service));
+    let services = intent.ports.iter().map(|(_, service)| time(service));
     services.fold(time(&intent.all), Duration::max)
 }
 

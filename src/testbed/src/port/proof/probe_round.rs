@@ -44,22 +44,22 @@ pub(super) struct ProbeRound {
 }
 
 impl ProbeRound {
-    /// Creates a round among `participants`, whose clocks were all read within `reading`.
+    /// Creates a round among `readings`, whose clocks were all read within `reading`.
     pub(super) fn new(
-        participants: BTreeMap<NodeIndex, ClockReading>,
+        readings: BTreeMap<NodeIndex, ClockReading>,
         reading: Duration,
         margin: Duration,
     ) -> Self {
-        let shared_now = participants
+        let shared_now = readings
             .values()
             .min_by_key(|node| node.now_ns)
             .filter(|first| {
-                !first.boot.is_empty() && participants.values().all(|node| node.boot == first.boot)
+                !first.boot.is_empty() && readings.values().all(|node| node.boot == first.boot)
             })
             .map(|first| first.now_ns);
         let lead = nanos(2 * reading + margin);
         Self {
-            starts: participants
+            starts: readings
                 .into_iter()
                 .map(|(node, own)| (node, shared_now.unwrap_or(own.now_ns).saturating_add(lead)))
                 .collect(),

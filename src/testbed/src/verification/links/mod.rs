@@ -94,7 +94,7 @@ fn run(
     let streams = round.iter().flat_map(|fill| fill.streams.iter().copied());
     let (paths, orders): (Vec<NodePair>, Vec<RateTestRequest>) = streams.unzip();
     let before = TestbedStatus::query(testbed)?;
-    let (reports, answers) = testbed.send_large_beside(ipv6, &paths, &orders, |now_ns| {
+    let (reports, responses) = testbed.send_large_beside(ipv6, &paths, &orders, |now_ns| {
         round
             .iter()
             .map(|fill| fill.probes(intended, &addresses, now_ns))
@@ -102,7 +102,7 @@ fn run(
     })?;
     let faults = TestbedStatus::query(testbed)?.faults_since(&before);
     let mut reports = reports.into_iter();
-    let verdicts = round.iter().zip(answers).map(|(fill, answer)| {
+    let verdicts = round.iter().zip(responses).map(|(fill, answer)| {
         let reports: Vec<LargePacketReport> = reports.by_ref().take(fill.streams.len()).collect();
         let probes = match &answer {
             Ok(Response::Probed(report)) => Some(&**report),

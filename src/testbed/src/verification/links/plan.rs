@@ -258,13 +258,13 @@ fn skew(intended: &IntendedNetwork, hop: &Arc<Hop>, offers: &[(NodePair, f64)]) 
 /// Groups fills into rounds in which they share no node and no link, in either direction.
 pub(super) fn rounds(
     intended: &IntendedNetwork,
-    mut fills: Vec<SaturationStreams>,
+    mut streams: Vec<SaturationStreams>,
 ) -> Vec<Vec<SaturationStreams>> {
     let mut rounds = Vec::new();
-    while !fills.is_empty() {
+    while !streams.is_empty() {
         let mut busy = BTreeSet::new();
         let mut rate = 0;
-        let round = fills.extract_if(.., |fill| {
+        let round = streams.extract_if(.., |fill| {
             let sum = rate + fill.limit.rate.bits_per_second();
             if rate > 0 && sum > ROUND_RATE {
                 return false;

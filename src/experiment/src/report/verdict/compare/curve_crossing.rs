@@ -36,17 +36,21 @@ enum ObservedOrder {
 
 impl ObservedOrder {
     fn new(first: &ComparisonOperand, second: &ComparisonOperand, method: IntervalMethod) -> Self {
-        match (first.absent, second.absent) {
-            (Some(absent), None) if absent.is_certain() => return infinite_order(true),
-            (None, Some(absent)) if absent.is_certain() => return infinite_order(false),
+        match (first.missing_values, second.missing_values) {
+            (Some(missing_values), None) if missing_values.is_certain() => {
+                return infinite_order(true);
+            }
+            (None, Some(missing_values)) if missing_values.is_certain() => {
+                return infinite_order(false);
+            }
             (None, None) => {}
             _ => return Self::Unsure(None),
         }
-        let Some(estimate) = first.cells.minus(&second.cells).estimate() else {
+        let Some(estimate) = first.values.minus(&second.values).estimate() else {
             return Self::Unmeasured;
         };
         let mean = estimate.mean;
-        match method.difference(&first.cells, &second.cells) {
+        match method.difference(&first.values, &second.values) {
             None if estimate.n == 1 => Self::Single(mean),
             Some(ConfidenceInterval {
                 ends: (low, high),
@@ -115,14 +119,14 @@ pub(super) fn sides(
 pub(super) fn judge(
     bounds: (f64, f64),
     names: (&str, &str),
-    sides: &[(f64, [ComparisonOperand; 2])],
+    operands: &[(f64, [ComparisonOperand; 2])],
     method: IntervalMethod,
 ) -> VerdictWithEvidence {
-    let points: Vec<CurveComparison> = sides
+    let points: Vec<CurveComparison> = operands
         .iter()
         .map(|(value, [first, second])| CurveComparison {
             value: *value,
-            order: ObservedOrder::new(first, second, method.among(sides.len())),
+            order: ObservedOrder::new(first, second, method.among(operands.len())),
         })
         .collect();
     let assumptions = points.iter().filter_map(|point| match point.order {
@@ -257,14 +261,14 @@ mod tests {
     fn cells(values: &[f64]) -> ComparisonOperand {
         let values = values.iter().zip(0..);
         ComparisonOperand {
-            cells: TrialValues::new(values.map(|(value, repetition)| ((0, repetition), *value))),
+            values: TrialValues::new(values.map(|(value, repetition)| ((0, repetition), *value))),
             ..ComparisonOperand::default()
         }
     }
 
     fn endless() -> ComparisonOperand {
         ComparisonOperand {
-            absent: Some(MissingValues {
+            missing_values: Some(MissingValues {
                 label: "saturated",
                 count: 3,
                 total: 3,
@@ -273,9 +277,9 @@ mod tests {
         }
     }
 
-    fn found(bounds: (f64, f64), sides: &[(f64, ComparisonOperand)]) -> (Verdict, String) {
+    fn found(bounds: (f64, f64), operands: &[(f64, ComparisonOperand)]) -> (Verdict, String) {
         let zero = cells(&[0.0; 3]);
-        let points = sides.iter().map(|(value, side)| CurveComparison {
+        let points = operands.iter().map(|(value, side)| CurveComparison {
             value: *value,
             order: ObservedOrder::new(
                 side,

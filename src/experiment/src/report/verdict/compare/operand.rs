@@ -10,9 +10,9 @@ use longhaul_report::statistics::TrialValues;
 pub(super) struct ComparisonOperand {
     pub(super) name: String,
     pub(super) counts: TrialCounts,
-    pub(super) cells: TrialValues,
+    pub(super) values: TrialValues,
     /// Trials whose value is absent for a reason such as saturation.
-    pub(super) absent: Option<MissingValues>,
+    pub(super) missing_values: Option<MissingValues>,
 }
 
 impl ComparisonOperand {
@@ -28,12 +28,12 @@ impl ComparisonOperand {
             return Self::default();
         };
         let topology = topology.and_then(|name| point.topology(name));
-        let cells = results.cells(number, strategy, metric);
+        let values = results.cells(number, strategy, metric);
         Self {
             name: point.strategies[strategy].name.clone(),
             counts: results.counts(number, strategy, metric, topology),
-            cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
-            absent: results.absent(number, strategy, metric, topology),
+            values: topology.map_or_else(|| values.clone(), |topology| values.on(topology)),
+            missing_values: results.absent(number, strategy, metric, topology),
         }
     }
 }

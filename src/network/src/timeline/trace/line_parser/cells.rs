@@ -35,9 +35,9 @@ impl TraceReader<'_> {
     pub(super) fn span(
         &self,
         row: &Row,
-        field: ColumnMeaning,
+        meaning: ColumnMeaning,
     ) -> Result<Option<Span>, TraceErrorKind> {
-        let Some((text, unit)) = self.cell(row, field)? else {
+        let Some((text, unit)) = self.cell(row, meaning)? else {
             return Ok(None);
         };
         let unit = unit.and_then(DeclaredUnit::time).unwrap_or(self.unit);
@@ -53,7 +53,7 @@ impl TraceReader<'_> {
         };
         match u64::try_from(ns) {
             Ok(ns) if ns <= MAX_DELAY.as_nanos() => Ok(Some(Span::from_nanos(ns))),
-            _ => Err(TraceErrorKind::TooLong(self.text(row, field).to_owned())),
+            _ => Err(TraceErrorKind::TooLong(self.text(row, meaning).to_owned())),
         }
     }
 
@@ -61,14 +61,14 @@ impl TraceReader<'_> {
     pub(super) fn quantity<Q: Quantity>(
         &self,
         row: &Row,
-        field: ColumnMeaning,
+        meaning: ColumnMeaning,
     ) -> Result<Option<Q>, TraceErrorKind> {
-        let Some((text, unit)) = self.cell(row, field)? else {
+        let Some((text, unit)) = self.cell(row, meaning)? else {
             return Ok(None);
         };
         Ok(Some(match Q::plain(&text, unit) {
             Some(value) => value,
-            None if is_zero(&text) && field == ColumnMeaning::Rate => "0bit".parse()?,
+            None if is_zero(&text) && meaning == ColumnMeaning::Rate => "0bit".parse()?,
             None => text.parse()?,
         }))
     }

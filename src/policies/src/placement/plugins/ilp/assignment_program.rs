@@ -99,19 +99,19 @@ impl AssignmentProgram {
     /// placed, and as many as possible placed.
     pub(super) fn solve(
         &self,
-        engine: SolverBackend,
+        backend: SolverBackend,
         integral: bool,
         bound_ms: Option<f64>,
     ) -> Option<Vec<Vec<f64>>> {
         bound_ms
-            .and_then(|bound| self.solve_once(engine, integral, true, Some(bound)))
-            .or_else(|| self.solve_once(engine, integral, true, None))
-            .or_else(|| self.solve_once(engine, integral, false, None))
+            .and_then(|bound| self.solve_once(backend, integral, true, Some(bound)))
+            .or_else(|| self.solve_once(backend, integral, true, None))
+            .or_else(|| self.solve_once(backend, integral, false, None))
     }
 
     fn solve_once(
         &self,
-        engine: SolverBackend,
+        backend: SolverBackend,
         integral: bool,
         place_all: bool,
         bound_ms: Option<f64>,
@@ -163,7 +163,7 @@ impl AssignmentProgram {
             constraints.extend(self.delay_constraints(&shares, bound));
         }
         let outputs: Vec<Variable> = shares.iter().flatten().copied().collect();
-        let mut values = engine
+        let mut values = backend
             .maximise(variables, objective, constraints, &outputs)?
             .into_iter();
         Some(

@@ -91,7 +91,7 @@ struct IlpPlugin {
     max_variables: usize,
     max_pairs: usize,
     answers_coefficients: bool,
-    engine: SolverBackend,
+    backend: SolverBackend,
 }
 
 impl IlpPlugin {
@@ -106,7 +106,7 @@ impl IlpPlugin {
                 .unwrap_or(usize::MAX),
             max_pairs: usize::try_from(parameters.count(MAX_PAIRS.name)).unwrap_or(usize::MAX),
             answers_coefficients: parameters.choice(ANSWER.name) == "coefficients",
-            engine: SolverBackend::named(parameters.choice(SOLVER.name)),
+            backend: SolverBackend::named(parameters.choice(SOLVER.name)),
         }
     }
 
@@ -121,7 +121,7 @@ impl IlpPlugin {
         if assignment.variables() > self.max_variables {
             return None;
         }
-        let shares = assignment.solve(self.engine, self.method != "simplex", self.bound_ms)?;
+        let shares = assignment.solve(self.backend, self.method != "simplex", self.bound_ms)?;
         Some(assignment.rounded(cluster, &shares))
     }
 }
@@ -143,7 +143,8 @@ impl Scorer for IlpPlugin {
         if self.answers_coefficients || nodes.len() > self.max_variables {
             return marks(&shares, self.objectives.rounded);
         }
-        let Some(solution) = assignment.solve(self.engine, self.method != "simplex", self.bound_ms)
+        let Some(solution) =
+            assignment.solve(self.backend, self.method != "simplex", self.bound_ms)
         else {
             return marks(&shares, self.objectives.rounded);
         };
@@ -175,7 +176,7 @@ impl GroupScheduler for IlpPlugin {
         if self.method == "pairs" {
             let pairs = PairwiseProgram::new(&self.objectives, cluster, pods);
             let is_small = pairs.variables() <= self.max_pairs.min(self.max_variables);
-            if is_small && let Some(nodes) = pairs.solve(self.engine) {
+            if is_small && let Some(nodes) = pairs.solve(self.backend) {
                 let nodes = nodes.into_iter().map(Some).collect();
                 return GroupPlan {
                     proven: true,

@@ -17,7 +17,7 @@ use super::solver::SolverBackend;
 #[derive(Debug)]
 pub(super) struct PairwiseProgram<'a> {
     objectives: Objectives,
-    weighing: NormalisedWeights,
+    weights: NormalisedWeights,
     cluster: &'a Cluster<'a>,
     problem: &'a Problem,
     pods: &'a [ServiceIndex],
@@ -40,7 +40,7 @@ impl<'a> PairwiseProgram<'a> {
         let peers = pods.first().map_or(0, |pod| cluster.peers(*pod));
         Self {
             objectives: *objectives,
-            weighing: objectives.weighing(cluster.problem()),
+            weights: objectives.weighing(cluster.problem()),
             cluster,
             problem: cluster.problem(),
             pods,
@@ -57,38 +57,38 @@ impl<'a> PairwiseProgram<'a> {
     }
 
     /// Returns the optimal nodes, or `None` if not all pods fit.
-    pub(super) fn solve(&self, engine: SolverBackend) -> Option<Vec<NodeIndex>> {
+    pub(super) fn solve(&self, backend: SolverBackend) -> Option<Vec<NodeIndex>> {
         if self.nodes.iter().any(Vec::is_empty) {
             return None;
         }
         let mut variables = ProblemVariables::new();
-        let mut shares: AssignmentVariables = Vec::new();
+        let mut assignment_variables: AssignmentVariables = Vec::new();
         for nodes in &self.nodes {
-            shares.push(variables.add_vector(variable().binary(), nodes.len()));
+            assignment_variables.push(variables.add_vector(variable().binary(), nodes.len()));
         }
         let mut objective = Expression::default();
         let mut constraints = Vec::new();
-        for (index, shares) in shares.iter().enumerate() {
+        for (index, shares) in assignment_variables.iter().enumerate() {
             let sum: Expression = shares.iter().copied().sum();
             constraints.push(sum.eq(1.0));
             for (share, node) in shares.iter().zip(&self.nodes[index]) {
                 objective.add_mul(self.single_value(index, *node), *share);
             }
         }
-        self.add_capacity_constraints(&shares, &mut constraints);
+        self.add_capacity_constraints(&assignment_variables, &mut constraints);
         for first in 0..self.pods.len() {
             for second in first + 1..self.pods.len() {
                 self.add_pair(
                     (first, second),
-                    &shares,
+                    &assignment_variables,
                     &mut variables,
                     &mut objective,
                     &mut constraints,
                 );
             }
         }
-        let outputs: Vec<Variable> = shares.iter().flatten().copied().collect();
-        let mut values = engine
+        let outputs: Vec<Variable> = assignment_variables.iter().flatten().copied().collect();
+        let mut values = backend
             .maximise(variables, objective, constraints, &outputs)?
             .into_iter();
         self.nodes
@@ -107,7 +107,7 @@ impl<'a> PairwiseProgram<'a> {
     fn add_pair(
         &self,
         (first, second): (usize, usize),
-        shares: &AssignmentVariables,
+        assignment_variables: &AssignmentVariables,
         variables: &mut ProblemVariables,
         objective: &mut Expression,
         constraints: &mut Vec<good_lp::Constraint>,
@@ -127,17 +127,17 @@ impl<'a> PairwiseProgram<'a> {
                 columns[column].add_mul(1.0, both);
             }
         }
-        for (sum, share) in rows.into_iter().zip(&shares[first]) {
+        for (sum, share) in rows.into_iter().zip(&assignment_variables[first]) {
             constraints.push((sum - *share).eq(0.0));
         }
-        for (sum, share) in columns.into_iter().zip(&shares[second]) {
+        for (sum, share) in columns.into_iter().zip(&assignment_variables[second]) {
             constraints.push((sum - *share).eq(0.0));
         }
     }
 
     fn add_capacity_constraints(
         &self,
-        shares: &AssignmentVariables,
+        variables: &AssignmentVariables,
         constraints: &mut Vec<good_lp::Constraint>,
     ) {
         for node in 0..self.problem.hosts().len() {
@@ -148,7 +148,7 @@ impl<'a> PairwiseProgram<'a> {
                         self.nodes[index].iter().position(|option| *option == node)
                     {
                         let demand = self.problem.demand(*pod)[resource];
-                        asked.add_mul(demand as f64, shares[index][option]);
+                        asked.add_mul(demand as f64, variables[index][option]);
                     }
                 }
                 let free = self.problem.free(node)[resource];
@@ -165,7 +165,7 @@ impl<'a> PairwiseProgram<'a> {
         let demand = self.problem.demand(pod);
         let usages = self
             .objectives
-            .usages(&self.weighing, loads, self.problem, node, demand);
+            .usages(&self.weights, loads, self.problem, node, demand);
         let services = self.problem.services();
         let near: f64 = self
             .cluster
@@ -178,7 +178,7 @@ impl<'a> PairwiseProgram<'a> {
         } else {
             near / self.others as f64
         };
-        self.weighing.resources(usages) + self.weighing.latency * near
+        self.weights.resources(usages) + self.weights.latency * near
     }
 
     /// Returns the score contribution that arises between two services on the given nodes.
@@ -194,7 +194,7 @@ impl<'a> PairwiseProgram<'a> {
         } else {
             0.0
         };
-        self.weighing.latency * near + shared
+        self.weights.latency * near + shared
     }
 
     /// Returns how the resource usage scores of two services change if both run on `node`.
@@ -209,7 +209,7 @@ impl<'a> PairwiseProgram<'a> {
             })
             .collect();
         let sign = if self.objectives.packing { 1.0 } else { -1.0 };
-        sign * self.weighing.resources(self.weighing.places(&shares))
+        sign * self.weights.resources(self.weights.places(&shares))
     }
 
     fn benefit(&self, from: NodeIndex, to: NodeIndex) -> f64 {

@@ -114,7 +114,7 @@ pub(in crate::placement) const PLUGIN: Plugin = Plugin {
 #[derive(Debug)]
 struct Nsga2 {
     objectives: Objectives,
-    breeding: GenerationLoop,
+    generations: GenerationLoop,
     two_objectives: bool,
     answer: &'static str,
     rng: ChaCha8Rng,
@@ -123,7 +123,7 @@ struct Nsga2 {
 impl Nsga2 {
     fn new(setting: Setting) -> Self {
         let parameters = &setting.parameters;
-        let breeding = GenerationLoop {
+        let generations = GenerationLoop {
             population: usize::try_from(parameters.count(POPULATION.name)).unwrap_or(usize::MAX),
             generations: parameters.count(GENERATIONS.name),
             crossover: parameters.number(CROSSOVER.name),
@@ -134,7 +134,7 @@ impl Nsga2 {
         };
         Self {
             objectives: Objectives::new(parameters),
-            breeding,
+            generations,
             two_objectives: parameters.choice(OBJECTIVES.name) == "two",
             answer: parameters.choice(ANSWER.name),
             rng: setting.stream,
@@ -225,7 +225,7 @@ impl Scorer for Nsga2 {
         };
         let mut rng = self.rng.clone();
         let (last, _) = self
-            .breeding
+            .generations
             .run(&[nodes.len()], &mut rng, NO_DEADLINE, &evaluate);
         let values = scoring.values(nodes);
         let chosen = self
@@ -263,10 +263,10 @@ impl GroupScheduler for Nsga2 {
         };
         let before = cluster.loads().excess();
         let evaluate = |genome: &Genome| {
-            let joint = joint(genome);
+            let evaluator = joint(genome);
             Fitness {
-                objectives: self.minimised(joint.parts()),
-                violation: (joint.excess() - before).max(0.0),
+                objectives: self.minimised(evaluator.parts()),
+                violation: (evaluator.excess() - before).max(0.0),
             }
         };
         if settled.is_empty() || time_up() {
@@ -276,7 +276,7 @@ impl GroupScheduler for Nsga2 {
             };
         }
         let mut rng = self.rng.clone();
-        let (last, tried) = self.breeding.run(&counts, &mut rng, time_up, &evaluate);
+        let (last, tried) = self.generations.run(&counts, &mut rng, time_up, &evaluate);
         let chosen = self
             .chosen(&last, &|genome| joint(genome).worth())
             .map_or_else(Vec::new, nodes);

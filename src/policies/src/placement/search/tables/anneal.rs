@@ -124,12 +124,16 @@ impl CostTable<'_> {
                 let mut trials = [CandidateMove::default(); DRAW_CHUNK];
                 let mut count = 0;
                 for _ in 0..DRAW_CHUNK {
-                    if let Some(trial) = self.draw_trial(&RandomBits(rng.word()), temperature_f32) {
-                        trials[count] = trial;
+                    if let Some(candidate) =
+                        self.draw_trial(&RandomBits(rng.word()), temperature_f32)
+                    {
+                        trials[count] = candidate;
                         count += 1;
                     }
                 }
-                trials[..count].iter().for_each(|trial| self.decide(trial));
+                trials[..count]
+                    .iter()
+                    .for_each(|candidate| self.decide(candidate));
             }
             done += BATCH;
             temperature *= factor;
@@ -145,16 +149,16 @@ impl CostTable<'_> {
     /// its cost increase exceeds the acceptance threshold.
     fn draw_trial(&self, draw: &RandomBits, temperature: f32) -> Option<CandidateMove> {
         let graph = self.graph;
-        let sites = self.sites;
+        let nodes = self.nodes;
         let threshold = temperature * draw.tolerance();
         let service = draw.service(&graph.active);
         let home = self.at[service as usize];
         let beside = graph
             .peer(service, draw.peer(), PEER_BITS)
             .map_or(home, |peer| self.at[peer as usize]);
-        let near = sites.beside(beside, beside == home, draw.choice());
+        let near = nodes.beside(beside, beside == home, draw.choice());
         #[allow(clippy::cast_possible_truncation)] // Below the number of nodes.
-        let any = ((draw.peer() * sites.count) >> PEER_BITS) as u32;
+        let any = ((draw.peer() * nodes.count) >> PEER_BITS) as u32;
         let to = if draw.anywhere() { any } else { near };
         let own_delta = self.cost(service, to) - self.cost(service, home);
         if own_delta > threshold + temperature * SWAP_MARGIN || to == home {
@@ -227,13 +231,13 @@ impl CostTable<'_> {
 
     /// Applies a candidate move or swap if it is still feasible and its cost increase is still
     /// within the acceptance threshold.
-    fn decide(&mut self, trial: &CandidateMove) {
+    fn decide(&mut self, candidate: &CandidateMove) {
         let CandidateMove {
             service,
             to,
             partner,
             threshold,
-        } = *trial;
+        } = *candidate;
         let home = self.at[service as usize];
         let mut delta = self.cost(service, to) - self.cost(service, home);
         if home == to {
@@ -260,7 +264,7 @@ impl CostTable<'_> {
         {
             // Each row assumed that the other service stays where it is. In a swap, the link
             // between the two is only reversed, so correct for that.
-            delta += (link.there + link.back) * self.sites.round_trip(home, to);
+            delta += (link.there + link.back) * self.nodes.round_trip(home, to);
         }
         if delta <= threshold {
             self.shift(service, to);

@@ -32,7 +32,7 @@ pub(in super::super) struct Graph {
     resource_count: usize,
     /// Offset of each service's first link, followed by the end offset of the last service.
     first: Vec<u32>,
-    links: Vec<PeerTraffic>,
+    traffic: Vec<PeerTraffic>,
     /// The service at the other end of each link, stored separately because drawing a trial needs
     /// no other link data.
     peers: Vec<u32>,
@@ -51,7 +51,7 @@ pub(in super::super) struct Graph {
 
 #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 services and links; seven digits of traffic are enough.
 impl Graph {
-    pub(in super::super) fn new(problem: &Problem, sites: &NodeData) -> Self {
+    pub(in super::super) fn new(problem: &Problem, nodes: &NodeData) -> Self {
         let services = problem.services().len();
         let mut first = vec![0];
         let mut links = Vec::new();
@@ -73,26 +73,26 @@ impl Graph {
         let mut pulls = vec![
             0.0;
             if is_bound || is_pulled {
-                services * sites.width
+                services * nodes.width
             } else {
                 0
             }
         ];
-        for (service, row) in pulls.chunks_exact_mut(sites.width).enumerate() {
+        for (service, row) in pulls.chunks_exact_mut(nodes.width).enumerate() {
             if let Some(own) = problem.pulls(service) {
                 row.iter_mut()
                     .zip(own)
                     .for_each(|(pull, own)| *pull = *own as f32);
             }
-            let forbidden = (0..sites.count).filter(|node| !problem.allows(service, *node));
+            let forbidden = (0..nodes.count).filter(|node| !problem.allows(service, *node));
             forbidden.for_each(|node| row[node] = f32::INFINITY);
         }
-        Self::from_parts((sites.resource_count, demand), (first, links), class, pulls)
+        Self::from_parts((nodes.resource_count, demand), (first, links), class, pulls)
     }
 
     fn from_parts(
         (resource_count, demand): (usize, Vec<i64>),
-        (first, links): (Vec<u32>, Vec<PeerTraffic>),
+        (first, traffic): (Vec<u32>, Vec<PeerTraffic>),
         class: Vec<u32>,
         pulls: Vec<f32>,
     ) -> Self {
@@ -102,12 +102,12 @@ impl Graph {
                 !pulls.is_empty() || first[service as usize] < first[service as usize + 1]
             })
             .collect();
-        let peers = links.iter().map(|link| link.peer).collect();
+        let peers = traffic.iter().map(|link| link.peer).collect();
         Self {
             services,
             resource_count,
             first,
-            links,
+            traffic,
             peers,
             demand,
             class,
@@ -118,7 +118,7 @@ impl Graph {
     }
 
     pub(super) fn links(&self, service: u32) -> &[PeerTraffic] {
-        &self.links
+        &self.traffic
             [self.first[service as usize] as usize..self.first[service as usize + 1] as usize]
     }
 
@@ -188,7 +188,7 @@ impl Graph {
             back: 0.0,
         };
         let mut first = Vec::with_capacity(parts + 1);
-        let mut links = vec![none; self.links.len() + 1];
+        let mut links = vec![none; self.traffic.len() + 1];
         // Index of the current part's link to each other part, if it has one.
         let mut tie_to = vec![u32::MAX; parts];
         let mut next = 0u32;
@@ -257,10 +257,10 @@ impl Graph {
         max_demand: &[i64],
         rng: &mut FastRng,
     ) -> Option<(Vec<u32>, usize)> {
-        let mut pairs: Vec<(u32, u32)> = Vec::with_capacity(self.links.len() / 2);
+        let mut pairs: Vec<(u32, u32)> = Vec::with_capacity(self.traffic.len() / 2);
         // The heaviest pair gets the smallest key. Sorting integers is several times faster than
         // sorting by weight.
-        let mut keys: Vec<u64> = Vec::with_capacity(self.links.len() / 2);
+        let mut keys: Vec<u64> = Vec::with_capacity(self.traffic.len() / 2);
         for a in 0..self.services as u32 {
             for link in self.links(a).iter().filter(|link| link.peer > a) {
                 if at[a as usize] == at[link.peer as usize] {

@@ -72,33 +72,33 @@ impl TemperatureRange {
 
 /// Builds a placement from scratch. Returns `None` if the services do not fit.
 pub(in super::super) fn grow<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     growth: Growth,
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> Option<CostTable<'a>> {
-    let at = pack(graph, sites)?;
-    let range = TemperatureRange::whole(&CostTable::new(graph, sites, at.clone()), rng);
-    Some(regrow((graph, sites), growth, (at, range), context, rng))
+    let at = pack(graph, nodes)?;
+    let range = TemperatureRange::whole(&CostTable::new(graph, nodes, at.clone()), rng);
+    Some(regrow((graph, nodes), growth, (at, range), context, rng))
 }
 
 /// Builds a feasible placement, starting from the placement `at`.
 pub(super) fn regrow<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     growth: Growth,
     (at, range): (Vec<u32>, TemperatureRange),
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> CostTable<'a> {
     let priced = if growth.priced {
-        ResourcePrices::new(sites)
+        ResourcePrices::new(nodes)
     } else {
         None
     };
     let found = priced
         .and_then(|prices| {
             cool(
-                (graph, sites),
+                (graph, nodes),
                 (growth, Some(prices)),
                 (at.clone(), range),
                 context,
@@ -107,20 +107,20 @@ pub(super) fn regrow<'a>(
         })
         .or_else(|| {
             cool(
-                (graph, sites),
+                (graph, nodes),
                 (growth, None),
                 (at.clone(), range),
                 context,
                 rng,
             )
         });
-    CostTable::new(graph, sites, found.unwrap_or(at))
+    CostTable::new(graph, nodes, found.unwrap_or(at))
 }
 
 /// Runs the cooling schedule. Returns `None` if nodes were overloaded while prices replaced hard
 /// capacities, and that overload cannot be removed.
 fn cool(
-    (graph, sites): (&Graph, &NodeData),
+    (graph, nodes): (&Graph, &NodeData),
     (growth, mut prices): (Growth, Option<ResourcePrices>),
     (mut at, range): (Vec<u32>, TemperatureRange),
     context: &mut SearchContext<'_>,
@@ -133,7 +133,7 @@ fn cool(
     let factor = libm::pow(range.to / range.from, 1.0 / steps as f64);
     for left in (0..steps).rev() {
         if left <= steps / UNPRICED && prices.take().is_some() {
-            at = relieve(graph, sites, at)?;
+            at = relieve(graph, nodes, at)?;
         }
         if from <= 0.0 || (context.time_up)() {
             break;
@@ -145,13 +145,13 @@ fn cool(
         };
         at = if left > 0 {
             let percent = MIN_PART_SIZE * libm::pow(growth.largest / MIN_PART_SIZE, rng.unit());
-            let level = merged(graph, &at, &sites.share(percent), rng);
-            let tableau = CostTable::new(&level.graph, sites, level.up(&at));
-            level.down(&run_step(tableau, schedule, prices.as_mut(), context, rng).0)
+            let level = merged(graph, &at, &nodes.share(percent), rng);
+            let costs = CostTable::new(&level.graph, nodes, level.up(&at));
+            level.down(&run_step(costs, schedule, prices.as_mut(), context, rng).0)
         } else {
             // The last step moves single services.
             run_step(
-                CostTable::new(graph, sites, at),
+                CostTable::new(graph, nodes, at),
                 schedule,
                 prices.as_mut(),
                 context,
@@ -162,7 +162,7 @@ fn cool(
         from *= factor;
     }
     if prices.is_some() {
-        at = relieve(graph, sites, at)?;
+        at = relieve(graph, nodes, at)?;
     }
     Some(at)
 }
@@ -170,38 +170,38 @@ fn cool(
 /// Runs one cooling step and returns the last and the best placement. If prices replace hard
 /// capacities, returns the last one twice.
 fn run_step(
-    mut tableau: CostTable<'_>,
+    mut costs: CostTable<'_>,
     schedule: CoolingSchedule,
     prices: Option<&mut ResourcePrices>,
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> (Vec<u32>, Vec<u32>) {
     let Some(prices) = prices else {
-        let (tried, best) = tableau.anneal(schedule, rng, context.time_up);
+        let (tried, best) = costs.anneal(schedule, rng, context.time_up);
         context.trials += tried;
-        return (tableau.at, best);
+        return (costs.at, best);
     };
     let schedule = CoolingSchedule {
-        trials: PRICED_STEP * tableau.graph.active.len() as u64,
+        trials: PRICED_STEP * costs.graph.active.len() as u64,
         ..schedule
     };
-    context.trials += tableau.sample(schedule, prices, rng, context.time_up);
-    (tableau.at.clone(), tableau.at)
+    context.trials += costs.sample(schedule, prices, rng, context.time_up);
+    (costs.at.clone(), costs.at)
 }
 
 /// Removes all overload from a placement, or returns `None` if that fails.
-fn relieve(graph: &Graph, sites: &NodeData, at: Vec<u32>) -> Option<Vec<u32>> {
-    let mut tableau = CostTable::new(graph, sites, at);
-    tableau.relieve().then_some(tableau.at)
+fn relieve(graph: &Graph, nodes: &NodeData, at: Vec<u32>) -> Option<Vec<u32>> {
+    let mut costs = CostTable::new(graph, nodes, at);
+    costs.relieve().then_some(costs.at)
 }
 
 /// Places services by decreasing demand, each on its allowed node with the most free capacity.
 /// Returns `None` if one does not fit.
-pub(super) fn pack(graph: &Graph, sites: &NodeData) -> Option<Vec<u32>> {
-    let Ok(count) = u32::try_from(sites.count) else {
+pub(super) fn pack(graph: &Graph, nodes: &NodeData) -> Option<Vec<u32>> {
+    let Ok(count) = u32::try_from(nodes.count) else {
         return None;
     };
-    let mut remaining = sites.free.clone();
+    let mut remaining = nodes.free.clone();
     let mut order: Vec<u32> = (0..).take(graph.services).collect();
     order.sort_by_key(|service| std::cmp::Reverse(graph.demand(*service).iter().max().copied()));
     let mut at = vec![0; graph.services];
@@ -209,7 +209,7 @@ pub(super) fn pack(graph: &Graph, sites: &NodeData) -> Option<Vec<u32>> {
         let asked = graph.demand(service);
         let left = |node: u32| {
             &remaining
-                [node as usize * sites.resource_count..(node as usize + 1) * sites.resource_count]
+                [node as usize * nodes.resource_count..(node as usize + 1) * nodes.resource_count]
         };
         let node = (0..count)
             .filter(|&node| {
@@ -220,8 +220,8 @@ pub(super) fn pack(graph: &Graph, sites: &NodeData) -> Option<Vec<u32>> {
                         .all(|(asked, left)| asked <= left)
             })
             .max_by_key(|node| left(*node).first().copied())?;
-        let first = node as usize * sites.resource_count;
-        remaining[first..first + sites.resource_count]
+        let first = node as usize * nodes.resource_count;
+        remaining[first..first + nodes.resource_count]
             .iter_mut()
             .zip(asked)
             .for_each(|(left, asked)| *left -= asked);

@@ -10,7 +10,7 @@ use crate::placement::search::delay_table::FastRng;
 #[derive(Debug, Clone)]
 pub(in super::super) struct CostTable<'a> {
     pub(super) graph: &'a Graph,
-    pub(super) sites: &'a NodeData,
+    pub(super) nodes: &'a NodeData,
     /// The node of every service.
     pub(super) at: Vec<u32>,
     /// Cost of each service's traffic, by service and node.
@@ -28,8 +28,8 @@ pub(in super::super) struct CostTable<'a> {
 
 #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 services and nodes.
 impl<'a> CostTable<'a> {
-    pub(super) fn new(graph: &'a Graph, sites: &'a NodeData, at: Vec<u32>) -> Self {
-        let width = sites.width;
+    pub(super) fn new(graph: &'a Graph, nodes: &'a NodeData, at: Vec<u32>) -> Self {
+        let width = nodes.width;
         let mut table = graph.pulls().to_vec();
         table.resize(graph.services * width, 0.0);
         let mut twice = 0.0;
@@ -42,17 +42,17 @@ impl<'a> CostTable<'a> {
                 add(
                     row,
                     (link.there, link.back),
-                    sites.rows(at[link.peer as usize]),
+                    nodes.rows(at[link.peer as usize]),
                 );
             }
             twice += f64::from(row[home]);
         }
-        let mut remaining = sites.free.clone();
-        let mut members: Vec<Vec<u32>> = vec![Vec::new(); sites.count];
+        let mut remaining = nodes.free.clone();
+        let mut members: Vec<Vec<u32>> = vec![Vec::new(); nodes.count];
         let mut positions = Vec::with_capacity(graph.services);
         for (service, node) in (0u32..).zip(&at) {
-            let here = *node as usize * sites.resource_count;
-            let left = remaining[here..here + sites.resource_count].iter_mut();
+            let here = *node as usize * nodes.resource_count;
+            let left = remaining[here..here + nodes.resource_count].iter_mut();
             left.zip(graph.demand(service))
                 .for_each(|(left, asked)| *left = left.saturating_sub(*asked));
             positions.push(members[*node as usize].len() as u32);
@@ -61,7 +61,7 @@ impl<'a> CostTable<'a> {
         let change = (vec![0.0; width], vec![0.0; width]);
         Self {
             graph,
-            sites,
+            nodes,
             at,
             table,
             remaining,
@@ -78,13 +78,13 @@ impl<'a> CostTable<'a> {
 
     /// Returns the cost of a service on a node, in kilobytes times milliseconds.
     pub(super) fn cost(&self, service: u32, node: u32) -> f32 {
-        self.table[service as usize * self.sites.width + node as usize]
+        self.table[service as usize * self.nodes.width + node as usize]
     }
 
     /// Returns the cost of a service on every node.
     pub(super) fn row(&self, service: u32) -> &[f32] {
-        let begin = service as usize * self.sites.width;
-        &self.table[begin..begin + self.sites.count]
+        let begin = service as usize * self.nodes.width;
+        &self.table[begin..begin + self.nodes.count]
     }
 
     /// Returns `true` if a node has room for a service.
@@ -111,8 +111,8 @@ impl<'a> CostTable<'a> {
 
     /// Returns the free capacity of a node, by resource.
     pub(super) fn left(&self, node: u32) -> &[i64] {
-        &self.remaining[node as usize * self.sites.resource_count
-            ..(node as usize + 1) * self.sites.resource_count]
+        &self.remaining[node as usize * self.nodes.resource_count
+            ..(node as usize + 1) * self.nodes.resource_count]
     }
 
     /// Returns the services on a node as two slices. `random`, a number below 2^32, selects the
@@ -137,7 +137,7 @@ impl<'a> CostTable<'a> {
             let Some(service) = active.get(rng.below(active.len())) else {
                 break;
             };
-            let to = rng.below(self.sites.count) as u32;
+            let to = rng.below(self.nodes.count) as u32;
             let delta = f64::from(
                 self.cost(*service, to) - self.cost(*service, self.at[*service as usize]),
             );
@@ -152,8 +152,8 @@ impl<'a> CostTable<'a> {
     pub(super) fn shift(&mut self, service: u32, to: u32) {
         let home = self.at[service as usize];
         self.total += f64::from(self.cost(service, to) - self.cost(service, home));
-        let before = self.sites.rows(home);
-        let after = self.sites.rows(to);
+        let before = self.nodes.rows(home);
+        let after = self.nodes.rows(to);
         subtract(&mut self.change.0, after.to, before.to);
         subtract(&mut self.change.1, after.from, before.from);
         let change = DelayRows {
@@ -161,15 +161,15 @@ impl<'a> CostTable<'a> {
             from: &self.change.1,
         };
         for link in self.graph.links(service) {
-            let begin = link.peer as usize * self.sites.width;
+            let begin = link.peer as usize * self.nodes.width;
             // From the peer's point of view, the directions are swapped.
             add(
-                &mut self.table[begin..begin + self.sites.width],
+                &mut self.table[begin..begin + self.nodes.width],
                 (link.back, link.there),
                 change,
             );
         }
-        let resource_count = self.sites.resource_count;
+        let resource_count = self.nodes.resource_count;
         for (resource, asked) in self.graph.demand(service).iter().enumerate() {
             let left = home as usize * resource_count + resource;
             let joined = to as usize * resource_count + resource;

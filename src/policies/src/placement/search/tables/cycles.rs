@@ -44,8 +44,8 @@ pub(super) fn cycles(
     rng: &mut FastRng,
 ) {
     let graph = best.graph;
-    let sites = best.sites;
-    let size = (graph.services * sites.count) as u64;
+    let nodes = best.nodes;
+    let size = (graph.services * nodes.count) as u64;
     let typical = best.typical_cost_increase(rng);
     let coolest = if on_regions {
         MIN_START_TEMPERATURE_ON_REGIONS
@@ -60,13 +60,13 @@ pub(super) fn cycles(
             .min(end);
         let from = typical * coolest * libm::pow(MAX_START_TEMPERATURE / coolest, rng.unit());
         let initial = if on_regions && rng.unit() < RELOCATION_PROBABILITY {
-            relocate_clusters(graph, sites, best.at.clone(), context, rng)
+            relocate_clusters(graph, nodes, best.at.clone(), context, rng)
         } else {
             best.at.clone()
         };
-        let tableau = cycle((graph, sites), initial, (from, until), context, rng);
-        if tableau.total < best.total {
-            *best = tableau;
+        let costs = cycle((graph, nodes), initial, (from, until), context, rng);
+        if costs.total < best.total {
+            *best = costs;
         }
         // Count at least one trial, so that the loop always ends.
         context.trials = context.trials.max(before + 1);
@@ -76,14 +76,14 @@ pub(super) fn cycles(
 
 /// Runs one cycle from `initial` at temperature `from`, until the trial count is about `until`.
 fn cycle<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     initial: Vec<u32>,
     (from, until): (f64, u64),
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> CostTable<'a> {
     let part = PARTS[rng.below(PARTS.len())];
-    let (levels, merged) = GraphHierarchy::together(graph, sites, (part, initial), rng);
+    let (levels, merged) = GraphHierarchy::together(graph, nodes, (part, initial), rng);
     let left = until.saturating_sub(context.trials);
     levels.anneal(
         merged,
@@ -101,19 +101,19 @@ fn cycle<'a>(
 /// that single-service moves cannot. Returns the last or the best placement with equal probability.
 pub(super) fn relocate_clusters(
     graph: &Graph,
-    sites: &NodeData,
+    nodes: &NodeData,
     base: Vec<u32>,
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> Vec<u32> {
     let clusters = cluster_by_key(graph, base.iter().map(|node| (*node, 0)));
-    let mut tableau = CostTable::new(&clusters.graph, sites, clusters.up(&base));
-    let from = tableau.typical_cost_increase(rng) * RELOCATION_HEAT * rng.unit();
+    let mut costs = CostTable::new(&clusters.graph, nodes, clusters.up(&base));
+    let from = costs.typical_cost_increase(rng) * RELOCATION_HEAT * rng.unit();
     if from <= 0.0 {
         return base;
     }
-    let trials = RELOCATION_TRIALS.saturating_mul((clusters.graph.services * sites.count) as u64);
-    let (tried, best) = tableau.anneal(
+    let trials = RELOCATION_TRIALS.saturating_mul((clusters.graph.services * nodes.count) as u64);
+    let (tried, best) = costs.anneal(
         CoolingSchedule {
             trials,
             from,
@@ -123,11 +123,7 @@ pub(super) fn relocate_clusters(
         context.time_up,
     );
     context.trials += tried;
-    clusters.down(if rng.below(2) == 0 {
-        &tableau.at
-    } else {
-        &best
-    })
+    clusters.down(if rng.below(2) == 0 { &costs.at } else { &best })
 }
 
 /// Merges services that have the same key and the same allowed nodes.

@@ -59,7 +59,7 @@ const WHOLE_NODE: f64 = 100.0;
 
 /// Parameters shared by all annealing runs of the ensemble search.
 struct EnsembleSettings<'a> {
-    sites: &'a NodeData,
+    nodes: &'a NodeData,
     /// The full temperature range.
     range: TemperatureRange,
     /// Factor applied to all trial counts so that they fit the budget.
@@ -69,25 +69,25 @@ struct EnsembleSettings<'a> {
 /// Returns the best placement found within about `max_trials` trials, or `None` if the services do
 /// not fit.
 pub(in super::super) fn solve_by_agreement<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     max_trials: u64,
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> Option<CostTable<'a>> {
-    let initial = pack(graph, sites)?;
-    let range = TemperatureRange::whole(&CostTable::new(graph, sites, initial.clone()), rng);
-    let all = ((graph.services * sites.count) as u64)
+    let initial = pack(graph, nodes)?;
+    let range = TemperatureRange::whole(&CostTable::new(graph, nodes, initial.clone()), rng);
+    let all = ((graph.services * nodes.count) as u64)
         .saturating_mul(TOTAL_TRIALS)
         .max(1);
     let settings = EnsembleSettings {
-        sites,
+        nodes,
         range,
         share: (max_trials as f64 / all as f64).min(1.0),
     };
     settings
         .best(graph, initial, &QUICK_ENSEMBLES, context, rng)
         .into_iter()
-        .map(|at| CostTable::new(graph, sites, at))
+        .map(|at| CostTable::new(graph, nodes, at))
         .min_by(|a, b| a.total.total_cmp(&b.total))
 }
 
@@ -116,20 +116,16 @@ impl EnsembleSettings<'_> {
         );
         found.sort_by(|a, b| a.total.total_cmp(&b.total));
         let Some(rest) = rest else {
-            return found
-                .into_iter()
-                .take(KEPT)
-                .map(|tableau| tableau.at)
-                .collect();
+            return found.into_iter().take(KEPT).map(|costs| costs.at).collect();
         };
         let clusters = together(
             graph,
             |a, b| {
                 found
                     .iter()
-                    .all(|tableau| tableau.at[a as usize] == tableau.at[b as usize])
+                    .all(|costs| costs.at[a as usize] == costs.at[b as usize])
             },
-            &self.sites.share(WHOLE_NODE),
+            &self.nodes.share(WHOLE_NODE),
         );
         let best = self.best(
             &clusters.graph,
@@ -146,7 +142,7 @@ impl EnsembleSettings<'_> {
         let refined = self.anneal_all(graph, &initial, (REFINE_TRIALS, warm), context, rng);
         let before = initial
             .into_iter()
-            .map(|at| CostTable::new(graph, self.sites, at));
+            .map(|at| CostTable::new(graph, self.nodes, at));
         before
             .zip(refined)
             .map(|(before, after)| {
@@ -168,7 +164,7 @@ impl EnsembleSettings<'_> {
         context: &mut SearchContext<'_>,
         rng: &mut FastRng,
     ) -> Vec<CostTable<'b>> {
-        let size = (graph.services * self.sites.count) as f64;
+        let size = (graph.services * self.nodes.count) as f64;
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         // The count is not negative, and truncation is harmless.
         let growth = Growth {
@@ -185,7 +181,7 @@ impl EnsembleSettings<'_> {
             };
             (
                 regrow(
-                    (graph, self.sites),
+                    (graph, self.nodes),
                     growth,
                     (initial[lane].clone(), range),
                     &mut own,
@@ -195,7 +191,7 @@ impl EnsembleSettings<'_> {
             )
         });
         context.trials += found.iter().map(|(_, trials)| trials).sum::<u64>();
-        found.into_iter().map(|(tableau, _)| tableau).collect()
+        found.into_iter().map(|(costs, _)| costs).collect()
     }
 }
 
@@ -226,15 +222,15 @@ mod tests {
     /// of trials.
     fn found(draft: Draft, max_trials: u64, seed: u64) -> Option<(f64, u64)> {
         let problem = Problem::new(draft).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
         let mut context = SearchContext {
             trials: 0,
             time_up: NO_DEADLINE,
             on_progress: IGNORE_PROGRESS,
         };
         let found = solve_by_agreement(
-            (&graph, &sites),
+            (&graph, &nodes),
             max_trials,
             &mut context,
             &mut FastRng::new(seed),
@@ -260,8 +256,8 @@ mod tests {
         let mut costs = [0.0; 2];
         let mut min_percent = u64::MAX;
         let problem = Problem::new(draft(SHAPE)).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
         for seed in 1..=6 {
             let (cost, trials) = found(draft(SHAPE), u64::MAX, seed).expect("it fits");
             costs[0] += cost;
@@ -278,7 +274,7 @@ mod tests {
                 on_progress: IGNORE_PROGRESS,
             };
             costs[1] += grow(
-                (&graph, &sites),
+                (&graph, &nodes),
                 growth,
                 &mut context,
                 &mut FastRng::new(seed),
@@ -349,15 +345,15 @@ mod tests {
             None
         );
         let problem = Problem::new(draft(SHAPE)).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
         let mut context = SearchContext {
             trials: 0,
             time_up: &|| true,
             on_progress: IGNORE_PROGRESS,
         };
         let found = solve_by_agreement(
-            (&graph, &sites),
+            (&graph, &nodes),
             u64::MAX,
             &mut context,
             &mut FastRng::new(1),
@@ -374,8 +370,8 @@ mod tests {
             ..SHAPE
         }))
         .expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
         let placements: [Vec<u32>; 2] = [
             (0..60).map(|at| at % 3).collect(),
             (0..60).map(|at| at % 4).collect(),
@@ -383,7 +379,7 @@ mod tests {
         let clusters = together(
             &graph,
             |a, b| placements.iter().all(|at| at[a as usize] == at[b as usize]),
-            &sites.share(WHOLE_NODE),
+            &nodes.share(WHOLE_NODE),
         );
         let heap = clusters.down(&(0..).take(clusters.graph.services).collect::<Vec<u32>>());
         let mut merged = 0;

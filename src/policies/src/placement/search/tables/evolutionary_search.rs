@@ -51,12 +51,12 @@ pub(in super::super) struct Evolution {
 /// Evolves placements until the trial count reaches `end` or progress stalls, and returns the best.
 /// Returns `None` if the services do not fit.
 pub(in super::super) fn evolve<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     (evolution, end): (Evolution, u64),
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
 ) -> Option<CostTable<'a>> {
-    let mut population = initial_population((graph, sites), evolution, context, rng);
+    let mut population = initial_population((graph, nodes), evolution, context, rng);
     let mut bests = vec![min_cost(&population)];
     while population.len() > 1 && context.trials < end && !(context.time_up)() {
         next_generation(&mut population, evolution, context, rng);
@@ -87,7 +87,7 @@ pub(in super::super) fn evolve<'a>(
 
 /// Builds and improves the initial placements.
 fn initial_population<'a>(
-    (graph, sites): (&'a Graph, &'a NodeData),
+    (graph, nodes): (&'a Graph, &'a NodeData),
     evolution: Evolution,
     context: &mut SearchContext<'_>,
     rng: &mut FastRng,
@@ -104,10 +104,10 @@ fn initial_population<'a>(
             time_up,
             on_progress: IGNORE_PROGRESS,
         };
-        let mut grown = grow((graph, sites), growth, &mut own, rng);
-        if let Some(tableau) = &mut grown {
+        let mut grown = grow((graph, nodes), growth, &mut own, rng);
+        if let Some(costs) = &mut grown {
             let end = own.trials.saturating_add(evolution.improved);
-            cycles(tableau, (end, evolution.on_regions), &mut own, rng);
+            cycles(costs, (end, evolution.on_regions), &mut own, rng);
         }
         (grown, own.trials)
     });
@@ -157,7 +157,7 @@ fn next_generation(
 fn min_cost(population: &[CostTable<'_>]) -> f64 {
     population
         .iter()
-        .map(|tableau| tableau.total)
+        .map(|costs| costs.total)
         .fold(f64::INFINITY, f64::min)
 }
 
@@ -170,18 +170,18 @@ fn crossover<'a>(
     rng: &mut FastRng,
 ) -> CostTable<'a> {
     let graph = first.graph;
-    let sites = first.sites;
+    let nodes = first.nodes;
     let clusters = cluster_by_key(
         graph,
         first.at.iter().copied().zip(second.at.iter().copied()),
     );
-    let mut tableau = CostTable::new(&clusters.graph, sites, clusters.up(&first.at));
-    let from = tableau.typical_cost_increase(rng) * CROSSING_HEAT * rng.unit();
+    let mut costs = CostTable::new(&clusters.graph, nodes, clusters.up(&first.at));
+    let from = costs.typical_cost_increase(rng) * CROSSING_HEAT * rng.unit();
     if from <= 0.0 {
         return first.clone();
     }
-    let trials = crossing.saturating_mul((clusters.graph.services * sites.count) as u64);
-    let (tried, best) = tableau.anneal(
+    let trials = crossing.saturating_mul((clusters.graph.services * nodes.count) as u64);
+    let (tried, best) = costs.anneal(
         CoolingSchedule {
             trials,
             from,
@@ -191,5 +191,5 @@ fn crossover<'a>(
         context.time_up,
     );
     context.trials += tried;
-    CostTable::new(graph, sites, clusters.down(&best))
+    CostTable::new(graph, nodes, clusters.down(&best))
 }

@@ -52,28 +52,28 @@ pub(super) struct ResourcePrices {
 #[allow(clippy::cast_possible_truncation)] // Seven digits are enough.
 impl ResourcePrices {
     /// Creates zero prices, or returns `None` if there are too many nodes.
-    pub(super) fn new(sites: &NodeData) -> Option<Self> {
-        let largest = sites.share(100.0);
+    pub(super) fn new(nodes: &NodeData) -> Option<Self> {
+        let largest = nodes.share(100.0);
         let scale = largest
             .iter()
             .map(|capacity| 1.0 / (*capacity).max(1) as f32)
             .collect();
-        (sites.count <= MAX_NODES).then(|| Self {
-            values: vec![0.0; sites.resource_count * sites.count],
+        (nodes.count <= MAX_NODES).then(|| Self {
+            values: vec![0.0; nodes.resource_count * nodes.count],
             scale,
         })
     }
 
     /// Returns the overload by resource and node, as a fraction of the largest node's capacity.
     /// Negative values are free capacity.
-    fn over(&self, tableau: &CostTable<'_>) -> Vec<f32> {
-        let nodes = 0..u32::try_from(tableau.sites.count).unwrap_or(u32::MAX);
+    fn over(&self, costs: &CostTable<'_>) -> Vec<f32> {
+        let nodes = 0..u32::try_from(costs.nodes.count).unwrap_or(u32::MAX);
         let resources = self.scale.iter().enumerate();
         resources
             .flat_map(|(resource, scale)| {
                 nodes
                     .clone()
-                    .map(move |node| -(tableau.left(node)[resource] as f32) * scale)
+                    .map(move |node| -(costs.left(node)[resource] as f32) * scale)
             })
             .collect()
     }
@@ -118,7 +118,7 @@ impl CostTable<'_> {
         let mut scratch = SampleBuffers {
             over,
             asked: vec![0.0; prices.scale.len()],
-            value: vec![0.0; self.sites.count],
+            value: vec![0.0; self.nodes.count],
         };
         while done < schedule.trials && batch > 0 && !time_up() {
             let heat = temperature as f32;
@@ -134,7 +134,7 @@ impl CostTable<'_> {
     #[allow(clippy::cast_possible_truncation)] // Few bits.
     fn draw(&mut self, heat: f32, prices: &ResourcePrices, scratch: &mut SampleBuffers, word: u64) {
         let graph = self.graph;
-        let count = self.sites.count;
+        let count = self.nodes.count;
         let service = graph.active[(((word >> 32) * graph.active.len() as u64) >> 32) as usize];
         let home = self.at[service as usize];
         let SampleBuffers { over, asked, value } = scratch;
@@ -183,7 +183,7 @@ impl CostTable<'_> {
     /// freed. Returns whether all overload was removed.
     #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 nodes.
     pub(super) fn relieve(&mut self) -> bool {
-        for node in 0..self.sites.count as u32 {
+        for node in 0..self.nodes.count as u32 {
             while self.left(node).iter().any(|left| *left < 0) {
                 let Some((service, to)) = self.best_eviction(node) else {
                     return false;
@@ -203,7 +203,7 @@ impl CostTable<'_> {
             let relief = relief
                 .map(|(asked, left)| (*asked).min((-left).max(0)) as f32)
                 .sum::<f32>();
-            let others = (0..self.sites.count as u32)
+            let others = (0..self.nodes.count as u32)
                 .filter(|to| *to != node && self.has_room(*to, *service));
             for to in others.filter(|_| relief > 0.0) {
                 let price = (self.cost(*service, to) - self.cost(*service, node)) / relief;
@@ -256,17 +256,17 @@ mod tests {
             draft.services[service].current = Some(service);
         }
         let problem = Problem::new(draft).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
-        let mut tableau = CostTable::new(&graph, &sites, vec![0, 1, 2, 3]);
-        let heat = f64::from(tableau.row(0).iter().copied().fold(0.0, f32::max)) / 2.0;
-        let chances: Vec<f64> = tableau
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
+        let mut costs = CostTable::new(&graph, &nodes, vec![0, 1, 2, 3]);
+        let heat = f64::from(costs.row(0).iter().copied().fold(0.0, f32::max)) / 2.0;
+        let chances: Vec<f64> = costs
             .row(0)
             .iter()
             .map(|cost| libm::exp(-f64::from(*cost) / heat))
             .collect();
         let mut rng = FastRng::new(1);
-        let mut prices = ResourcePrices::new(&sites).expect("prices");
+        let mut prices = ResourcePrices::new(&nodes).expect("prices");
         let mut observed = [0.0; 6];
         for _ in 0..40_000 {
             let schedule = CoolingSchedule {
@@ -275,11 +275,11 @@ mod tests {
                 to: heat,
             };
             assert_eq!(
-                tableau.sample(schedule, &mut prices, &mut rng, NO_DEADLINE),
+                costs.sample(schedule, &mut prices, &mut rng, NO_DEADLINE),
                 4
             );
-            observed[tableau.at[0] as usize] += 1.0 / 40_000.0;
-            assert_eq!(tableau.at[1..], [1, 2, 3]);
+            observed[costs.at[0] as usize] += 1.0 / 40_000.0;
+            assert_eq!(costs.at[1..], [1, 2, 3]);
         }
         for (observed, chance) in observed.iter().zip(&chances) {
             let expected = chance / chances.iter().sum::<f64>();
@@ -312,13 +312,13 @@ mod tests {
             draft.services[service].allowed = Some(vec![service % 6, (service + 1) % 6]);
         }
         let problem = Problem::new(draft).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
-        let mut tableau = CostTable::new(&graph, &sites, pack(&graph, &sites).expect("it fits"));
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
+        let mut costs = CostTable::new(&graph, &nodes, pack(&graph, &nodes).expect("it fits"));
         let mut rng = FastRng::new(1);
-        let mut prices = ResourcePrices::new(&sites).expect("prices");
-        let from = tableau.typical_cost_increase(&mut rng) / 2.0;
-        let tried = tableau.sample(
+        let mut prices = ResourcePrices::new(&nodes).expect("prices");
+        let from = costs.typical_cost_increase(&mut rng) / 2.0;
+        let tried = costs.sample(
             CoolingSchedule {
                 trials: 200_000,
                 from,
@@ -329,26 +329,26 @@ mod tests {
             NO_DEADLINE,
         );
         assert!((200_000..200_060).contains(&tried), "{tried}");
-        let over = prices.over(&tableau);
+        let over = prices.over(&costs);
         assert!(over.iter().all(|over| *over < 0.1), "{over:?}");
         assert!(
             prices.values.iter().any(|price| *price > 0.0),
             "nobody wants what is full"
         );
-        assert!(tableau.relieve() && tableau.fits());
-        let placement = tableau.placement();
+        assert!(costs.relieve() && costs.fits());
+        let placement = costs.placement();
         assert!(
             placement
                 .iter()
                 .all(|(service, node)| problem.allows(service, node))
         );
-        let total = tableau.total;
+        let total = costs.total;
         let exact = brute_force(&problem, &placement).traffic.as_kb_ms();
         assert!(
             (total - exact).abs() <= 1e-4 * exact,
             "{total}, not {exact}"
         );
-        let none = tableau.sample(
+        let none = costs.sample(
             CoolingSchedule {
                 trials: 100,
                 from,
@@ -387,10 +387,10 @@ mod tests {
                 .edges
                 .retain(|edge| edge.from < count && edge.to < count);
             let problem = Problem::new(draft).expect("a problem");
-            let sites = NodeData::new(&problem);
-            let graph = Graph::new(&problem, &sites);
-            let mut tableau = CostTable::new(&graph, &sites, vec![0; count]);
-            assert_eq!((tableau.relieve(), tableau.fits()), (fits, fits));
+            let nodes = NodeData::new(&problem);
+            let graph = Graph::new(&problem, &nodes);
+            let mut costs = CostTable::new(&graph, &nodes, vec![0; count]);
+            assert_eq!((costs.relieve(), costs.fits()), (fits, fits));
             let growth = Growth {
                 trials: 1000,
                 largest: 20.0,
@@ -401,7 +401,7 @@ mod tests {
                 time_up: NO_DEADLINE,
                 on_progress: IGNORE_PROGRESS,
             };
-            let found = grow((&graph, &sites), growth, &mut context, &mut FastRng::new(1));
+            let found = grow((&graph, &nodes), growth, &mut context, &mut FastRng::new(1));
             assert_eq!(found.is_some_and(|found| found.fits()), fits);
         }
     }

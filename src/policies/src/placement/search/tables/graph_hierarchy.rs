@@ -43,7 +43,7 @@ impl CoarsenedGraph {
 #[derive(Debug)]
 pub(super) struct GraphHierarchy<'a> {
     graph: &'a Graph,
-    sites: &'a NodeData,
+    nodes: &'a NodeData,
     above: Vec<CoarsenedGraph>,
 }
 
@@ -52,16 +52,16 @@ impl<'a> GraphHierarchy<'a> {
     /// as long as that shrinks the graph. Returns the levels and the placement on the coarsest one.
     pub(super) fn together(
         graph: &'a Graph,
-        sites: &'a NodeData,
+        nodes: &'a NodeData,
         (percent, mut at): (f64, Vec<u32>),
         rng: &mut FastRng,
     ) -> (Self, Vec<u32>) {
         let mut levels = Self {
             graph,
-            sites,
+            nodes,
             above: Vec::new(),
         };
-        let max_demand = sites.share(percent);
+        let max_demand = nodes.share(percent);
         while let Some((part_of, parts)) = levels.top().match_pairs(&at, &max_demand, rng) {
             let level = CoarsenedGraph::new(levels.top(), part_of, parts);
             at = level.up(&at);
@@ -91,14 +91,14 @@ impl<'a> GraphHierarchy<'a> {
         let left_out = rng.below(2);
         for (below, level) in self.above.iter().enumerate().rev() {
             if below % 2 != left_out {
-                let mut tableau = CostTable::new(&level.graph, self.sites, at);
-                context.trials += tableau.anneal(schedule, rng, context.time_up).0;
-                at = tableau.at;
+                let mut costs = CostTable::new(&level.graph, self.nodes, at);
+                context.trials += costs.anneal(schedule, rng, context.time_up).0;
+                at = costs.at;
             }
             at = level.down(&at);
         }
-        let mut tableau = CostTable::new(self.graph, self.sites, at);
-        context.trials += tableau.anneal(schedule, rng, context.time_up).0;
-        tableau
+        let mut costs = CostTable::new(self.graph, self.nodes, at);
+        context.trials += costs.anneal(schedule, rng, context.time_up).0;
+        costs
     }
 }

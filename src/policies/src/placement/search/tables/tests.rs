@@ -61,14 +61,14 @@ proptest! {
         for (problem, mut placement) in [Some((&problem, base.clone())), part].into_iter().flatten() {
             let sites = NodeData::new(problem);
             let graph = Graph::new(problem, &sites);
-            let mut tableau = CostTable::new(&graph, &sites, to_u32(&placement));
-            let mut max = tableau.total;
+            let mut costs = CostTable::new(&graph, &sites, to_u32(&placement));
+            let mut max = costs.total;
             for _ in 0..20 {
                 let service = below(&mut rng, placement.len());
                 let home = placement.node(service);
                 for to in 0..problem.hosts().len() {
                     prop_assert_eq!(graph.allows(service as u32, to as u32), problem.allows(service, to));
-                    let [here, there] = [home, to].map(|node| tableau.cost(service as u32, node as u32));
+                    let [here, there] = [home, to].map(|node| costs.cost(service as u32, node as u32));
                     if problem.allows(service, to) {
                         let evaluator = Evaluator::new(problem, placement.clone());
                         let [before, after] = [home, to].map(|node| evaluator.traffic_at(service, node).as_kb_ms());
@@ -83,13 +83,13 @@ proptest! {
                 let to = allowed[below(&mut rng, allowed.len())];
                 if to != home {
                     placement.set(service, to);
-                    tableau.shift(service as u32, to as u32);
+                    costs.shift(service as u32, to as u32);
                 }
-                max = max.max(tableau.total);
-                prop_assert!(is_near_beside(tableau.total, traffic(problem, &placement), max));
-                prop_assert_eq!(tableau.placement(), placement.clone());
+                max = max.max(costs.total);
+                prop_assert!(is_near_beside(costs.total, traffic(problem, &placement), max));
+                prop_assert_eq!(costs.placement(), placement.clone());
                 let loads = Evaluator::new(problem, placement.clone());
-                prop_assert_eq!(tableau.fits(), (0..problem.hosts().len()).all(|node| loads.loads().is_within(node)));
+                prop_assert_eq!(costs.fits(), (0..problem.hosts().len()).all(|node| loads.loads().is_within(node)));
             }
         }
     }
@@ -126,15 +126,15 @@ fn annealing_respects_capacity_and_allowed_nodes() {
         draft.services[service].allowed = Some(vec![service % 6, (service + 1) % 6]);
     }
     let problem = Problem::new(draft).expect("a problem");
-    let sites = NodeData::new(&problem);
-    let graph = Graph::new(&problem, &sites);
-    let initial = pack(&graph, &sites).expect("it fits");
-    let mut tableau = CostTable::new(&graph, &sites, initial);
-    let initial = tableau.placement();
+    let nodes = NodeData::new(&problem);
+    let graph = Graph::new(&problem, &nodes);
+    let initial = pack(&graph, &nodes).expect("it fits");
+    let mut costs = CostTable::new(&graph, &nodes, initial);
+    let initial = costs.placement();
     let mut rng = FastRng::new(1);
     for (from, to) in [(1e5, 1e4), (1e4, 1.0)] {
-        let before = tableau.total;
-        let (tried, best) = tableau.anneal(
+        let before = costs.total;
+        let (tried, best) = costs.anneal(
             CoolingSchedule {
                 trials: 100_000,
                 from,
@@ -143,8 +143,8 @@ fn annealing_respects_capacity_and_allowed_nodes() {
             &mut rng,
             NO_DEADLINE,
         );
-        assert!(tried == 100_000 && tableau.fits());
-        let placement = tableau.placement();
+        assert!(tried == 100_000 && costs.fits());
+        let placement = costs.placement();
         assert!(placement != initial, "it moves");
         assert!(
             placement
@@ -152,12 +152,12 @@ fn annealing_respects_capacity_and_allowed_nodes() {
                 .all(|(service, node)| problem.allows(service, node))
         );
         assert!(is_near(
-            tableau.total,
+            costs.total,
             brute_force(&problem, &placement).traffic.as_kb_ms()
         ));
-        assert!(CostTable::new(&graph, &sites, best).total <= before * 1.000_1);
+        assert!(CostTable::new(&graph, &nodes, best).total <= before * 1.000_1);
     }
-    let (tried, _) = tableau.anneal(
+    let (tried, _) = costs.anneal(
         CoolingSchedule {
             trials: 100_000,
             from: 1.0,
@@ -183,15 +183,15 @@ fn merged_groups_are_colocated_and_within_size_limit() {
     let mut draft = generate(shape, &mut ChaCha8Rng::seed_from_u64(4));
     draft.services[7].allowed = Some(vec![1, 2]);
     let problem = Problem::new(draft).expect("a problem");
-    let sites = NodeData::new(&problem);
-    let graph = Graph::new(&problem, &sites);
+    let nodes = NodeData::new(&problem);
+    let graph = Graph::new(&problem, &nodes);
     let at: Vec<u32> = (0..60).map(|service| service / 10).collect();
     let mut rng = FastRng::new(1);
     let mut seen = std::collections::BTreeSet::new();
     for percent in [10.0, 30.0, 100.0] {
-        let max = sites.share(percent)[0];
+        let max = nodes.share(percent)[0];
         for _ in 0..20 {
-            let level = merged(&graph, &at, &sites.share(percent), &mut rng);
+            let level = merged(&graph, &at, &nodes.share(percent), &mut rng);
             let part_of: Vec<u32> =
                 level.down(&(0..level.graph.services as u32).collect::<Vec<_>>());
             for part in 0..level.graph.services as u32 {
@@ -240,8 +240,8 @@ fn more_trials_give_lower_cost() {
     };
     let problem =
         Problem::new(generate(shape, &mut ChaCha8Rng::seed_from_u64(4))).expect("a problem");
-    let sites = NodeData::new(&problem);
-    let graph = Graph::new(&problem, &sites);
+    let nodes = NodeData::new(&problem);
+    let graph = Graph::new(&problem, &nodes);
     for priced in [false, true] {
         let mean = |trials: u64| {
             let cost = |seed| {
@@ -257,7 +257,7 @@ fn more_trials_give_lower_cost() {
                     priced,
                 };
                 let found =
-                    grow((&graph, &sites), growth, &mut context, &mut rng).expect("it fits");
+                    grow((&graph, &nodes), growth, &mut context, &mut rng).expect("it fits");
                 // With prices, samples are counted per part, and there are fewer parts than
                 // services.
                 let min_trials = if priced { trials / 10 } else { trials / 2 };
@@ -333,9 +333,9 @@ fn one_way_edge(from: usize, to: usize, request: u64) -> Edge {
 #[test]
 fn relocation_finds_optimal_cluster_order() {
     let problem = row(8);
-    let sites = NodeData::new(&problem);
-    let graph = Graph::new(&problem, &sites);
-    let cost = |nodes: Vec<u32>| CostTable::new(&graph, &sites, nodes).total;
+    let node_datas = NodeData::new(&problem);
+    let graph = Graph::new(&problem, &node_datas);
+    let cost = |nodes: Vec<u32>| CostTable::new(&graph, &node_datas, nodes).total;
     let base: Vec<u32> = (0..16).map(|service| (service / 2) * 3 % 8).collect();
     let mut rng = FastRng::new(1);
     let best = (0..20)
@@ -345,7 +345,8 @@ fn relocation_finds_optimal_cluster_order() {
                 time_up: NO_DEADLINE,
                 on_progress: IGNORE_PROGRESS,
             };
-            let nodes = relocate_clusters(&graph, &sites, base.clone(), &mut context, &mut rng);
+            let nodes =
+                relocate_clusters(&graph, &node_datas, base.clone(), &mut context, &mut rng);
             assert!(context.trials > 0);
             assert!(
                 (0..8).all(|pair| nodes[2 * pair] == nodes[2 * pair + 1]),

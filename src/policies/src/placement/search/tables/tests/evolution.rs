@@ -3,8 +3,8 @@
 use super::*;
 
 fn solve(problem: &Problem) -> Option<Placement> {
-    let sites = NodeData::new(problem);
-    let graph = Graph::new(problem, &sites);
+    let nodes = NodeData::new(problem);
+    let graph = Graph::new(problem, &nodes);
     let size = (problem.services().len() * problem.hosts().len()) as u64;
     let evolution = Evolution {
         population: 4,
@@ -22,7 +22,7 @@ fn solve(problem: &Problem) -> Option<Placement> {
         on_progress: IGNORE_PROGRESS,
     };
     let found = evolve(
-        (&graph, &sites),
+        (&graph, &nodes),
         (evolution, 1000 * size),
         &mut context,
         &mut FastRng::new(1),
@@ -96,24 +96,24 @@ fn swap_partners_fit_all_resources() {
                 .for_each(|(index, service)| service.demand.push(index as u64 % 15));
         }
         let problem = Problem::new(draft).expect("a problem");
-        let sites = NodeData::new(&problem);
-        let graph = Graph::new(&problem, &sites);
-        let tableau = CostTable::new(&graph, &sites, pack(&graph, &sites).expect("a packing"));
+        let nodes = NodeData::new(&problem);
+        let graph = Graph::new(&problem, &nodes);
+        let costs = CostTable::new(&graph, &nodes, pack(&graph, &nodes).expect("a packing"));
         let mut rng = FastRng::new(1);
         let mut found = 0;
         for _ in 0..2000 {
             let service = rng.below(60) as u32;
             let to = rng.below(6) as u32;
-            let home = tableau.at[service as usize];
-            let (partner, delta) = tableau.partner(service, (home, to), rng.word() >> 32);
+            let home = costs.at[service as usize];
+            let (partner, delta) = costs.partner(service, (home, to), rng.word() >> 32);
             if to != home && delta.is_finite() {
                 found += 1;
-                assert_eq!(tableau.at[partner as usize], to);
+                assert_eq!(costs.at[partner as usize], to);
                 assert!(
-                    tableau.has_room_for(to, service, partner)
-                        && tableau.has_room_for(home, partner, service)
+                    costs.has_room_for(to, service, partner)
+                        && costs.has_room_for(home, partner, service)
                 );
-                let exact = tableau.cost(partner, home) - tableau.cost(partner, to);
+                let exact = costs.cost(partner, home) - costs.cost(partner, to);
                 assert!(
                     is_near(f64::from(delta), f64::from(exact)),
                     "{delta}, not {exact}"
