@@ -7,6 +7,7 @@ mod apply_committed;
 mod migration_steps;
 mod proposals;
 mod round_trip_times;
+mod sending;
 #[cfg(test)]
 mod tests;
 mod versioned_codec;
@@ -462,30 +463,6 @@ impl DomainManager {
         if self.warned.insert(message.clone()) {
             out.push(ManagerOutput::Warning(message));
         }
-    }
-
-    fn send_all(&mut self, packet: &ManagerPacket, out: &mut Vec<ManagerOutput>) {
-        let others = (0..self.round_trips.len()).filter(|domain| *domain != self.settings.own);
-        for other in others.collect::<Vec<_>>() {
-            self.send(other, packet, out);
-        }
-    }
-
-    fn send(&mut self, to: DomainIndex, packet: &ManagerPacket, out: &mut Vec<ManagerOutput>) {
-        let datagrams = self.codec.encode(to, packet, &self.settings.domains);
-        if datagrams.is_empty() {
-            let name = &self.settings.domains.names[to];
-            let message = format!(
-                "the manager of {name} needs a snapshot to catch up, but its older version of \
-                 longhaul cannot receive one; upgrade longhaul there"
-            );
-            self.warn(message, out);
-        }
-        out.extend(
-            datagrams
-                .into_iter()
-                .map(|bytes| ManagerOutput::Send(to, bytes)),
-        );
     }
 
     fn handle_gossip(&mut self, gossip_outputs: Vec<GossipOutput>, out: &mut Vec<ManagerOutput>) {
