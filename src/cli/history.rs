@@ -1,5 +1,6 @@
 //! `longhaul history`: checks saved histories without a plan.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::PathBuf;
@@ -52,8 +53,13 @@ fn with_example(message: String) -> String {
 fn read(files: &[PathBuf]) -> anyhow::Result<History> {
     let mut history = History::default();
     let mut left = MAX_BYTES;
+    let mut seen = BTreeSet::new();
     for file in files {
         let name = file.display().to_string();
+        ensure!(
+            seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())),
+            "{name} is given twice, which would double its operations; name it once"
+        );
         let mut bytes = Vec::new();
         File::open(file)
             .and_then(|file| file.take(left + 1).read_to_end(&mut bytes))

@@ -88,6 +88,8 @@ enum DriverError {
     Usage,
     #[error("the adapter {0}")]
     Adapter(#[from] ReplyError),
+    #[error("the adapter `{0}` {1}; correct `workload.run`")]
+    Start(String, ReplyError),
     #[error("cannot write the history: {0}")]
     History(#[from] io::Error),
 }

@@ -6,6 +6,7 @@
 //! makes the kernel put the program to sleep for a moment.
 
 use std::fs;
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -14,6 +15,7 @@ use nix::unistd::Pid;
 use crate::UmlError;
 
 use longhaul_core::processes::{self, ProcStat};
+use longhaul_core::terminal;
 
 /// CPU time that a program may use between two system calls, in ticks of 10 ms.
 const MAX_COMPUTING_TICKS: u64 = 1_000;
@@ -92,6 +94,14 @@ impl ClockWatchdog {
             self.interruptions += 1;
             if self.interruptions > MAX_INTERRUPTIONS {
                 return Err(UmlError::Spinning(spinner()));
+            }
+            // By the second interruption, the kernel has logged the name.
+            if self.interruptions == 2 {
+                let _ = writeln!(
+                    terminal::errors(),
+                    "warning: {}",
+                    UmlError::Spinning(spinner())
+                );
             }
             self.interrupted = Some(process);
             // The process may have just exited.

@@ -199,6 +199,9 @@ impl<'a> WorkloadClient<'a> {
                 };
                 json!({ "outcome": "unknown", "error": why })
             }
+            Err(error) if self.adapter.is_none() => {
+                return Err(DriverError::Start(self.command.join(" "), error));
+            }
             Err(error) => return Err(error.into()),
         };
         let is_ok = reply["outcome"] == "ok";

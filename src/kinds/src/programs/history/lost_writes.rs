@@ -26,11 +26,11 @@ pub(super) fn check(keys: &[KeyHistory]) -> Vec<ConsistencyViolation> {
         .collect()
 }
 
-/// The writes of one value, and the first end of a read that has returned it.
+/// The writes of one value, and the read that has returned it first.
 #[derive(Default)]
 struct ValueRecord<'a> {
     writes: Vec<Indexed<'a>>,
-    seen: Option<f64>,
+    seen: Option<Indexed<'a>>,
 }
 
 struct KeyCheck<'a> {
@@ -131,7 +131,7 @@ impl<'a> KeyCheck<'a> {
     /// Finds the values that a read should not have, and records when the others were seen.
     fn unexpected(
         &mut self,
-        (read, operation): Indexed,
+        (read, operation): Indexed<'a>,
     ) -> Result<Vec<ConsistencyViolation>, ConsistencyViolation> {
         let mut contents = self.contents((read, operation))?;
         contents.retain(|value| self.is_set || !value.is_null());
@@ -143,11 +143,12 @@ impl<'a> KeyCheck<'a> {
                 is_unwritten = true;
                 continue;
             };
-            record.seen = Some(
-                record
-                    .seen
-                    .map_or(operation.end, |seen| seen.min(operation.end)),
-            );
+            if record
+                .seen
+                .is_none_or(|(_, first)| operation.end < first.end)
+            {
+                record.seen = Some((read, operation));
+            }
             let mut begun = record
                 .writes
                 .iter()
@@ -202,9 +203,10 @@ impl<'a> KeyCheck<'a> {
             add.end < operation.start
                 || (add.client.is_some() && add.client == operation.client && *index < read)
         });
-        let vanished: Vec<_> = absent
-            .filter(|record| record.seen.is_some_and(|seen| seen < operation.start))
-            .map(|record| record.writes[0].0)
+        let vanished: BTreeSet<_> = absent
+            .filter_map(|record| record.seen)
+            .filter(|(_, earlier)| earlier.end < operation.start)
+            .map(|(index, _)| index)
             .collect();
         Ok(if is_certain {
             Some(ConsistencyViolation::Lost {
@@ -214,7 +216,7 @@ impl<'a> KeyCheck<'a> {
         } else if !vanished.is_empty() {
             Some(ConsistencyViolation::Vanished {
                 read,
-                writes: vanished,
+                earlier_reads: Vec::from_iter(vanished),
             })
         } else {
             (!lost.is_empty()).then_some(ConsistencyViolation::EqualTimes { operation: read })

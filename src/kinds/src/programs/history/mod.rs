@@ -1,6 +1,7 @@
 //! The operations that clients have recorded as JSON lines, and the checks on them. Performs no
 //! I/O.
 
+mod final_reads;
 mod linearizable;
 mod lost_writes;
 mod order;
@@ -107,6 +108,10 @@ impl ClientOperation {
         }
     }
 
+    const fn is_add(&self) -> bool {
+        matches!(self.action, OperationAction::Add(_))
+    }
+
     fn is_acknowledged_write(&self) -> bool {
         self.outcome == Outcome::Ok && self.written().is_some()
     }
@@ -156,7 +161,10 @@ pub enum ConsistencyViolation {
     #[error("a read has an element more often than it was added")]
     Duplicate { read: usize, writes: Vec<usize> },
     #[error("an element that had been read is lost")]
-    Vanished { read: usize, writes: Vec<usize> },
+    Vanished {
+        read: usize,
+        earlier_reads: Vec<usize>,
+    },
     #[error("the system did not recover")]
     NotRecovered { operation: usize },
     #[error(
@@ -171,6 +179,8 @@ pub enum ConsistencyViolation {
         "the last read of a node lacks writes, but others were still writing; read from every node at the end"
     )]
     EarlyLastRead { read: usize },
+    #[error("a node was not read after the last write; retry its last read until it succeeds")]
+    FailedLastRead { read: usize },
     #[error("a cas succeeded although the register had another value")]
     WrongCas { cas: usize, newer: Option<usize> },
     #[error("the history is empty; clients must write history.jsonl into {{results}}")]
@@ -201,6 +211,7 @@ impl ConsistencyViolation {
             Self::TooConcurrent { .. }
                 | Self::EqualTimes { .. }
                 | Self::EarlyLastRead { .. }
+                | Self::FailedLastRead { .. }
                 | Self::NoRecoveryShown
         )
     }
@@ -229,6 +240,7 @@ impl ConsistencyViolation {
             | Self::NotRecovered { operation: index }
             | Self::EqualTimes { operation: index }
             | Self::EarlyLastRead { read: index }
+            | Self::FailedLastRead { read: index }
             | Self::WrongCas { cas: index, .. }
             | Self::NoFinalRead { write: index }
             | Self::NotASet { operation: index }
@@ -244,8 +256,8 @@ impl ConsistencyViolation {
         match self {
             Self::Lost { writes, .. }
             | Self::FailedPresent { writes, .. }
-            | Self::Duplicate { writes, .. }
-            | Self::Vanished { writes, .. } => writes,
+            | Self::Duplicate { writes, .. } => writes,
+            Self::Vanished { earlier_reads, .. } => earlier_reads,
             Self::Stale { newer, .. } | Self::WrongCas { newer, .. } => newer.as_slice(),
             _ => &[],
         }
@@ -258,9 +270,8 @@ type KeyHistory<'a> = Vec<(usize, &'a ClientOperation)>;
 /// Returns `true` for the operations on a set, and `false` for those on a register.
 fn is_set(operations: &KeyHistory) -> Result<bool, ConsistencyViolation> {
     let mut writes = operations.iter().filter(|(_, one)| one.written().is_some());
-    let is_add = |operation: &ClientOperation| matches!(operation.action, OperationAction::Add(_));
-    let is_set = writes.next().is_some_and(|(_, first)| is_add(first));
-    match writes.find(|(_, other)| is_add(other) != is_set) {
+    let is_set = writes.next().is_some_and(|(_, first)| first.is_add());
+    match writes.find(|(_, other)| other.is_add() != is_set) {
         Some(&(operation, _)) => Err(ConsistencyViolation::NotASet { operation }),
         None => Ok(is_set),
     }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::*;
 
 /// Parses operations such as `write 1 0 2 ok; cas 1>2 3 4 unknown; read [1,2] 5 6 ok`.
-fn history(text: &str) -> Vec<ClientOperation> {
+pub(super) fn history(text: &str) -> Vec<ClientOperation> {
     let mut lines = String::new();
     for operation in text.split(';').filter(|text| !text.trim().is_empty()) {
         let words: Vec<&str> = operation.split_whitespace().collect();

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use super::final_reads::FinalReads;
 use super::{
     ClientOperation, ConsistencyCheck, ConsistencyViolation, HistoryError, MAX_OPERATIONS,
     OperationAction, Outcome, order, parse,
 };
+use longhaul_core::sanitize::excerpt;
 use longhaul_experiment::failure_reason::UNDECIDED;
 use longhaul_experiment::lab::fault_tables::{OperationCounts, OperationOutcome, OperationRow};
 
@@ -164,6 +166,16 @@ impl History {
                     .map(|finding| (*check, finding)),
             );
         }
+        if findings.is_empty()
+            && checks.contains(&ConsistencyCheck::NoLostWrites)
+            && !self.faults.is_lasting
+            && let Some(read) = FinalReads::new(&self.operations).failed
+        {
+            findings.push((
+                ConsistencyCheck::NoLostWrites,
+                ConsistencyViolation::FailedLastRead { read },
+            ));
+        }
         // Clients that never got an answer show a wrong set-up rather than an outage.
         if self
             .operations
@@ -207,9 +219,7 @@ impl History {
                         .into_values()
                         .find_map(|attempts| last_if_none_succeeded(attempts.into_iter()))
                 })
-                .or_else(|| {
-                    last_if_none_succeeded(after.clone().filter(|(_, one)| one.written().is_some()))
-                });
+                .or_else(|| self.write_outage());
         }
         match outage {
             Some(operation) if !self.faults.is_lasting => {
@@ -218,6 +228,16 @@ impl History {
             None if after.count() > 0 => None,
             _ => Some(ConsistencyViolation::NoRecoveryShown),
         }
+    }
+
+    /// Returns the last write to registers, or to sets, if none succeeded after the last fault.
+    fn write_outage(&self) -> Option<usize> {
+        [false, true].into_iter().find_map(|is_add| {
+            let after = self.since(self.faults.last_change);
+            last_if_none_succeeded(
+                after.filter(|(_, one)| one.written().is_some() && one.is_add() == is_add),
+            )
+        })
     }
 
     /// Returns the last operation if none was answered in the second half of the history.
@@ -254,17 +274,19 @@ impl History {
 
     /// Describes what a pass of `checks` does not cover.
     pub fn caveats(&self, checks: &[ConsistencyCheck]) -> Vec<String> {
-        let writes = self
-            .since(self.faults.last_change)
-            .filter(|(_, one)| one.written().is_some());
+        let final_reads = if checks.contains(&ConsistencyCheck::NoLostWrites) {
+            FinalReads::new(&self.operations)
+        } else {
+            FinalReads::default()
+        };
         let mut is_written = BTreeMap::<_, bool>::new();
         for write in self.operations.iter().filter(|one| one.written().is_some()) {
             *is_written.entry(&write.key).or_default() |= write.outcome == Outcome::Ok;
         }
         let caveats = [
             (
-                is_written.values().any(|is| !is),
-                "A key had no acknowledged write, so it proves nothing.",
+                final_reads.have_diverged,
+                "The last reads of a set differ between nodes; read again once they have settled.",
             ),
             (
                 self.has_sets() && !checks.contains(&ConsistencyCheck::NoLostWrites),
@@ -279,14 +301,23 @@ impl History {
                 "The times of one `client` run backwards, and were trusted over the order of its lines; check its clock.",
             ),
             (
-                self.faults.last_change.is_some() && last_if_none_succeeded(writes).is_some(),
-                "No write succeeded after the last fault.",
+                self.faults.last_change.is_some() && self.write_outage().is_some(),
+                "No write succeeded after the last fault, to registers or to sets.",
             ),
         ];
         caveats
             .into_iter()
             .filter(|(applies, _)| *applies)
             .map(|(_, text)| text.to_owned())
+            .chain(is_written.iter().find(|(_, is)| !**is).map(|(key, _)| {
+                format!("The key {key} had no acknowledged write, so it proves nothing.")
+            }))
+            .chain(final_reads.unread.first().map(|node| {
+                format!(
+                    "Writes may be missing on {}, which was not read at the end.",
+                    excerpt(node)
+                )
+            }))
             .collect()
     }
 
@@ -302,6 +333,9 @@ impl History {
         // Writing to a string cannot fail.
         if let Some(offending) = first.offending() {
             let _ = write!(text, "\n  {}", self.describe_operation(offending));
+        }
+        if matches!(first, ConsistencyViolation::NotRecovered { .. }) {
+            text.push_str(" did not succeed, nor did the attempts before it");
         }
         if let [one, more @ ..] = first.contradicted() {
             let _ = write!(text, " contradicts {}", self.describe_operation(*one));
@@ -328,7 +362,8 @@ impl History {
     }
 
     fn describe_operation(&self, index: usize) -> String {
-        let row = self.row(&self.operations[index], self.origin());
+        // Outside a trial, the times of the file lead to its line.
+        let row = self.row(&self.operations[index], self.start.unwrap_or_default());
         let OperationRow { what, node, .. } = &row;
         let [from, until] = [row.from_s, row.until_s].map(|time| format!("{time:.3}"));
         if from == until {
@@ -391,4 +426,47 @@ fn last_if_none_succeeded<'a>(
         .max_by(|a, b| a.1.start.total_cmp(&b.1.start))
         .filter(|_| !has_success)
         .map(|(index, _)| index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::history;
+    use super::*;
+
+    /// Returns the message and the caveats of a history whose last fault ends at 4 s.
+    fn judge(text: &str, final_reads: Option<f64>) -> String {
+        let history = History {
+            operations: history(text),
+            faults: FaultPeriod {
+                last_change: Some(4.0),
+                is_lasting: false,
+                final_reads,
+            },
+            ..History::starting_at(0.0)
+        };
+        let checks = history.default_checks();
+        history
+            .describe(&history.judge(&checks))
+            .unwrap_or_else(|| history.caveats(&checks).concat())
+    }
+
+    #[test]
+    fn registers_do_not_hide_an_outage_of_sets() {
+        let text = "add 1 0 1 ok 0; add 2 5 6 fail 0; write 1 5 6 ok 1; read [1] 8 9 ok 0; read 1 8 9 ok 1";
+        assert!(judge(text, Some(7.0)).contains("did not recover\n  add 2"));
+    }
+
+    #[test]
+    fn unknown_final_states_are_named() {
+        let start = "add 1 5 6 ok 0 1 1; add 2 5 6 info 0 3 1; read [1] 7 8 ok 0 2 2;";
+        assert_eq!(judge(&format!("{start} read [1] 7 8 ok 0 1 1"), None), "");
+        for (rest, expected) in [
+            ("", "missing on 1"),
+            ("read null 7 8 fail 0 1 1", UNDECIDED),
+            ("read [1,2] 7 8 ok 0 1 1", "differ between nodes"),
+        ] {
+            let found = judge(&format!("{start}{rest}"), None);
+            assert!(found.contains(expected), "{rest}: {found}");
+        }
+    }
 }
