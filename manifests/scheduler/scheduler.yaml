@@ -138,7 +138,7 @@ spec:
     metadata:
       annotations:
         # Of the ConfigMap: another configuration starts the scheduler again.
-        longhaul.dev/configuration: "10580a299701b077"
+        longhaul.dev/configuration: "fc357cd09bbde886"
       labels:
         app.kubernetes.io/name: longhaul-scheduler
         app.kubernetes.io/part-of: longhaul

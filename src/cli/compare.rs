@@ -60,6 +60,10 @@ enum DistributionAssumptionArg {
 }
 
 pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    anyhow::ensure!(
+        !(args.before.is_file() && args.after.is_file()),
+        "`compare` takes two run directories; to compare matrices, use `longhaul matrix diff`"
+    );
     let comparison = compare(
         &args.before,
         &args.after,

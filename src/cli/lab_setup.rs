@@ -110,7 +110,7 @@ pub(super) fn bring_up(
             "the lab's programs have started; their logs are in {} (see `longhaul lab programs`)",
             logs.display()
         ));
-        notes.extend(programs.note);
+        notes.extend(programs.notes);
         notes.extend(lab.loopback_warnings()?);
     }
     Ok((lab, outcome, notes))

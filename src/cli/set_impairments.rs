@@ -199,6 +199,15 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     {
         eprintln!("note: the links of `{end}` stay down until `longhaul set {end} --repair`");
     }
+    if let (Some(node), None, None) = (&args.from, &args.to, &args.link)
+        && args.clear
+        && !args.both
+        && outcome.rules.has_profile()
+    {
+        eprintln!(
+            "note: profiles remain on the paths to `{node}`; to remove them, use `longhaul set '*' {node} --clear`"
+        );
+    }
     if args.options.has("burst_length") && !has_loss(args, &outcome) {
         eprintln!("note: --burst-length has no effect without loss; give it with --loss");
     }

@@ -166,7 +166,7 @@ fn summary_lines(summary: &WrapSummary) -> Vec<String> {
     }
     lines.push(match (summary.impaired, summary.carried) {
         (None, sent) => format!("longhaul: packets on loopback: {sent}; `clear` has removed the count of impaired ones"),
-        (Some([0, 0]), 0) => "warning: no packet was impaired; the command sent none, or used only Unix sockets".to_owned(),
+        (Some([0, 0]), 0) => "warning: no packet was impaired; the command sent none, or used only Unix sockets; for containers, use `longhaul set --containers`".to_owned(),
         (Some([0, 0]), sent) => format!("warning: no packet was impaired; {sent} passed while no option or `set` applied to them"),
         (Some([up, down]), _) => format!("longhaul: impaired packets: {} ({up} from clients, {down} from servers)", up + down),
     });

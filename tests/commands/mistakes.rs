@@ -62,6 +62,10 @@ fn assert_remedies(run: impl Fn(&str) -> String, mistakes: &[(&str, &str)]) {
 fn wrong_commands_and_arguments() {
     assert_remedies(|line| error(line, ""), &[
         ("net.csv verify", "'net.csv' … command before the file"),
+        ("ci x.yaml -- true", "'x.yaml' … --lab"),
+        ("ci --lab net.csv -- ./x.yaml", "./x.yaml … chmod +x"),
+        ("compare net.csv net.csv", "`longhaul matrix diff`"),
+        ("lab start web", "`longhaul lab restart`"),
         ("frobnicate", "`longhaul --help`"),
         ("qdisc add", "`longhaul set FROM TO"),
         ("docker up", "--containers"),

@@ -338,7 +338,7 @@ fn recipes_work() {
     let recipes = document("docs/start/recipes.md").examples;
     assert!(recipes.len() > 10);
     let pages = recipes
-        .chunk_by(|_, next| next.contains("lab exec"))
+        .chunk_by(|_, next| next.contains("lab exec") || next.ends_with("down aws"))
         .map(|examples| Page {
             name: "recipes".to_owned(),
             examples: examples.to_vec(),

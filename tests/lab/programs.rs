@@ -313,3 +313,47 @@ programs:
         assert!(out.join("report.html").exists());
     }
 }
+
+#[test]
+fn input_without_its_apparent_effect_is_named() {
+    let user = &User::all()[0];
+    user.write("net.csv", "0,1\n1,0\n");
+    user.write(
+        "net.yaml",
+        "apiVersion: longhaul/v1\nmatrix: net.csv\ndefaults: {except: [22]}\n",
+    );
+    let plan = r#"apiVersion: longhaul/v1
+name: slips
+question: Are they named?
+testbed: lab
+repetitions: 1
+topologies: [{name: two, matrix: net.yaml}]
+strategies: [{name: only}]
+programs:
+  duration: 1s
+  load:
+    - {on: n1, run: 'true && false'}
+    - {on: n1, run: 'true "&&" \;'}
+    - {on: n1, run: 'echo ''{"metric": "lag", "value": 1}'''}
+"#;
+    user.write("plan.yaml", plan);
+    assert!(
+        user.succeed(&["matrix", "check", "net.yaml"])
+            .contains("`tcp:22`")
+    );
+    let printed = user.succeed(&["run", "plan.yaml"]);
+    for part in ["load-1 gets `&&`", "metric `lag`"] {
+        assert!(printed.contains(part), "{printed}");
+    }
+    assert!(!printed.contains("load-2 gets"), "{printed}");
+
+    user.write(
+        "plan.yaml",
+        &format!("{plan}  start: [{{name: db, run: no-such-server}}]\n"),
+    );
+    let error = user.fail(&["run", "plan.yaml"], 2);
+    assert!(
+        error.contains("`no-such-server` cannot be started"),
+        "{error}"
+    );
+}

@@ -23,6 +23,9 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
         };
     }
     Some(match word {
+        "start" if first == "lab" => {
+            "to start a lab, use `longhaul lab up`; for a program that was stopped or killed, `longhaul lab restart`"
+        }
         "up" | "start" | "create" => START_LAB,
         "down" | "stop" | "destroy" | "delete" | "rm" => STOP_LAB,
         "exec" | "shell" | "ssh" | "enter" => {
@@ -100,6 +103,9 @@ fn surplus_hint(words: &[&str], word: &str) -> Option<&'static str> {
             if !words.contains(&"--") =>
         {
             "put `--` before the command to run"
+        }
+        (["ci", ..], _) => {
+            "name a lab's file with --lab, or give --matrix and --compose for a Compose project"
         }
         (["lab", "exec", ..], _) => "name one node before `--`, and choose a lab with --name",
         (["run", ..], _) if words.contains(&"--") => {

@@ -71,13 +71,10 @@ impl Entry {
 fn escape(help: &str) -> String {
     let mut parts: Vec<_> = help
         .split('`')
-        .map(|part| part.replace('\n', " "))
+        .map(|part| part.replace("\n-", "\n  -"))
         .collect();
     for part in parts.iter_mut().step_by(2) {
-        *part = part
-            .replace('<', "&lt;")
-            .replace('*', "\\*")
-            .replace("--", "\\-\\-");
+        *part = part.replace('<', "&lt;").replace('*', "\\*");
     }
     parts.join("`")
 }

@@ -188,7 +188,9 @@ pub enum Problem {
     NoSeparator(String),
     #[error("the file has more than {MAX_NODES} nodes, the limit for a delay matrix")]
     TooManyNodes,
-    #[error("the line has {found} fields; expected {expected}, as in line {first}")]
+    #[error(
+        "the line has {found} fields; expected {expected}, as in line {first}; give each line one value for every node"
+    )]
     Ragged {
         found: usize,
         expected: usize,

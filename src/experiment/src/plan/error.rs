@@ -356,7 +356,9 @@ pub enum PlanErrorKind {
     Rise,
     #[error("an event needs either `at` or `every`, such as `at: 20s`")]
     When,
-    #[error("the event at {at} is after the end of the trial at {end}")]
+    #[error(
+        "the event at {at} is after the end of the trial at {end}; move it, or raise `duration`"
+    )]
     AfterEnd {
         at: longhaul_core::units::Span,
         end: longhaul_core::units::Span,

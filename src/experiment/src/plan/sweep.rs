@@ -145,7 +145,7 @@ pub(crate) fn in_impairment_file(path: &str) -> Option<(&str, &str)> {
 
 /// A component of a path that does not exist in the plan.
 #[derive(Debug, thiserror::Error)]
-#[error("the plan has no `{}`; give the full path of a field in the file", excerpt(.0))]
+#[error("the plan has no `{}`; add it to the file with a default value, or correct its path", excerpt(.0))]
 pub(super) struct MissingField(String);
 
 /// Sets the value at `path`. The path must exist, so that a typo is not silently ignored.

@@ -255,14 +255,15 @@ impl FailureSummary {
             .map(|(strategy, group)| {
                 vec![
                     Cell::new(&strategy.name, CellStyle::Short),
-                    Cell::plain(&group.reason).with_note(group.message.trim()),
+                    Cell::plain(&group.reason)
+                        .with_note(group.message.trim().replace("\n  ", "; ")),
                     Cell::new(group.count.to_string(), CellStyle::Alarm),
                     Cell::new(group.first.to_string(), CellStyle::Short),
                 ]
             })
             .collect();
         if !rows.is_empty() {
-            let caption = "Failure reasons, each with its first trial's error message (the trial's files are in failed/)";
+            let caption = "Failure reasons, each with its first trial's error message (the trial's files are in failed/, and a shrunk plan with its own report in shrunk/)";
             let head = ["strategy", "reason", "trials", "first trial"];
             blocks.push(Block::Table(table(caption, &head, rows)));
         }

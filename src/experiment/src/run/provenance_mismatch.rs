@@ -61,6 +61,9 @@ impl fmt::Display for ProvenanceMismatch {
                     OneLine(strategy)
                 );
             }
+            ProvenanceFactor::KernelOption("--record") => {
+                f.write_str("a different --record, which --until-failure implies")?
+            }
             ProvenanceFactor::KernelOption(option) => write!(f, "a different {option}")?,
             ProvenanceFactor::Variable(name) => write!(f, "a different --env {}", excerpt(name))?,
             ProvenanceFactor::Backend(_) => f.write_str("a different backend")?,

@@ -7,7 +7,10 @@ use std::str::Chars;
 
 /// A command-line argument before placeholder expansion.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct ArgumentTemplate(Vec<TemplateSegment>);
+pub(super) struct ArgumentTemplate {
+    segments: Vec<TemplateSegment>,
+    is_quoted: bool,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum TemplateSegment {
@@ -73,7 +76,7 @@ impl ArgumentTemplate {
     /// Returns the placeholder names, including those nested in `{each: …}`.
     pub(super) fn names(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        for piece in &self.0 {
+        for piece in &self.segments {
             match piece {
                 TemplateSegment::Text(_) => {}
                 TemplateSegment::Name(name) => names.push(name.as_str()),
@@ -83,9 +86,20 @@ impl ArgumentTemplate {
         names
     }
 
+    /// Returns the operator that a shell would see in this argument.
+    pub(super) fn shell_operator(&self) -> Option<&'static str> {
+        let Some(TemplateSegment::Text(text)) = self.segments.first().filter(|_| !self.is_quoted)
+        else {
+            return None;
+        };
+        ["&&", "||", "|", "&", ">", "2>", "<", ";"]
+            .into_iter()
+            .find(|operator| text.starts_with(operator) || text.ends_with(operator))
+    }
+
     /// Returns the programs whose nodes the `{each …}` placeholders iterate over.
     pub(super) fn programs(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|piece| match piece {
+        self.segments.iter().filter_map(|piece| match piece {
             TemplateSegment::Each { program, .. } => program.as_deref(),
             _ => None,
         })
@@ -93,7 +107,7 @@ impl ArgumentTemplate {
 
     /// Expands the argument. Undefined placeholders stay as written; plan validation rejects them.
     pub(super) fn fill(&self, scope: &PlaceholderScope) -> String {
-        self.0
+        self.segments
             .iter()
             .map(|piece| match piece {
                 TemplateSegment::Text(text) => text.clone(),
@@ -117,10 +131,10 @@ impl ArgumentTemplate {
     }
 
     fn push(&mut self, c: char) {
-        if let Some(TemplateSegment::Text(text)) = self.0.last_mut() {
+        if let Some(TemplateSegment::Text(text)) = self.segments.last_mut() {
             text.push(c);
         } else {
-            self.0.push(TemplateSegment::Text(c.to_string()));
+            self.segments.push(TemplateSegment::Text(c.to_string()));
         }
     }
 }
@@ -144,6 +158,7 @@ impl<'a> CommandLineParser<'a> {
         let mut word = None;
         while let Some(c) = self.chars.next_if(|c| !c.is_whitespace()) {
             let argument = word.get_or_insert_with(ArgumentTemplate::default);
+            argument.is_quoted |= matches!(c, '\'' | '"' | '\\');
             match c {
                 '\'' | '"' => self.quoted(argument, c)?,
                 '\\' => argument.push(self.chars.next().ok_or(SyntaxError::TrailingBackslash)?),
@@ -156,7 +171,7 @@ impl<'a> CommandLineParser<'a> {
     /// Reads up to the closing quotation mark.
     fn quoted(&mut self, argument: &mut ArgumentTemplate, mark: char) -> Result<(), SyntaxError> {
         // `""` is an argument, too.
-        argument.0.push(TemplateSegment::Text(String::new()));
+        argument.segments.push(TemplateSegment::Text(String::new()));
         while let Some(c) = self.chars.next() {
             match c {
                 _ if c == mark => return Ok(()),
@@ -191,12 +206,12 @@ impl<'a> CommandLineParser<'a> {
         let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic());
         if is_name && ahead.next_if_eq(&'}').is_some() {
             self.chars = ahead;
-            argument.0.push(TemplateSegment::Name(name));
+            argument.segments.push(TemplateSegment::Name(name));
             return Ok(());
         }
         if name == "each" && matches!(ahead.peek(), Some(':' | ' ')) {
             self.chars = ahead;
-            argument.0.push(self.each()?);
+            argument.segments.push(self.each()?);
             return Ok(());
         }
         argument.push('{');

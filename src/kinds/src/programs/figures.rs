@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::lab::{CourseRow, UnexpectedExitRow};
+use super::lab::{TimeSeriesRow, UnexpectedExitRow};
 use crate::strategy_curves::StrategyCurves;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::FigureInput;
@@ -46,7 +46,7 @@ fn over_time(
     let moments: Vec<f64> = (0..seconds).map(|second| second as f64 + 0.5).collect();
     let curves = StrategyCurves::read(input, |trial| {
         let rows = trial
-            .rows::<CourseRow>()
+            .rows::<TimeSeriesRow>()
             .into_iter()
             .filter(|row| row.metric == metric);
         rows.map(|row| (row.second, row))

@@ -87,6 +87,12 @@ impl LabPrograms {
         }))
     }
 
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.programs
+            .shell_warnings()
+            .map(|warning| format!("warning: {warning}"))
+    }
+
     /// Makes the programs run in the folder of the lab file instead of on copies of their files.
     /// Returns the names of those that cannot, because their `user` may not enter that folder.
     pub fn use_checkout(&mut self) -> anyhow::Result<Vec<String>> {

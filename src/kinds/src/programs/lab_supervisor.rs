@@ -82,7 +82,7 @@ pub struct ProgramsSection {
     text: String,
     programs: LabPrograms,
     stem: String,
-    pub note: Option<String>,
+    pub notes: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,9 +111,9 @@ impl ProgramsSection {
         Ok(Some(Self {
             file: file.to_path_buf(),
             text,
+            notes: programs.warnings().chain(note).collect(),
             programs,
             stem,
-            note,
         }))
     }
 

@@ -146,3 +146,19 @@ pub(super) fn values<'a>(pairs: impl IntoIterator<Item = (&'a str, String)>) -> 
             .collect(),
     )
 }
+
+impl super::ProgramsScenario {
+    /// Returns a warning for each command that seems to expect a shell, but has none.
+    pub(super) fn shell_warnings(&self) -> impl Iterator<Item = String> {
+        self.commands().into_iter().filter_map(|command| {
+            let CommandLine::Words(words) = &command.line else {
+                return None;
+            };
+            let operator = words.iter().find_map(ArgumentTemplate::shell_operator)?;
+            Some(format!(
+                "{} gets `{operator}` as a plain argument; add `shell: true`, or quote it.",
+                command.name
+            ))
+        })
+    }
+}

@@ -38,6 +38,19 @@ pub(super) fn values<'a>(
     Ok(values)
 }
 
+/// Returns the first printed metric that is not among the `declared` ones.
+pub(super) fn undeclared<'a>(
+    declared: &[&str],
+    logs: impl Iterator<Item = &'a str>,
+) -> Option<String> {
+    logs.flat_map(str::lines)
+        .filter(|line| line.contains("\"metric\""))
+        .filter_map(|line| longhaul_core::json::from_str::<Value>(line).ok())
+        .filter(|object| object["value"].is_number())
+        .filter_map(|object| object["metric"].as_str().map(str::to_owned))
+        .find(|name| !declared.contains(&name.as_str()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

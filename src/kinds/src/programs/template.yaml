@@ -17,7 +17,7 @@ programs:
   load:
     - on: n2
       run: >
-        curl -4 -sS -o /dev/null -w '{"metric": "download", "value": %{{time_total}}' http://n1:8000/file
+        curl -4 -fsS -o /dev/null -w '{"metric": "download", "value": %{{time_total}}' http://n1:8000/file
   metrics:
     - {name: download, what: time of a download, unit: s}
 claims:

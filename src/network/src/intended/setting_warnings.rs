@@ -1,12 +1,12 @@
 //! Notes on settings that have another effect than they suggest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::IntendedNetwork;
 use super::unused_burst_length::is_lossy;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Probability;
-use longhaul_shaping::CorrelatedProbability;
+use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
 
 /// Paths grouped by effect name (such as loss) and by configured probability and correlation.
 type PathsByCorrelation =
@@ -17,11 +17,22 @@ impl IntendedNetwork {
     pub fn notes(&self) -> Vec<String> {
         let mut notes = self.correlation_notes();
         notes.extend(self.service_rate_notes());
+        notes.extend(self.protocol_number_notes());
         notes.extend(self.unused_queue_note());
         notes.extend(self.unused_burst_length_note());
         notes.extend(self.unshared_note());
         notes.extend(self.notes_on_links());
         notes
+    }
+
+    /// Returns a note for each service that is a bare number, which looks like a port.
+    fn protocol_number_notes(&self) -> BTreeSet<String> {
+        self.paths
+            .values()
+            .flat_map(|intent| intent.ports.iter().map(|(ports, _)| ports).chain(&intent.except))
+            .filter(|service| matches!(service, ProtocolPorts::Protocol(Protocol::Number(_))))
+            .map(|number| format!("note: `{number}` selects the IP protocol with that number; for a port, write `tcp:{number}`"))
+            .collect()
     }
 
     /// Returns a note for each service that is given a higher rate than its path or a wider

@@ -19,6 +19,8 @@ pub enum CiError {
     Run { command: String, cause: io::Error },
     #[error("cannot run {}: no such program{}", .0.display(), remedy::for_program(.0.as_ref(), &io::ErrorKind::NotFound.into()))]
     NoSuchProgram(PathBuf),
+    #[error("cannot run {}: it is not executable; use `chmod +x`, or start it with its interpreter", .0.display())]
+    NotExecutable(PathBuf),
     #[error("cannot start the project: `{command}` failed with {status}")]
     Start { command: String, status: ExitStatus },
     #[error("{0}; the test was not run")]

@@ -1,5 +1,6 @@
 //! The steps before a job starts anything: finding its program, and the regions of its members.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::CiError;
@@ -10,6 +11,12 @@ use longhaul_network::intended::LookupNode;
 /// Fails if the program does not exist, so that nothing is started needlessly.
 pub fn check_program(program: &Path) -> Result<(), CiError> {
     let exists = if program.components().count() > 1 {
+        if program
+            .metadata()
+            .is_ok_and(|file| file.mode() & 0o111 == 0)
+        {
+            return Err(CiError::NotExecutable(program.to_owned()));
+        }
         program.exists()
     } else {
         std::env::var_os("PATH").is_none_or(|path| {

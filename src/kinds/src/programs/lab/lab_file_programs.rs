@@ -53,10 +53,7 @@ impl ProgramsScenario {
         // A test suite may start a lab for each test.
         processes.first_retry = TICK;
         processes.start_all(&lab)?;
-        // Nothing has waited yet for the programs without `ready`.
-        for program in processes.services.values_mut() {
-            program.confirm(&lab, ActionKind::Start)?;
-        }
+        processes.confirm_started(&lab)?;
         lab.start = Instant::now();
         let mut supervisor = LabFileSupervisor {
             processes,

@@ -22,7 +22,7 @@ use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use self::environment::TrialEnvironment;
-pub(super) use self::result_metrics::CourseRow;
+pub(super) use self::result_metrics::TimeSeriesRow;
 use self::running_program::{RunningProgram, TICK};
 use self::trial_run::TrialRun;
 use super::ProgramsScenario;

@@ -23,9 +23,13 @@ pub(super) fn outcome(
         start: environment.start.get().unwrap_or_default(),
         duration: plan.duration,
     };
+    let mut printed = Vec::new();
     for measure in &plan.definitions {
         let tables = match &measure.source {
-            MetricSource::Output(_) => Vec::new(),
+            MetricSource::Output(name) => {
+                printed.push(name.as_str());
+                Vec::new()
+            }
             MetricSource::Column(column) => read(environment, column)?,
         };
         for (metric, take) in &measure.metrics {
@@ -49,7 +53,7 @@ pub(super) fn outcome(
         }
         if let MetricSource::Column(column) = &measure.source {
             for (second, (mean, count)) in column.seconds(&tables, period)? {
-                series.push(CourseRow {
+                series.push(TimeSeriesRow {
                     metric: measure.name.clone(),
                     second,
                     value: mean * measure.factor,
@@ -57,6 +61,12 @@ pub(super) fn outcome(
                 });
             }
         }
+    }
+    if let Some(name) = printed_metrics::undeclared(&printed, logs.iter().map(String::as_str)) {
+        outcome.caveats.push(format!(
+            "The printed metric `{}` is left out; to report it, list it under `metrics`.",
+            excerpt(&name)
+        ));
     }
     if !series.is_empty() {
         outcome.tables.push(ResultTable::from_rows(series));
@@ -66,7 +76,7 @@ pub(super) fn outcome(
 
 /// A table row with the mean of a metric's column during one second of the load.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::programs) struct CourseRow {
+pub(in crate::programs) struct TimeSeriesRow {
     pub(in crate::programs) metric: String,
     pub(in crate::programs) second: u64,
     #[serde(with = "FullPrecision")]
@@ -76,7 +86,7 @@ pub(in crate::programs) struct CourseRow {
     pub(in crate::programs) count: usize,
 }
 
-impl TableRow for CourseRow {
+impl TableRow for TimeSeriesRow {
     const TABLE: &'static str = "course";
 }
 
@@ -133,7 +143,7 @@ mod tests {
 
     #[test]
     fn time_series_rows_keep_small_values() {
-        let row = CourseRow {
+        let row = TimeSeriesRow {
             metric: "put".to_owned(),
             second: 3,
             value: 0.000_25,

@@ -7,6 +7,7 @@ use anyhow::bail;
 
 use super::TrialProcesses;
 use super::running_program::{RunningProgram, TICK};
+use crate::programs::events::ActionKind;
 use crate::programs::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
@@ -79,6 +80,14 @@ impl<'a> TrialProcesses<'a> {
             }
             self.wait(left);
         }
+    }
+
+    /// Waits until each program has been executed, which nothing else shows without `ready`.
+    pub(super) fn confirm_started(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+        self.services
+            .values_mut()
+            .filter(|program| program.reports_state())
+            .try_for_each(|program| program.confirm(lab, ActionKind::Start))
     }
 
     /// Fails if a started program has already exited.

@@ -127,6 +127,7 @@ impl<'a> TrialRun<'a> {
         self.injector.prepare(processes, &events)?;
         processes.start_all(lab)?;
         processes.warm_up(lab)?;
+        processes.confirm_started(lab)?;
         self.injector.sync_disks(processes)?;
         lab.reset_counters()?;
         processes.start_loads(lab)?;
@@ -271,7 +272,8 @@ impl<'a> TrialRun<'a> {
                 .iter()
                 .map(|(history, _)| ResultTable::from_rows(vec![history.counts()])),
         );
-        outcome.caveats = std::mem::take(&mut self.injector.caveats);
+        outcome.caveats.append(&mut self.injector.caveats);
+        outcome.caveats.extend(self.plan.shell_warnings());
         Ok(outcome)
     }
 

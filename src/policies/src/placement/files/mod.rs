@@ -188,7 +188,7 @@ fn delays(
                 .collect();
             let more = if matrix.len() > 5 { ", …" } else { "" };
             let message = format!(
-                "the delay matrix has no node `{}`; its nodes are {}{more}",
+                "the delay matrix has no node `{}`; its nodes are {}{more}; use the same names in both files",
                 excerpt(host.name.as_str()),
                 known.join(", ")
             );

@@ -25,6 +25,10 @@
 //! Regions and merged services gain the most. To judge a stage, disable it, give its trials to the
 //! others, and compare the costs on the same problems and seeds. Use many seeds, as they alone can
 //! change the cost of a small problem by a factor of two.
+//!
+//! Not every stage helps every problem. Regions make the result worse if the nodes form no distinct
+//! groups, and cycles do if moves have a price. The greedy start only bounds the cost, and the
+//! quick first placement matters only under a time limit.
 
 mod anneal;
 mod best_placement;
