@@ -1,6 +1,7 @@
 //! `longhaul set`: changes the impairments of individual paths, or the uplinks and downlinks of
 //! nodes.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -140,7 +141,12 @@ impl SetArgs {
         } else if let Some(from) = from {
             ensure!(
                 to.is_some() || !self.options.needs_receivers(),
-                "TO is missing; name the receiving nodes, or '*' for all"
+                "TO is missing; name the receiving nodes, or '*' for all{}",
+                if from.contains(':') {
+                    "; for one port, apply a file with a rule such as `service: tcp:80`"
+                } else {
+                    ""
+                }
             );
             return self.options.changes(from, to, self.both);
         } else {
@@ -192,25 +198,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     let is_unshared = outcome
         .topologies()
         .is_some_and(|[_, now]| !now.is_shared());
-    for end in outcome
-        .rules
-        .failed_ends()
-        .filter(|_| args.repair || args.clear)
-    {
-        eprintln!("note: the links of `{end}` stay down until `longhaul set {end} --repair`");
-    }
-    if let (Some(node), None, None) = (&args.from, &args.to, &args.link)
-        && args.clear
-        && !args.both
-        && outcome.rules.has_profile()
-    {
-        eprintln!(
-            "note: profiles remain on the paths to `{node}`; to remove them, use `longhaul set '*' {node} --clear`"
-        );
-    }
-    if args.options.has("burst_length") && !has_loss(args, &outcome) {
-        eprintln!("note: --burst-length has no effect without loss; give it with --loss");
-    }
+    note_missing_effects(args, &outcome);
     let RuleEditOutcome {
         nodes,
         mut paths,
@@ -264,6 +252,51 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     writeln!(out, "set on {testbed}: {}", writes(operations))?;
     end.print(out)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints a note for each effect that the user may expect, but the change does not have.
+fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
+    for end in outcome
+        .rules
+        .failed_ends()
+        .filter(|_| args.repair || args.clear)
+    {
+        eprintln!("note: the links of `{end}` stay down until `longhaul set {end} --repair`");
+    }
+    if let Some(from) = &args.from
+        && args.clear
+        && args.link.is_none()
+        && keeps_reverse_changes(outcome)
+    {
+        let to = args.to.as_deref().unwrap_or("*");
+        eprintln!(
+            "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
+        );
+    }
+    if args.options.has("burst_length") && !has_loss(args, outcome) {
+        eprintln!("note: --burst-length has no effect without loss; give it with --loss");
+    }
+}
+
+/// Returns `true` if the reverse of a path that has just been restored is still changed.
+fn keeps_reverse_changes(outcome: &RuleEditOutcome) -> bool {
+    let selected: BTreeSet<_> = outcome
+        .paths
+        .iter()
+        .map(|path| (path.from, path.to))
+        .collect();
+    outcome
+        .paths
+        .iter()
+        .filter(|path| is_visible(path) && !selected.contains(&(path.to, path.from)))
+        .any(|path| {
+            let (_, row) = &outcome.rows[path.to];
+            let sender = &outcome.nodes[path.from];
+            let now = row.to_node(sender);
+            // A total loss may be a partition, which `--clear` does not end.
+            now.all.expected_loss() < 1.0
+                && describe(&now) != describe(&row.as_applied().to_node(sender))
+        })
 }
 
 /// Returns `true` if the link or any of the paths that were set loses packets.

@@ -144,6 +144,12 @@ fn start_remedy(program: &std::ffi::OsStr, error: &std::io::Error) -> &'static s
     let is_impairment = word.parse::<longhaul_core::units::Span>().is_ok()
         || word.ends_with('%')
         || ["delay", "rtt", "loss", "rate", "3g", "4g", "5g", "lte"].contains(&&*word);
+    if [".csv", ".yaml", ".yml"]
+        .iter()
+        .any(|suffix| word.ends_with(suffix))
+    {
+        return "; to run a command in the network of a file, use `longhaul lab run FILE -- COMMAND`";
+    }
     if is_impairment {
         return "; give each impairment as an option, as in `--rtt 100ms --jitter 5ms` or \
                 `--profile lte`";

@@ -66,6 +66,7 @@ fn wrong_commands_and_arguments() {
         ("ci --lab net.csv -- ./x.yaml", "./x.yaml … chmod +x"),
         ("compare net.csv net.csv", "`longhaul matrix diff`"),
         ("lab start web", "`longhaul lab restart`"),
+        ("set a:80 --delay 5ms", "`service: tcp:80`"),
         ("frobnicate", "`longhaul --help`"),
         ("qdisc add", "`longhaul set FROM TO"),
         ("docker up", "--containers"),

@@ -165,3 +165,20 @@ fn watch_reports_delays_and_traffic() {
     );
     user.succeed(&["lab", "down"]);
 }
+
+#[test]
+fn clear_names_changes_that_remain_in_the_other_direction() {
+    let user = &User::all()[0];
+    user.write("net.csv", "0,1\n1,0\n");
+    user.succeed(&["lab", "up", "net.csv", "--detach"]);
+    user.succeed(&["set", "n1", "--profile", "3g"]);
+    for (node, remains) in [("n1", true), ("n2", false)] {
+        let output = user.command(&["set", node, "--clear"]).output().unwrap();
+        assert!(output.status.success());
+        assert_eq!(
+            String::from_utf8_lossy(&output.stderr).contains("other direction"),
+            remains
+        );
+    }
+    user.succeed(&["lab", "down"]);
+}

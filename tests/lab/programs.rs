@@ -320,7 +320,7 @@ fn input_without_its_apparent_effect_is_named() {
     user.write("net.csv", "0,1\n1,0\n");
     user.write(
         "net.yaml",
-        "apiVersion: longhaul/v1\nmatrix: net.csv\ndefaults: {except: [22]}\n",
+        "apiVersion: longhaul/v1\nmatrix: net.csv\ndefaults: {except: [22]}\npaths:\n- from: n1\n",
     );
     let plan = r#"apiVersion: longhaul/v1
 name: slips
@@ -337,10 +337,10 @@ programs:
     - {on: n1, run: 'echo ''{"metric": "lag", "value": 1}'''}
 "#;
     user.write("plan.yaml", plan);
-    assert!(
-        user.succeed(&["matrix", "check", "net.yaml"])
-            .contains("`tcp:22`")
-    );
+    let checked = user.succeed(&["plan", "check", "plan.yaml"]);
+    for part in ["`tcp:22`", "line 5 sets nothing", "load-1 gets `&&`"] {
+        assert!(checked.contains(part), "{checked}");
+    }
     let printed = user.succeed(&["run", "plan.yaml"]);
     for part in ["load-1 gets `&&`", "metric `lag`"] {
         assert!(printed.contains(part), "{printed}");

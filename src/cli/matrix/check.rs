@@ -51,7 +51,10 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     };
     let matrix = intended.matrix();
     if let Some(file) = args.source.impairment_file() {
-        LabPrograms::parse(file, &read_text(file)?, matrix.names())?;
+        let programs = LabPrograms::parse(file, &read_text(file)?, matrix.names())?;
+        for warning in programs.iter().flat_map(LabPrograms::warnings) {
+            eprintln!("{warning}");
+        }
     }
     let delays: Vec<_> = matrix
         .paths()

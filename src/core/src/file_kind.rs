@@ -74,7 +74,7 @@ impl FileKind {
             }
             Self::Network => {
                 "an impairment file, which describes a network; pass it to `longhaul lab up`, \
-                 `verify` or `apply` under a name that ends in .yaml"
+                 `verify` or `apply`, which recognise it by the ending .yaml"
             }
         }
     }

@@ -156,7 +156,7 @@ pub fn for_program(program: &OsStr, error: &io::Error) -> &'static str {
 pub const fn for_exit_code(code: i32) -> &'static str {
     match code {
         126 => " (make its command executable)",
-        127 => " (install its command, or add `shell: true` for shell syntax)",
+        127 => " (install its command, or correct the name)",
         _ => "",
     }
 }

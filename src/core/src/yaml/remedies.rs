@@ -103,6 +103,9 @@ pub fn unknown_field_remedy(field: &str, known: &[&str]) -> Option<String> {
     if lacks_space(field) {
         return Some("put a space after the colon".to_owned());
     }
+    if known == ["apiVersion", "nodes"] && matches!(field, "services" | "requests") {
+        return Some("this file describes services, so pass it with --services".to_owned());
+    }
     if known == ["at", "matrix"] && lookup::suggest(field, known.iter().copied()).is_none() {
         return Some("a schedule switches whole files; change single paths with a trace, `longhaul set` or `longhaul partition`".to_owned());
     }

@@ -43,6 +43,12 @@ pub trait Scenario: Any + Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Returns notes on settings that may not have the effect that they suggest.
+    #[doc(hidden)]
+    fn notes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the files and programs that a strategy's commands need.
     fn mentioned(&self, _strategy: &Strategy) -> CommandDependencies {
         CommandDependencies::default()

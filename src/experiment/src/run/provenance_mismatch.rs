@@ -62,7 +62,7 @@ impl fmt::Display for ProvenanceMismatch {
                 );
             }
             ProvenanceFactor::KernelOption("--record") => {
-                f.write_str("a different --record, which --until-failure implies")?
+                f.write_str("a different --record, which --until-failure implies")?;
             }
             ProvenanceFactor::KernelOption(option) => write!(f, "a different {option}")?,
             ProvenanceFactor::Variable(name) => write!(f, "a different --env {}", excerpt(name))?,

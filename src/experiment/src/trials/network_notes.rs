@@ -6,7 +6,7 @@ use super::resolved_plan::Plan;
 use crate::plan::Topology;
 
 impl Plan {
-    /// Returns the distinct notes on the topologies and timeline matrices of all sweep points.
+    /// Returns the distinct notes on the topologies and scenarios of all sweep points.
     #[doc(hidden)]
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
@@ -15,6 +15,7 @@ impl Plan {
                 let own = self.topology_notes(topology).into_iter();
                 notes.extend(own.map(|note| format!("topology {}: {note}", topology.name)));
             }
+            notes.extend(point.scenario.notes());
             // A periodic event repeats its matrix under many labels.
             let mut seen = BTreeSet::new();
             for (label, matrix) in point.scenario.later_delays() {

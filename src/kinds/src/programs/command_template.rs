@@ -92,9 +92,14 @@ impl ArgumentTemplate {
         else {
             return None;
         };
-        ["&&", "||", "|", "&", ">", "2>", "<", ";"]
+        let anywhere = ["&&", "||", "$"]
             .into_iter()
-            .find(|operator| text.starts_with(operator) || text.ends_with(operator))
+            .find(|operator| text.contains(operator));
+        anywhere.or_else(|| {
+            ["|", "&", ">", "2>", "<", ";"]
+                .into_iter()
+                .find(|operator| text.starts_with(operator) || text.ends_with(operator))
+        })
     }
 
     /// Returns the programs whose nodes the `{each …}` placeholders iterate over.

@@ -76,6 +76,10 @@ impl ExperimentKind for ProgramsKind {
 }
 
 impl Scenario for ProgramsScenario {
+    fn notes(&self) -> Vec<String> {
+        self.shell_warnings().collect()
+    }
+
     fn metrics(&self) -> &[MetricSpec] {
         &self.metrics
     }

@@ -87,7 +87,8 @@ impl LabPrograms {
         }))
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+    /// Returns a line for each command that seems to lack `shell: true`.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.programs
             .shell_warnings()
             .map(|warning| format!("warning: {warning}"))

@@ -156,7 +156,7 @@ impl super::ProgramsScenario {
             };
             let operator = words.iter().find_map(ArgumentTemplate::shell_operator)?;
             Some(format!(
-                "{} gets `{operator}` as a plain argument; add `shell: true`, or quote it.",
+                "{} gets `{operator}` as plain text; add `shell: true`, or quote it.",
                 command.name
             ))
         })

@@ -234,6 +234,11 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             side_notes(grids.rate.as_ref()),
             grids.imported.overridden(&document.defaults),
             grids.overridden(&document.paths),
+            document
+                .paths
+                .iter()
+                .filter_map(super::rule_fields::Rule::note_if_empty)
+                .collect(),
         ];
         for note in notes.concat() {
             effective.remark(note);

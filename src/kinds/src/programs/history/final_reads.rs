@@ -7,7 +7,7 @@ use super::{ClientOperation, OperationAction, Outcome};
 /// The gaps in the reads that follow the last acknowledged write of each key.
 #[derive(Debug, Default)]
 pub(super) struct FinalReads<'a> {
-    /// The nodes that have served a key, but no such read of it.
+    /// The nodes that were asked for a key, but have answered no such read of it.
     pub(super) unread: BTreeSet<&'a str>,
     /// An attempt at such a read on one of these nodes.
     pub(super) failed: Option<usize>,
@@ -47,6 +47,7 @@ impl<'a> FinalReads<'a> {
                 (false, _) => {}
             }
         }
+        served.extend(failed.keys());
         served.retain(|replica| !last_reads.contains_key(replica));
         let mut sets = BTreeMap::new();
         let have_diverged = last_reads.values().any(|read| {

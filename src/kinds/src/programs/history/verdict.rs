@@ -182,7 +182,15 @@ impl History {
             .iter()
             .any(ClientOperation::is_acknowledged_write)
         {
-            findings.extend(checks.first().copied().zip(self.check_recovery()));
+            let outage = self.check_recovery();
+            let is_of_sets = outage
+                .as_ref()
+                .and_then(ConsistencyViolation::offending)
+                .is_some_and(|index| self.operations[index].is_add());
+            let check = checks
+                .iter()
+                .find(|check| is_of_sets && **check == ConsistencyCheck::NoLostWrites);
+            findings.extend(check.or(checks.first()).copied().zip(outage));
         }
         findings.sort_by_key(|(_, finding)| finding.rank());
         HistoryVerdict(findings)
@@ -462,6 +470,7 @@ mod tests {
         assert_eq!(judge(&format!("{start} read [1] 7 8 ok 0 1 1"), None), "");
         for (rest, expected) in [
             ("", "missing on 1"),
+            ("read [1] 7 8 ok 0 1 1; read null 7 8 fail 0 4 4", UNDECIDED),
             ("read null 7 8 fail 0 1 1", UNDECIDED),
             ("read [1,2] 7 8 ok 0 1 1", "differ between nodes"),
         ] {

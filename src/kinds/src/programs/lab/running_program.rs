@@ -202,7 +202,12 @@ impl<'a> RunningProgram<'a> {
         if NOT_RUN.contains(&code) {
             return error;
         }
-        ProgramFailure::new(error.to_string()).into()
+        let mut message = error.to_string();
+        if message.contains("No such file") {
+            message +=
+                "\n  nodes get the files that a command names; list any others under its `files`";
+        }
+        ProgramFailure::new(message).into()
     }
 
     /// Fails if `code` means that the node cannot start the program at all.

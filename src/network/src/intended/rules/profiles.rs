@@ -103,12 +103,3 @@ impl Rules {
         rows.collect()
     }
 }
-
-impl super::Rules {
-    /// Returns `true` if a rule sets an access profile.
-    pub fn has_profile(&self) -> bool {
-        self.settings
-            .iter()
-            .any(|setting| matches!(setting.effect, SettingEffect::Profile(_)))
-    }
-}
