@@ -1,6 +1,7 @@
 //! Terminal handling of the live view: raw mode, drawing, key input, and restoring on exit.
 
 use std::io::{self, IsTerminal};
+use std::mem::ManuallyDrop;
 use std::panic;
 use std::process::ExitCode;
 use std::thread;
@@ -49,8 +50,10 @@ fn show(
     measurement: &MeasurementHandle,
     signals: &SignalQueue,
 ) -> anyhow::Result<ExitCode> {
-    let mut terminal =
-        Terminal::new(CrosstermBackend::new(io::stdout())).context("cannot open the terminal")?;
+    // Dropping it would only show the cursor, as the guard does, and would panic after a hangup.
+    let mut terminal = ManuallyDrop::new(
+        Terminal::new(CrosstermBackend::new(io::stdout())).context("cannot open the terminal")?,
+    );
     let mut last_round = Instant::now();
     loop {
         let age = last_round.elapsed();
