@@ -206,6 +206,10 @@ impl Sources {
 #[derive(Debug, Default)]
 pub struct Simulation(execute::SimulationExecutor);
 
+// The executor only reads its plan, so a panic cannot leave that inconsistent.
+impl std::panic::UnwindSafe for Simulation {}
+impl std::panic::RefUnwindSafe for Simulation {}
+
 impl Simulation {
     pub fn from_plan(plan: &Plan) -> Self {
         Self(execute::SimulationExecutor::from_plan(&plan.complete()))
