@@ -73,7 +73,7 @@ fn fields(subject: &Subject) -> Vec<Input> {
     let lists = ["expected one of ", "known columns: ", "expected "];
     let (_, list) = (lists.iter().find_map(|start| message.split_once(start)))
         .unwrap_or_else(|| panic!("{} accepts an unknown field: {message}", subject.name));
-    let list = list.lines().next().unwrap().replace(" or ", ",");
+    let list = list.split(['\n', ';']).next().unwrap().replace(" or ", ",");
     let names = list
         .split(',')
         .map(|name| name.trim_matches([' ', '`', ')']));
