@@ -160,8 +160,9 @@ impl FaultLimits {
                 (start + index * slot, slot - 1)
             };
             let mut length = draw_length(rng, shortest, longest.min(room));
-            if self.mix.is_some() {
-                // Bursts supply the short faults, and need long ones to fall into.
+            if self.mix.is_some_and(|mix| mix.may_add) {
+                // Bursts need long faults to fall into. With a given count, they replace the
+                // shorter half anyway.
                 length = length.max(draw_length(rng, shortest, longest.min(room)));
             }
             faults.push(ScheduledFault {
