@@ -83,8 +83,8 @@ fn resettle_region(
     let Some(subproblem) = Subproblem::new(space.problem, base, nodes) else {
         return base.clone();
     };
-    let node_datas = NodeData::new(&subproblem.problem);
-    let graph = Graph::new(&subproblem.problem, &node_datas);
+    let node_data = NodeData::new(&subproblem.problem);
+    let graph = Graph::new(&subproblem.problem, &node_data);
     let size = (subproblem.problem.services().len() * nodes.len()) as u64;
     let evolution = Evolution {
         population: POPULATION,
@@ -99,7 +99,7 @@ fn resettle_region(
     let end = context.trials.saturating_add(REGION_TRIALS * size);
     let mut best = BestPlacement::new(&subproblem.problem, subproblem.up(base));
     if let Some(found) = evolve(
-        (&graph, &node_datas),
+        (&graph, &node_data),
         (evolution, end),
         context,
         &mut FastRng::new(rng.next_u64()),

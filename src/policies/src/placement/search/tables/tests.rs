@@ -333,9 +333,9 @@ fn one_way_edge(from: usize, to: usize, request: u64) -> Edge {
 #[test]
 fn relocation_finds_optimal_cluster_order() {
     let problem = row(8);
-    let node_datas = NodeData::new(&problem);
-    let graph = Graph::new(&problem, &node_datas);
-    let cost = |nodes: Vec<u32>| CostTable::new(&graph, &node_datas, nodes).total;
+    let node_data = NodeData::new(&problem);
+    let graph = Graph::new(&problem, &node_data);
+    let cost = |nodes: Vec<u32>| CostTable::new(&graph, &node_data, nodes).total;
     let base: Vec<u32> = (0..16).map(|service| (service / 2) * 3 % 8).collect();
     let mut rng = FastRng::new(1);
     let best = (0..20)
@@ -345,8 +345,7 @@ fn relocation_finds_optimal_cluster_order() {
                 time_up: NO_DEADLINE,
                 on_progress: IGNORE_PROGRESS,
             };
-            let nodes =
-                relocate_clusters(&graph, &node_datas, base.clone(), &mut context, &mut rng);
+            let nodes = relocate_clusters(&graph, &node_data, base.clone(), &mut context, &mut rng);
             assert!(context.trials > 0);
             assert!(
                 (0..8).all(|pair| nodes[2 * pair] == nodes[2 * pair + 1]),
