@@ -45,7 +45,7 @@ impl DelayComparison {
     ///
     /// Half of a path's probes must be late to raise its median. Paths whose median is too high are
     /// marked as not measured if their senders had enough late packets to explain all such paths. A
-    /// median that is too low, or less than [`MIN_RISE`] too high, is never excused this way.
+    /// median that is too low, or less than `MIN_RISE` too high, is never excused this way.
     #[must_use]
     pub fn with_late_packets(mut self, late: &[u64]) -> Self {
         let needed = self.late_packets_needed(late.len());

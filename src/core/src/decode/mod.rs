@@ -1,9 +1,9 @@
 //! One concrete deserializer between all parsers and all types. Pure.
 //!
 //! serde compiles a parser anew for each type that it reads, and a type anew for each parser. Here
-//! a parser is compiled once, as a [`Source`], and a type once, for [`Reader`].
+//! a parser is compiled once, as a `Source`, and a type once, for `Reader`.
 //!
-//! `erased-serde` has the same purpose, but compiles all 30 methods of every visitor. A [`Reader`]
+//! `erased-serde` has the same purpose, but compiles all 30 methods of every visitor. A `Reader`
 //! calls only the methods that fit the requested kind of value. It therefore reads structs from
 //! maps only, and does not lend strings.
 
