@@ -66,9 +66,18 @@ pub(super) fn expand(
             else {
                 continue;
             };
-            let replaced = in_base.get(scope.members[end].name.as_str());
-            let mut effects = Vec::from_iter(replaced.copied().map(SettingEffect::WithoutProfile));
-            effects.push(SettingEffect::Profile(profile));
+            if let Some(replaced) = in_base.get(scope.members[end].name.as_str()) {
+                // It must leave the base, and not a value that a setting has put in its place.
+                let effect = SettingEffect::WithoutProfile(*replaced);
+                expanded.insert(
+                    0,
+                    PathSetting {
+                        effect,
+                        ..(*setting).clone()
+                    },
+                );
+            }
+            let mut effects = vec![SettingEffect::Profile(profile)];
             if !setting.paths.to.is_everyone() {
                 effects.push(SettingEffect::Fields(Box::new(rule(&PathChanges {
                     rate: Some(RateOrNone(Some(profile.rates()[direction]))),

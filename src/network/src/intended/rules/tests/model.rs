@@ -19,6 +19,8 @@ struct Entry {
 
 #[derive(Default)]
 struct Model {
+    /// The part of the base's delays that comes from a profile of member 0.
+    profile_in_base: u64,
     entries: Vec<Entry>,
     cuts: Vec<(Partition, Vec<NodePair>, Option<Expiry>)>,
 }
@@ -26,11 +28,13 @@ struct Model {
 impl Model {
     /// Returns the delay of a path in milliseconds, and its loss.
     fn path(&self, ends: NodePair, base: u64) -> (u64, f64) {
-        let (mut delay, mut profiles, mut loss) = (base, [0; 2], 0.0);
+        let in_base = [ends.0, ends.1].map(|end| if end == 0 { self.profile_in_base } else { 0 });
+        let initial = (base - in_base[0] - in_base[1], in_base, 0.0);
+        let (mut delay, mut profiles, mut loss) = initial;
         for entry in &self.entries {
             match entry.effect {
                 _ if !entry.paths.contains(&ends) => {}
-                Effect::Fields("") => (delay, profiles, loss) = (base, [0; 2], 0.0),
+                Effect::Fields("") => (delay, profiles, loss) = initial,
                 Effect::Fields("delay=7ms") => (delay, profiles) = (7, [0; 2]),
                 Effect::Fields("delay=+3ms") => delay += 3,
                 Effect::Fields(field) => loss = f64::from(field == "loss=50%") / 2.0,
@@ -130,11 +134,17 @@ fn seeded_sequences_agree_with_model() {
     for seed in 0..40 {
         let mut dice = Dice(seed);
         let (mut rules, mut model) = (Rules::default(), Model::default());
+        if seed % 2 == 1 {
+            let (name, millis) = PROFILES[0];
+            let member = scope(&ALL).members[0].name.to_string();
+            rules.profiles.insert(member, name.parse().unwrap());
+            model.profile_in_base = millis;
+        }
         for step in 0..100 {
             // Every step has other members and another base.
             let running: Vec<usize> = ALL.into_iter().filter(|_| dice.below(4) > 0).collect();
             let now = scope(&running);
-            let millis = dice.pick(&[0, 10, 80]);
+            let millis = dice.pick(&[0, 10, 80]) + model.profile_in_base;
             let Some(change) = model.change(&mut dice, step) else {
                 continue;
             };
