@@ -12,6 +12,9 @@ use longhaul_tc::netlink::Connection;
 
 const PREFIX: &str = "longhaul:";
 
+/// Only this interface counts, as the aliases of the backends' devices have the same prefix.
+const LOOPBACK_INDEX: u32 = 1;
+
 /// The kernel's limit for an alias, with its terminator.
 const MAX_BYTES: usize = 255;
 
@@ -48,6 +51,9 @@ fn read() -> Option<PathBuf> {
             let RouteNetlinkMessage::NewLink(link) = message else {
                 return None;
             };
+            if link.header.index != LOOPBACK_INDEX {
+                return None;
+            }
             link.attributes
                 .iter()
                 .find_map(|attribute| match attribute {
