@@ -61,4 +61,12 @@ ci 2 -- sh test.sh
 said 'service `tests` ran twice'
 rm runs/one
 ci 1 -- docker-compose up --exit-code-from tests
+
+# Stands for Compose on Podman 4.3, which loses the exit code of a container that it removes.
+printf '#!/bin/sh\ndocker-compose "$@" || true\n' > docker-compose
+chmod +x docker-compose
+ci 2 -- ./docker-compose run --rm -T db sh -c 'sleep 1; exit 3'
+said 'of service `db`, ended with exit code 3'
+ci 0 -- sh -c '! docker-compose run --rm -T db sh -c "sleep 1; exit 3"'
+said 'warning: the test exited with 0, but'
 echo "done"

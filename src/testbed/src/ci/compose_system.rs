@@ -7,7 +7,7 @@ use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::TestbedError;
 use crate::containers::compose::NO_REGION;
 use crate::containers::{
-    Adoption, ComposeCli, ComposeSelector, JobSettings, JobSocket, ProjectReadiness,
+    Adoption, ComposeCli, ComposeSelector, FailedRun, JobSettings, JobSocket, ProjectReadiness,
     ProjectSnapshot, RepeatedRun, ServiceRuns,
 };
 use crate::lab::LAB_VARIABLE;
@@ -167,6 +167,10 @@ impl SystemUnderTest for ComposeUnderTest {
 
     fn repeated_runs(&self) -> Vec<RepeatedRun> {
         self.job.runs.repeated()
+    }
+
+    fn failed_run(&self) -> Option<FailedRun> {
+        self.job.runs.failed()
     }
 
     fn launcher(&self) -> Vec<OsString> {

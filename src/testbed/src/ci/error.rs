@@ -48,6 +48,8 @@ pub enum CiError {
     NoTraffic { first: String, others: usize },
     #[error(transparent)]
     RepeatedRun(crate::containers::RepeatedRun),
+    #[error(transparent)]
+    FailedRun(crate::containers::FailedRun),
     #[error("cannot take the compose project down: {0}")]
     Down(TestbedError),
     #[error("some of the project's network delays could not be removed")]

@@ -146,7 +146,13 @@ impl<'a> Job<'a> {
         self.system.begin_test();
         let code = self.test()?;
         self.watch(true)?;
-        match self.judge(&packets)? {
+        let objection = self.judge(&packets)?;
+        let hidden = if code == 0 {
+            self.hidden_failure()
+        } else {
+            None
+        };
+        match hidden.or(objection) {
             Some(objection) if code == 0 => return Err(objection.into()),
             Some(objection) => self.frontend.print(&format!("note: {objection}")),
             None => {}

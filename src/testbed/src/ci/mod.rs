@@ -86,6 +86,11 @@ pub trait SystemUnderTest {
         Vec::new()
     }
 
+    /// Returns the test's last `compose run`, if that failed.
+    fn failed_run(&self) -> Option<crate::containers::FailedRun> {
+        None
+    }
+
     /// Returns the words that precede the test's command line.
     fn launcher(&self) -> Vec<OsString>;
 

@@ -46,4 +46,5 @@ pub(crate) use self::job_settings::{Adoption, JobSettings};
 pub(crate) use self::locate::{ResolvedNamespace, locate};
 #[doc(hidden)]
 pub use self::project_snapshot::{ProjectReadiness, ProjectSnapshot};
-pub(crate) use self::service_runs::{RepeatedRun, ServiceRuns};
+pub(crate) use self::service_runs::{FailedRun, RepeatedRun, ServiceRuns};
+pub(crate) use self::test_service::is_compose;

@@ -1,4 +1,4 @@
-//! Finds the services that a job has run to completion twice: before its test and again by it.
+//! Finds the runs of services whose failure the exit code of a job's test can hide.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,6 +13,7 @@ struct ServiceRun {
     id: String,
     service: String,
     is_by_test: bool,
+    is_one_off: bool,
     is_stopped: bool,
     exit_code: Option<i64>,
 }
@@ -49,6 +50,17 @@ impl RepeatedRun {
     }
 }
 
+/// A container of `compose run` that failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the test exited with 0, but its last `compose run`, of service `{service}`, ended with exit \
+     code {code}; with Podman, omit --rm, which can lose the exit code"
+)]
+pub struct FailedRun {
+    service: String,
+    code: i64,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServiceRuns(Arc<Mutex<RunLog>>);
 
@@ -71,6 +83,7 @@ impl ServiceRuns {
                     id: id.clone(),
                     service: compose::label(labels, SERVICE).to_owned(),
                     is_by_test: log.has_test_started,
+                    is_one_off: compose::is_one_off(labels),
                     is_stopped: false,
                     exit_code: None,
                 });
@@ -79,6 +92,18 @@ impl ServiceRuns {
             (ContainerAction::Exited { code }, Some(run)) => run.exit_code = Some(*code),
             _ => {}
         }
+    }
+
+    /// Returns the test's last `compose run`, if that failed.
+    pub(crate) fn failed(&self) -> Option<FailedRun> {
+        let runs = &self.lock().runs;
+        let last = runs.iter().rfind(|run| run.is_by_test && run.is_one_off)?;
+        Some(FailedRun {
+            service: last.service.clone(),
+            code: last
+                .exit_code
+                .filter(|code| *code != 0 && !last.is_stopped)?,
+        })
     }
 
     pub(crate) fn repeated(&self) -> Vec<RepeatedRun> {

@@ -35,6 +35,15 @@ pub(super) fn run_by(command: &[OsString], services: &BTreeSet<String>) -> BTree
         .collect()
 }
 
+/// Returns `true` if `command` calls Compose directly, so that no script can have handled the
+/// failure of a container.
+pub(crate) fn is_compose(command: &[OsString]) -> bool {
+    let mut words = command.iter().take(2).map(|word| word.to_string_lossy());
+    words.any(|word| {
+        word == "compose" || word.ends_with("docker-compose") || word.ends_with("podman-compose")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use super::Job;
 use crate::ci::CiError;
-use crate::containers::RepeatedRun;
+use crate::containers::{RepeatedRun, is_compose};
 
 const NO_PACKETS: &str = "no packet was delayed during the test";
 
@@ -65,6 +65,17 @@ impl Job<'_> {
             .map(CiError::RepeatedRun)
             .or_else(|| self.objection())
             .or(no_traffic))
+    }
+
+    /// Checks a test that has passed against the engine's record of its container. A script gets
+    /// only a warning, as it may expect the failure.
+    pub(super) fn hidden_failure(&mut self) -> Option<CiError> {
+        let run = self.system.failed_run()?;
+        if is_compose(&self.config.command) {
+            return Some(CiError::FailedRun(run));
+        }
+        self.warn(run.to_string());
+        None
     }
 
     fn warn(&mut self, warning: String) {
