@@ -174,7 +174,10 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     let mut testbed = args.target.connect_to_change()?;
     let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
     let changes = outcome.changes(testbed.scope());
-    let RuleEditOutcome { rules, notes, .. } = outcome;
+    let RuleEditOutcome {
+        rules, mut notes, ..
+    } = outcome;
+    notes.extend(testbed.rejection_notes()?);
     if json_instead(
         &args.json,
         out,

@@ -102,6 +102,14 @@ fn resets_and_refuses_only_the_selected_connections() {
         user.succeed(&["measure", "--probes", "5", "--tolerance", "0%,30ms"]);
 
         user.succeed(&["lab", "reject", "db", "--clear"]);
+        for command in ["heal", "clear"] {
+            let said = user.succeed(&[command]);
+            assert!(
+                said.contains("still rejecting connections to db:80 from a"),
+                "{said}"
+            );
+        }
+        user.succeed(&["apply", "net.csv"]);
         let status = user.succeed(&["status"]);
         let listed: Vec<&str> = status
             .lines()

@@ -140,6 +140,42 @@ fn unreachable_destinations_fail_at_once() {
 }
 
 #[test]
+fn combinations_that_cannot_work_are_refused() {
+    on_own_machine(|user| {
+        let error = user.fail(&["wrap", "--", "./longhaul", "reject", "server:80"], 2);
+        assert!(error.contains("use `longhaul partition`"), "{error}");
+        // A lab of the user's may have the same nodes.
+        user.write("net.csv", ",client,server\nclient,0,5\nserver,5,0\n");
+        user.succeed(&["lab", "up", "net.csv", "--detach"]);
+        user.succeed(&["reject", "server:80"]);
+        let error = user.fail(
+            &["lab", "exec", "client", "--", "./longhaul", "wrap", "true"],
+            2,
+        );
+        assert!(error.contains("`wrap` cannot run on a node"), "{error}");
+        user.succeed(&["lab", "down"]);
+    });
+}
+
+#[test]
+fn direction_that_starts_late_in_a_trace_gets_a_note() {
+    on_own_machine(|user| {
+        for (start, has_note) in [(0, false), (4, true)] {
+            user.write(
+                "t.csv",
+                &format!("time,from,to,delay\n0,a,b,5\n{start},b,a,5\n"),
+            );
+            let (_, notes) = outputs(wrap(user, "--trace t.csv", &["true"]));
+            assert_eq!(
+                notes.contains("no delay from server to client before"),
+                has_note,
+                "{notes}"
+            );
+        }
+    });
+}
+
+#[test]
 fn curl_takes_two_round_trips() {
     on_own_machine(|user| {
         let script = format!(

@@ -64,7 +64,14 @@ pub(crate) enum RejectError {
     SameNode(NodeName),
     #[error("the firewall of this machine is never changed; name a container as the server")]
     Machine,
-    #[error("{0} are not being rejected; `longhaul status` lists the active rejections")]
+    #[error(
+        "`reject` cannot reach the connections of `wrap`; use `longhaul partition`, or run the server in a lab"
+    )]
+    Wrapped,
+    #[error(
+        "{0} are not being rejected by a command with these arguments; repeat its port, --client \
+         and --drop-open, as `longhaul status` lists them"
+    )]
     NotInForce(RejectRule),
     #[error("the rejection of {0} ended early, as a program has flushed the node's firewall")]
     Flushed(RejectRule),

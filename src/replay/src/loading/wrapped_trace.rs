@@ -64,7 +64,19 @@ pub fn load(
     }
     let trace = trace
         .between(ends, &names)
-        .map_err(|source| TimelineLoadError::Ends { name, source })?;
+        .map_err(|source| TimelineLoadError::Ends {
+            name: name.clone(),
+            source,
+        })?;
+    for series in trace.delay_series() {
+        let first = series.samples.iter().find(|(_, delay)| delay.is_some());
+        if let Some((at, _)) = first.filter(|(at, _)| at.as_nanos() > 0) {
+            on_note(&format!(
+                "{name} has no delay from {} to {} before {at}; unless an option sets one, add a line at time 0",
+                series.from, series.to
+            ));
+        }
+    }
     Ok(Timeline::from_trace(names.to_vec(), &trace)?)
 }
 

@@ -89,6 +89,10 @@ impl TestbedAdapter for LabAdapter {
         }))
     }
 
+    fn rejections(&self) -> Result<Vec<crate::rejection::RejectRule>, TestbedError> {
+        super::connection_rejection::rejections(&folder(&self.name)?)
+    }
+
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         let failures: Vec<String> = program_control::list(&self.name)?
             .into_iter()
@@ -102,7 +106,7 @@ impl TestbedAdapter for LabAdapter {
         Ok(AdapterStatus {
             has_failed: !failures.is_empty(),
             kept: failures,
-            rejections: super::connection_rejection::rejections(&folder(&self.name)?)?,
+            rejections: self.rejections()?,
             ..AdapterStatus::default()
         })
     }

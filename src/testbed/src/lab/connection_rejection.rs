@@ -29,6 +29,9 @@ pub(super) fn rejections(folder: &Path) -> Result<Vec<RejectRule>, TestbedError>
 /// Carries out a request. This moves the calling, single-threaded process into the server's
 /// network.
 pub(super) fn reject(mut lab: Lab, request: &RejectRequest) -> Result<RejectOutcome, RejectError> {
+    if super::wrap::is_wrapper_lab(&lab) {
+        return Err(RejectError::Wrapped);
+    }
     let (node, port) = match lab.find_node(&request.server) {
         Ok(_) => (request.server.as_str(), None),
         Err(_) => request.split_server()?,

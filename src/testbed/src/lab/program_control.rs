@@ -60,7 +60,7 @@ pub enum ControlRequest {
 pub enum ControlError {
     #[error(
         "lab `{0}` has no programs to control; list them under `programs:` in its file, and \
-         restart the lab with this version of longhaul"
+         restart the lab; to cut a node off, use `longhaul partition NODE`"
     )]
     NoPrograms(String),
     #[error("the process that supervises the lab's programs has exited or is not responding: {0}")]

@@ -194,6 +194,11 @@ pub trait TestbedAdapter: Send {
         Ok(AdapterStatus::default())
     }
 
+    /// Returns the rejections in force.
+    fn rejections(&self) -> Result<Vec<RejectRule>, TestbedError> {
+        Ok(Vec::new())
+    }
+
     /// Returns the packets that each fault has affected, if the testbed belongs to a test.
     fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
         Ok(None)

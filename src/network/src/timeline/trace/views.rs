@@ -13,6 +13,11 @@ pub enum TraceViewError {
     #[error("only `longhaul replay` takes a trace with {0}; remove that")]
     Unsupported(&'static str),
     #[error(
+        "only `longhaul replay` takes a trace with `# base:`; replace that line by lines at time 0 \
+         with the base's delays, in both directions"
+    )]
+    Base,
+    #[error(
         "the trace has no delay from `{0}` to `{1}`; record it, or remove the lines of one of the two"
     )]
     NoDelay(NodeName, NodeName),
@@ -59,8 +64,10 @@ impl Trace {
 
     /// Fails if the trace is more than the values of paths.
     fn require_only_paths(&self) -> Result<(), TraceViewError> {
+        if self.base.is_some() {
+            return Err(TraceViewError::Base);
+        }
         let others = [
-            (self.base.is_some(), "a line `# base:`"),
             (!self.links.is_empty(), "lines for nodes"),
             (!self.shared_links.is_empty(), "lines for links"),
         ];

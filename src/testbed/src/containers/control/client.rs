@@ -208,6 +208,10 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
+    fn rejections(&self) -> Result<Vec<crate::rejection::RejectRule>, TestbedError> {
+        Ok(self.survey()?.rejections)
+    }
+
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         match self.client.call(&ControlRequest::Survey)? {
             ControlReply::Survey(survey) => Ok(survey),

@@ -45,6 +45,8 @@ use longhaul_tc::tcp_sockets::TcpSockets;
 
 pub const CLIENT: &str = "client";
 pub const SERVER: &str = "server";
+/// What the lab has in place of the name of a file.
+const SOURCE: &str = "wrap";
 
 /// Settings under `/proc/sys/net/ipv4`, which a new namespace inherits from the machine. Loopback
 /// addresses must be accepted from `lo` alone, also for connected UDP sockets.
@@ -92,16 +94,29 @@ pub fn is_wrapper(nodes: &[Node]) -> bool {
         .eq([CLIENT, SERVER])
 }
 
+/// Returns `true` if `wrap` has started this lab.
+pub(super) fn is_wrapper_lab(lab: &Lab) -> bool {
+    lab.info().source == SOURCE && is_wrapper(&lab.info().nodes)
+}
+
 /// Returns `true` if this process belongs to a wrapped command.
 pub(super) fn is_inside_wrapper() -> bool {
     let lab = std::env::var(LAB_VARIABLE)
         .ok()
         .and_then(|name| Lab::connect(&name).ok());
-    lab.is_some_and(|lab| is_wrapper(&lab.info().nodes))
+    lab.is_some_and(|lab| is_wrapper_lab(&lab))
 }
 
 /// Starts the lab. The second result is the reason if only loopback is reachable.
 pub fn start_lab() -> Result<(Lab, Option<String>), TestbedError> {
+    // All labs use the same addresses, so the outer lab's names would lead to the wrong nodes.
+    if let Some(outer) = super::enclosing_lab() {
+        return Err(format!(
+            "`wrap` cannot run on a node of lab `{outer}`, as it would hide the other nodes; \
+             impair this node with `longhaul set NODE`, as in `--profile lte`"
+        )
+        .into());
+    }
     let names: Vec<NodeName> = nodes().into_iter().map(|node| node.name).collect();
     let environment = lab_environment(names.len());
     let start = |outside| {
@@ -113,7 +128,7 @@ pub fn start_lab() -> Result<(Lab, Option<String>), TestbedError> {
         Lab::start_with_options(
             &temporary_name(),
             &names,
-            "wrap",
+            SOURCE,
             environment.clone(),
             options,
         )

@@ -33,13 +33,25 @@ impl ConnectedTestbed {
     pub fn clear(&mut self) -> Result<OperationReport, TestbedError> {
         let [removed, ..] = self.changes_to(&[])?.lists();
         let remainder = self.remainder_elsewhere()?;
+        let rejections = self.rejection_notes()?;
         let operations = self.testbed.clear()?;
         RealDelays::forget(self);
         let mut report = OperationReport::success(self.cleared_line(operations));
         report.is_success = remainder.is_none();
         let removed = removed.map(|removed| format!("removed: {removed}"));
         report.lines.extend(remainder.or(removed));
+        report
+            .lines
+            .extend(rejections.iter().map(|note| format!("note: {note}")));
         Ok(report)
+    }
+
+    /// Returns a note for each rejection, as those outlast `heal` and `clear`.
+    pub fn rejection_notes(&self) -> Result<Vec<String>, TestbedError> {
+        let rules = self.adapter.rejections()?.into_iter();
+        Ok(rules
+            .map(|rule| format!("still rejecting {rule}; repeat that `reject` with --clear"))
+            .collect())
     }
 
     /// Returns a line if the rules are also in force on hosts that this command does not name.
