@@ -60,6 +60,10 @@ fn read(files: &[PathBuf]) -> anyhow::Result<History> {
             seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())),
             "{name} is given twice, which would double its operations; name it once"
         );
+        ensure!(
+            name != "check" || file.exists(),
+            "`history` has no subcommands; leave out `check`, as in `longhaul history FILE`"
+        );
         let mut bytes = Vec::new();
         File::open(file)
             .and_then(|file| file.take(left + 1).read_to_end(&mut bytes))

@@ -46,6 +46,10 @@ fn programs_start_and_stop_with_lab() {
             message
                 .contains("the lab's programs have started; their logs are in runs/lab-programs-")
         );
+        assert!(
+            message.contains("may have failed since: client, weak;"),
+            "{message}"
+        );
         eventually("the client has ended", || listed(&user)[1]["exitCode"] == 0);
         let programs = listed(&user);
         assert_eq!(programs[0]["program"], "web");

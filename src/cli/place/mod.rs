@@ -275,14 +275,14 @@ fn named(path: &Path, text: String) -> anyhow::Result<NamedFile> {
 
 fn problem(args: &PlaceArgs) -> anyhow::Result<Problem> {
     let inputs = inputs(args)?;
-    let (mut draft, note) = Files {
+    let (mut draft, notes) = Files {
         traffic: source(&inputs.traffic),
         nodes: source(&inputs.nodes),
         services: source(&inputs.services),
         current: inputs.current.as_ref().map(source),
     }
-    .draft_with_note(&inputs.delays)?;
-    if let Some(note) = note {
+    .draft_with_notes(&inputs.delays)?;
+    for note in notes {
         print_note(&note);
     }
     draft.weights = weights(&args.weights)?;

@@ -80,7 +80,13 @@ pub(super) fn remedy(error: &Error, bytes: &[u8]) -> Option<String> {
                 "mapping start" if before.trim().is_empty() && lacks_space(word) => {
                     "put a space after the colon"
                 }
+                "mapping start" if word == "-" => {
+                    "remove the dashes, or put the list under a field, such as `start:` in `programs`"
+                }
                 "sequence start" if before.trim().is_empty() => "start each entry with `- `",
+                "string scalar" if value.starts_with('[') => {
+                    "write one value instead of a list, and a command as one line in quotes"
+                }
                 "string scalar" if value.starts_with('{') => "if this is text, put it in quotes",
                 _ => return None,
             }

@@ -40,6 +40,28 @@ impl DocumentTree {
         Some(())
     }
 
+    /// Returns the dot-separated paths of all fields and list entries.
+    pub(super) fn paths(&self) -> Vec<String> {
+        let parts: Vec<(String, &Self)> = match self {
+            Self::Scalar(_) => Vec::new(),
+            Self::List(entries) => entries
+                .iter()
+                .enumerate()
+                .map(|(index, entry)| (index.to_string(), entry))
+                .collect(),
+            Self::Fields(fields) => fields
+                .iter()
+                .map(|(name, field)| (name.clone(), field))
+                .collect(),
+        };
+        let mut paths = Vec::new();
+        for (name, part) in parts {
+            paths.extend(part.paths().iter().map(|inner| format!("{name}.{inner}")));
+            paths.push(name);
+        }
+        paths
+    }
+
     /// Returns the field with this name or the list entry with this index.
     pub(crate) fn part_mut(&mut self, part: &str) -> Option<&mut Self> {
         match self {

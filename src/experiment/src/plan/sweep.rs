@@ -145,8 +145,29 @@ pub(crate) fn in_impairment_file(path: &str) -> Option<(&str, &str)> {
 
 /// A component of a path that does not exist in the plan.
 #[derive(Debug, thiserror::Error)]
-#[error("the plan has no `{}`; add it to the file with a default value, or correct its path", excerpt(.0))]
-pub(super) struct MissingField(String);
+#[error("the plan has no `{}`; {remedy}", excerpt(.part))]
+pub(super) struct MissingField {
+    part: String,
+    remedy: String,
+}
+
+impl MissingField {
+    /// Suggests the shortest path of the plan that ends in the same field as `path`.
+    fn new(tree: &DocumentTree, path: &str, part: &str) -> Self {
+        let field = path.rsplit('.').next().map(str::to_lowercase);
+        let similar = (tree.paths().into_iter())
+            .filter(|other| other.rsplit('.').next().map(str::to_lowercase) == field)
+            .min_by_key(String::len);
+        let other = "correct the path, or add the field to the file with a default value";
+        Self {
+            part: part.to_owned(),
+            remedy: similar.map_or_else(
+                || other.to_owned(),
+                |similar| format!("did you mean `{similar}`? Otherwise, {other}"),
+            ),
+        }
+    }
+}
 
 /// Sets the value at `path`. The path must exist, so that a typo is not silently ignored.
 pub(super) fn set(tree: &mut DocumentTree, path: &str, value: &Value) -> Result<(), MissingField> {
@@ -159,18 +180,18 @@ pub(super) fn set(tree: &mut DocumentTree, path: &str, value: &Value) -> Result<
         if topology.part_mut("set").is_none() {
             topology.insert("set", Value::Object(serde_json::Map::new()));
         }
-        topology
-            .part_mut("set")
-            .ok_or_else(|| MissingField("set".to_owned()))?
-            .insert(inner, value.clone());
+        let Some(values) = topology.part_mut("set") else {
+            return Err(MissingField::new(tree, path, "set"));
+        };
+        values.insert(inner, value.clone());
         return Ok(());
     }
-    let mut node = tree;
-    for part in path.split('.') {
-        node = node
-            .part_mut(part)
-            .ok_or_else(|| MissingField(part.to_owned()))?;
+    match path
+        .split('.')
+        .try_fold(&mut *tree, |node, part| node.part_mut(part).ok_or(part))
+    {
+        Ok(node) => *node = value.clone().into(),
+        Err(part) => return Err(MissingField::new(tree, path, part)),
     }
-    *node = value.clone().into();
     Ok(())
 }

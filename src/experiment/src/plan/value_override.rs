@@ -202,6 +202,10 @@ mod tests {
                 "seed=",
                 "expected PATH=VALUE for a field of the plan, such as balancing.duration=60s",
             ),
+            (
+                "each=3",
+                "cannot set `each`: the plan has no `each`; did you mean `balancing.clients.0.each`?",
+            ),
             ("seed=[", "`[`: unclosed bracket '['"),
         ] {
             let error = set(&[text]).unwrap_err();

@@ -94,6 +94,23 @@ impl LabPrograms {
             .map(|warning| format!("warning: {warning}"))
     }
 
+    /// Returns a note that names the programs for which the lab does not wait, if there are any.
+    pub(super) fn readiness_note(&self) -> Option<String> {
+        let unchecked = self
+            .programs
+            .start
+            .iter()
+            .filter(|program| program.readiness.is_none());
+        let names: Vec<&str> = unchecked.map(|program| &*program.name).collect();
+        (!names.is_empty()).then(|| {
+            format!(
+                "note: programs without `ready` were started, but may have failed since: {}; \
+             `longhaul status` reports that",
+                names.join(", ")
+            )
+        })
+    }
+
     /// Makes the programs run in the folder of the lab file instead of on copies of their files.
     /// Returns the names of those that cannot, because their `user` may not enter that folder.
     pub fn use_checkout(&mut self) -> anyhow::Result<Vec<String>> {

@@ -111,7 +111,11 @@ impl ProgramsSection {
         Ok(Some(Self {
             file: file.to_path_buf(),
             text,
-            notes: programs.warnings().chain(note).collect(),
+            notes: programs
+                .warnings()
+                .chain(note)
+                .chain(programs.readiness_note())
+                .collect(),
             programs,
             stem,
         }))

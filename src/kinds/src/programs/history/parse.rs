@@ -53,9 +53,9 @@ pub struct HistoryError {
 enum HistoryLineError {
     #[error("{}", OneLine(short(&.0.to_string().replace(" at line 1 ", " at "), 160)))]
     Json(#[from] serde_json::Error),
-    #[error("missing field `{0}`")]
+    #[error("missing field `{0}`; add it to this operation, or rename the field that holds it")]
     Missing(&'static str),
-    #[error("the operation ends before it starts")]
+    #[error("the operation ends before it starts; `end` is a time like `start`, not a duration")]
     Backwards,
     #[error("a number is too large to be compared exactly; write it as a string")]
     Inexact,

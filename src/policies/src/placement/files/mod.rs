@@ -65,15 +65,15 @@ impl Files<'_> {
     /// Reads a problem draft, taking delays from `matrix`, which must contain every node of the
     /// nodes file.
     pub fn draft(&self, matrix: &DelayMatrix) -> Result<Draft, FileError> {
-        Ok(self.draft_with_note(matrix)?.0)
+        Ok(self.draft_with_notes(matrix)?.0)
     }
 
-    /// Like [`Self::draft`], but also returns a note about unused columns in the traffic table.
+    /// Like [`Self::draft`], but also returns notes about unused columns and likely slips.
     #[doc(hidden)]
-    pub fn draft_with_note(
+    pub fn draft_with_notes(
         &self,
         matrix: &DelayMatrix,
-    ) -> Result<(Draft, Option<String>), FileError> {
+    ) -> Result<(Draft, Vec<String>), FileError> {
         let nodes =
             yaml_schema::nodes(self.nodes.bytes).map_err(|error| self.nodes.error(error))?;
         let resources = resources(&nodes);
@@ -99,8 +99,38 @@ impl Files<'_> {
             ..Draft::default()
         };
         let note = note.map(|note| format!("{}: {note}", self.traffic.name));
-        Ok((draft, note))
+        let of_hosts = draft.hosts.iter().flat_map(|host| {
+            [&host.capacity, &host.used].map(|amounts| (host.name.as_str(), amounts))
+        });
+        let of_services = draft
+            .services
+            .iter()
+            .map(|service| (&*service.name, &service.demand));
+        let notes = [
+            note,
+            missing_unit(self.nodes.name, &draft.resources, of_hosts),
+            missing_unit(self.services.name, &draft.resources, of_services),
+        ];
+        Ok((draft, notes.into_iter().flatten().collect()))
     }
+}
+
+/// Returns a warning about the first amount of bytes that is so small that it likely lacks a unit.
+fn missing_unit<'a>(
+    file: &str,
+    resources: &[Resource],
+    mut owners: impl Iterator<Item = (&'a str, &'a Vec<u64>)>,
+) -> Option<String> {
+    owners.find_map(|(owner, amounts)| {
+        let (resource, amount) = resources.iter().zip(amounts).find(|(resource, amount)| {
+            resource_quantity::is_bytes(&resource.name) && (1..1 << 20).contains(*amount)
+        })?;
+        Some(format!(
+            "{file}: `{}` has only {amount} bytes of {}; write amounts with a unit, as in 512Mi or 16Gi",
+            excerpt(owner),
+            resource.name
+        ))
+    })
 }
 
 /// Reads a nodes file and returns its resources and nodes.

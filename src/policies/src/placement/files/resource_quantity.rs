@@ -19,7 +19,7 @@ const SUFFIXES: [(&str, u64); 10] = [
 ];
 
 /// Returns `true` if a resource is measured in bytes. All others are measured in thousandths.
-fn is_bytes(resource: &str) -> bool {
+pub(super) fn is_bytes(resource: &str) -> bool {
     resource == "memory" || resource.ends_with("storage")
 }
 

@@ -32,6 +32,43 @@ fn draft(traffic: &str, nodes: &str, services: &str, current: &str) -> Result<Dr
 }
 
 #[test]
+fn memory_without_a_unit_gets_a_note() {
+    let matrix = longhaul_formats::parse("m.csv", MATRIX.as_bytes(), ReadOptions::default());
+    let matrix = matrix.expect("a matrix");
+    for (capacity, request, expected) in [
+        (
+            "16",
+            "64Mi",
+            Some("n.yaml: `n1` has only 16 bytes of memory"),
+        ),
+        (
+            "16Gi",
+            "64",
+            Some("s.yaml: `web` has only 64 bytes of memory"),
+        ),
+        ("17179869184", "64Mi", None),
+    ] {
+        let nodes = format!(
+            "apiVersion: longhaul/v1\nnodes: {{n1: {{capacity: {{cpu: 4, memory: {capacity}}}}}}}"
+        );
+        let services = format!(
+            "apiVersion: longhaul/v1\nservices: {{db: {{}}, web: {{requests: {{memory: {request}}}}}}}"
+        );
+        let files = Files {
+            traffic: source("t.csv", TRAFFIC),
+            nodes: source("n.yaml", &nodes),
+            services: source("s.yaml", &services),
+            current: None,
+        };
+        let (_, notes) = files.draft_with_notes(&matrix).expect("a draft");
+        assert_eq!(
+            notes.first().and_then(|note| note.split(';').next()),
+            expected
+        );
+    }
+}
+
+#[test]
 fn names_are_resolved_to_indices() {
     let draft = draft(TRAFFIC, NODES, SERVICES, CURRENT).expect("a draft");
     let names = draft.resources.iter().map(|resource| &*resource.name);
