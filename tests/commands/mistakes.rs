@@ -174,6 +174,7 @@ fn slips_in_yaml() {
         ("defaults: {bursts: {toBad: 1%}}", "add `toGood:`"),
         ("loss: 1%", "x.yaml:3:1: … under `defaults`"),
         ("nodes: [a, b]", "x.yaml:3:8: … `matrix` or `regions`"),
+        ("nodes:\n  - a", "`matrix` or `regions`"),
         ("regions: [eu]", "x.yaml:3:10: … {eu: [paris, oslo]}"),
         ("defaults: {jitter: 20ms}", "20ms … lower the jitter"),
         ("paths: [{from: berlin, loss: 1%}]", "`berlin` … name from the matrix"),

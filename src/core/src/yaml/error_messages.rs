@@ -232,7 +232,7 @@ mod tests {
             ("name: a\nname: b", ":2:1 duplicate key `name`; remove one"),
             ("inner: 5", ":1:8 expected a mapping, as in {name: value}"),
             ("names: a", ":1:8 expected a list, as in [a, b]"),
-            ("name: [a]", ":1:7 expected a string"),
+            ("name: [a]", ":1:7 expected a string; write one value instead of a list, and a command as one line in quotes"),
             ("count: -1", ":1:8 expected a whole number, 0 or more"),
             ("inner: {share: x}", ":1:16 expected a number, as in 1.5"),
             ("inner: {x: 1}", ":1:9 unknown field `x`, expected one of name, count, share, enabled, range, names, inner"),

@@ -80,8 +80,10 @@ pub(super) fn remedy(error: &Error, bytes: &[u8]) -> Option<String> {
                 "mapping start" if before.trim().is_empty() && lacks_space(word) => {
                     "put a space after the colon"
                 }
-                "mapping start" if word == "-" => {
-                    "remove the dashes, or put the list under a field, such as `start:` in `programs`"
+                "mapping start"
+                    if word == "-" && previous_line(error, bytes) == Some("programs:") =>
+                {
+                    "put the list under a field, such as `start:`"
                 }
                 "sequence start" if before.trim().is_empty() => "start each entry with `- `",
                 "string scalar" if value.starts_with('[') => {
@@ -125,6 +127,14 @@ pub fn unknown_field_remedy(field: &str, known: &[&str]) -> Option<String> {
 fn lacks_space(word: &str) -> bool {
     word.split_once(':')
         .is_some_and(|(key, value)| !value.is_empty() && key.chars().all(char::is_alphanumeric))
+}
+
+/// Returns the line above that of the error, without surrounding spaces.
+fn previous_line<'a>(error: &Error, bytes: &'a [u8]) -> Option<&'a str> {
+    let index = usize::try_from(error.location()?.line())
+        .ok()?
+        .checked_sub(2)?;
+    Some(std::str::from_utf8(bytes).ok()?.lines().nth(index)?.trim())
 }
 
 /// Returns the text of the error's line before and from its column.
