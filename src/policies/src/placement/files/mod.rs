@@ -106,12 +106,12 @@ impl Files<'_> {
             .services
             .iter()
             .map(|service| (&*service.name, &service.demand));
-        let notes = [
+        let remarks = [
             note,
             missing_unit(self.nodes.name, &draft.resources, of_hosts),
             missing_unit(self.services.name, &draft.resources, of_services),
         ];
-        Ok((draft, notes.into_iter().flatten().collect()))
+        Ok((draft, remarks.into_iter().flatten().collect()))
     }
 }
 

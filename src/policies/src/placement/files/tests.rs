@@ -33,8 +33,8 @@ fn draft(traffic: &str, nodes: &str, services: &str, current: &str) -> Result<Dr
 
 #[test]
 fn memory_without_a_unit_gets_a_note() {
-    let matrix = longhaul_formats::parse("m.csv", MATRIX.as_bytes(), ReadOptions::default());
-    let matrix = matrix.expect("a matrix");
+    let matrix = longhaul_formats::parse("m.csv", MATRIX.as_bytes(), ReadOptions::default())
+        .expect("a matrix");
     for (capacity, request, expected) in [
         (
             "16",
@@ -60,9 +60,9 @@ fn memory_without_a_unit_gets_a_note() {
             services: source("s.yaml", &services),
             current: None,
         };
-        let (_, notes) = files.draft_with_notes(&matrix).expect("a draft");
+        let (_, remarks) = files.draft_with_notes(&matrix).expect("a draft");
         assert_eq!(
-            notes.first().and_then(|note| note.split(';').next()),
+            remarks.first().and_then(|note| note.split(';').next()),
             expected
         );
     }
