@@ -45,7 +45,7 @@ use longhaul_tc::tcp_sockets::TcpSockets;
 
 pub const CLIENT: &str = "client";
 pub const SERVER: &str = "server";
-/// What the lab has in place of the name of a file.
+/// The source of the lab, in place of a file name.
 const SOURCE: &str = "wrap";
 
 /// Settings under `/proc/sys/net/ipv4`, which a new namespace inherits from the machine. Loopback
