@@ -192,9 +192,14 @@ if not pid:
     os.execv(sys.argv[1], ['longhaul', 'watch'])
 signal.signal(signal.SIGALRM, lambda *_: os.kill(pid, signal.SIGKILL))
 signal.alarm(30)
-shown = b''
-while b'[?25l' not in shown:
-    shown += os.read(terminal, 4096)
+def wait_for_frames(count):
+    shown = b''
+    while shown.count(b'[?25l') < count:
+        shown += os.read(terminal, 4096)
+wait_for_frames(1)
+# An incomplete key sequence leaves the program reading when the terminal closes.
+os.write(terminal, bytes([27]) + b'[')
+wait_for_frames(3)
 os.close(terminal)
 print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 ";

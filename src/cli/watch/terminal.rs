@@ -1,9 +1,10 @@
 //! Terminal handling of the live view: raw mode, drawing, key input, and restoring on exit.
 
-use std::io::{self, IsTerminal};
+use std::io;
 use std::mem::ManuallyDrop;
 use std::panic;
 use std::process::ExitCode;
+use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,6 +33,8 @@ use longhaul_testbed::supervision::SignalQueue;
 const TICK: Duration = Duration::from_millis(50);
 /// Interval between redraws when nothing happens. The age of the results is displayed in seconds.
 const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of inputs that can wait for the next tick.
+const MAX_PENDING_INPUTS: usize = 1024;
 
 /// Shows the view until a key, a signal, the last round or an error ends it.
 pub(super) fn run(
@@ -54,6 +57,7 @@ fn show(
     let mut terminal = ManuallyDrop::new(
         Terminal::new(CrosstermBackend::new(io::stdout())).context("cannot open the terminal")?,
     );
+    let inputs = read_inputs().context("cannot start a thread to read key presses")?;
     let mut last_round = Instant::now();
     loop {
         let age = last_round.elapsed();
@@ -84,9 +88,9 @@ fn show(
                     return Ok(exit_code(verdict));
                 }
             }
-            while has_input()? {
+            for input in inputs.try_iter() {
                 changed = true;
-                let Some(key) = key(&event::read().context("cannot read a key press")?) else {
+                let Some(key) = key(&input.context("cannot read a key press")?) else {
                     continue;
                 };
                 match view.press(key, drawn.rows) {
@@ -99,10 +103,16 @@ fn show(
     }
 }
 
-fn has_input() -> anyhow::Result<bool> {
-    // After a hangup, crossterm would read the end of the input forever.
-    Ok(io::stdout().is_terminal()
-        && event::poll(Duration::ZERO).context("cannot poll the terminal for input")?)
+/// Reads the terminal's input on a detached thread.
+///
+/// Even with a timeout, crossterm waits for the rest of an incomplete key sequence, and never
+/// returns after a hangup. Neither may keep the view from drawing or exiting.
+fn read_inputs() -> io::Result<Receiver<io::Result<Input>>> {
+    let (sender, receiver) = mpsc::sync_channel(MAX_PENDING_INPUTS);
+    thread::Builder::new()
+        .name("input".to_owned())
+        .spawn(move || while sender.send(event::read()).is_ok() {})?;
+    Ok(receiver)
 }
 
 fn key(input: &Input) -> Option<KeyPress> {
