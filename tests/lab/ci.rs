@@ -178,13 +178,14 @@ udp.sendto(b'', ('10.77.255.255', 9))",
         let script =
             "for change in '--rate 1kbit' '--rate none' '--delay 500ms' '--delay 9ms --for 9m'
 do ./longhaul set a b $change; done; python3 send.py
-./longhaul set a b --loss 100%; python3 send.py";
+./longhaul set a b --loss 100%; ./longhaul set a b --jitter 2ms; python3 send.py";
         let job = ci(&user, "net.csv --on a --require-traffic", script, 2);
         for part in [
             "1kbit` met no traffic",
             "500ms` met no traffic",
             "9ms` affected 1 packet",
             "100%` affected 1 packet",
+            "2ms` met no traffic",
         ] {
             assert!(job.junit.contains(part), "{part}: {}", job.junit);
         }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::setting::{PathSetting, SettingEffect};
 use super::{NameScope, NodePair, Rules, link_rules, paths_cut_by};
-use longhaul_shaping::Row;
+use longhaul_shaping::{PathImpairments, PathOverride, Row};
 
 /// The command that has caused a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,14 @@ impl Rules {
     /// Returns the faults on top of the base of `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
+        let mut dropped = BTreeSet::new();
+        if !self.settings.is_empty() {
+            dropped.extend(
+                self.dropping_paths(scope, rows)
+                    .iter()
+                    .map(|path| (path.from, path.to)),
+            );
+        }
         for (index, setting) in self.settings.iter().enumerate() {
             let is_waiting = || {
                 setting.effect != SettingEffect::Reset
@@ -43,7 +51,19 @@ impl Rules {
             if self.changed_paths(setting, &[], scope, rows).is_empty() && !is_waiting() {
                 continue;
             }
-            let paths = self.changed_paths(setting, &self.settings[index + 1..], scope, rows);
+            let mut paths = self.changed_paths(setting, &self.settings[index + 1..], scope, rows);
+            if !paths.is_disjoint(&dropped) {
+                // On a path that drops every packet, only the cause of that has an effect.
+                let alone = self
+                    .with_only([setting].into_iter())
+                    .dropping_paths(scope, rows);
+                let caused: BTreeSet<_> = alone
+                    .iter()
+                    .filter(|path| !drops_everything(&path.before))
+                    .map(|path| (path.from, path.to))
+                    .collect();
+                paths.retain(|path| !dropped.contains(path) || caused.contains(path));
+            }
             let effect = setting.effect.to_string();
             let is_sum = matches!(setting.effect, SettingEffect::Shift(_));
             faults.push(ActiveFault {
@@ -82,6 +102,25 @@ impl Rules {
         faults
     }
 
+    /// Returns rules with these settings, and without partitions or changes of links.
+    fn with_only<'a>(&self, settings: impl Iterator<Item = &'a PathSetting>) -> Self {
+        Self {
+            settings: settings.cloned().collect(),
+            profiles: self.profiles.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the changed paths that drop every packet.
+    fn dropping_paths(&self, scope: &NameScope, rows: &[Row]) -> Vec<PathOverride> {
+        self.rows(scope, rows)
+            .iter()
+            .enumerate()
+            .flat_map(|(from, row)| row.set_paths(&scope.nodes, from))
+            .filter(|path| drops_everything(&path.now))
+            .collect()
+    }
+
     /// Returns the paths on which `setting` makes a difference if only the `later` ones follow it.
     fn changed_paths(
         &self,
@@ -101,17 +140,12 @@ impl Rules {
                     .into_iter()
                     .chain(later)
                     .filter(|one| one.paths.starts_at(scope, from));
-                let rules = Self {
-                    settings: own.cloned().collect(),
-                    profiles: self.profiles.clone(),
-                    ..Self::default()
-                };
-                rules.row(scope, from, row)
+                self.with_only(own).row(scope, from, row)
             });
             let others = without.set_paths(&scope.nodes, from);
             let dropping: BTreeSet<_> = others
                 .iter()
-                .filter(|path| path.now.all.expected_loss() >= 1.0 && path.now.ports.is_empty())
+                .filter(|path| drops_everything(&path.now))
                 .map(|path| path.to)
                 .collect();
             let changed = with.set_paths(&scope.nodes, from).into_iter();
@@ -183,4 +217,8 @@ impl Rules {
             })
             .collect()
     }
+}
+
+fn drops_everything(path: &PathImpairments) -> bool {
+    path.all.expected_loss() >= 1.0 && path.ports.is_empty()
 }
