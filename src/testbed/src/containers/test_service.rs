@@ -35,18 +35,47 @@ pub(super) fn run_by(command: &[OsString], services: &BTreeSet<String>) -> BTree
         .collect()
 }
 
-/// Returns `true` if `command` calls Compose directly, so that no script can have handled the
-/// failure of a container.
+/// Programs that run another one and pass on its exit code.
+const LAUNCHERS: [&str; 6] = ["env", "nice", "nohup", "sudo", "time", "timeout"];
+
+/// Returns `true` if `command` calls Compose directly or through a launcher, so that no script can
+/// have handled the failure of a container.
 pub(crate) fn is_compose(command: &[OsString]) -> bool {
-    let mut words = command.iter().take(2).map(|word| word.to_string_lossy());
+    let mut words = command
+        .iter()
+        .map(|word| word.to_string_lossy())
+        .skip_while(|word| is_launcher_word(word))
+        .take(2);
     words.any(|word| {
         word == "compose" || word.ends_with("docker-compose") || word.ends_with("podman-compose")
     })
 }
 
+/// Returns `true` for a launcher, and for the options, numbers and assignments that follow one.
+fn is_launcher_word(word: &str) -> bool {
+    let name = word.rsplit('/').next().unwrap_or(word);
+    LAUNCHERS.contains(&name)
+        || word.contains('=')
+        || word.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn compose_is_found_behind_launchers_but_not_behind_scripts() {
+        for (command, expected) in [
+            ("docker compose run tests", true),
+            ("/usr/bin/env A=b podman-compose run tests", true),
+            ("sudo -E timeout -k 5 10m docker compose run tests", true),
+            ("./retry docker compose run tests", false),
+            ("timeout 60 make test compose", false),
+        ] {
+            let words: Vec<_> = command.split(' ').map(OsString::from).collect();
+            assert_eq!(is_compose(&words), expected, "{command}");
+        }
+    }
 
     #[test]
     fn only_a_service_with_its_own_command_is_left_to_the_test() {
