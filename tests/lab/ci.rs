@@ -193,6 +193,32 @@ do ./longhaul set a b $change; done; python3 send.py
 }
 
 #[test]
+fn counts_take_the_loss_in_the_file_into_account() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    for (service, changes, code, expected) in [
+        ("", "--delay=9ms", 2, "9ms` met no traffic"),
+        ("", "--loss=0% --delay=9ms", 0, "0%` affected 1 packet"),
+        (
+            ", service: 'udp:9'",
+            "--delay=9ms",
+            0,
+            "9ms` may have met no traffic",
+        ),
+    ] {
+        user.write(
+            "lossy.yaml",
+            &format!("apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{{from: a, to: b, loss: 100%{service}}}]\n"),
+        );
+        let script = format!(
+            "for change in {changes}; do ./longhaul set a b $change; done; ping -c 1 -W 1 b || true"
+        );
+        let job = ci(&user, "lossy.yaml --on a --require-traffic", &script, code);
+        assert!(job.junit.contains(expected), "{expected}: {}", job.junit);
+    }
+}
+
+#[test]
 fn node_is_recognised_without_the_environment() {
     for user in User::all() {
         write_lab(&user);

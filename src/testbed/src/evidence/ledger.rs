@@ -20,6 +20,13 @@ pub struct FaultRecord {
     pub is_active: bool,
     /// The reason why `packets` may be too low.
     pub uncounted: Option<String>,
+    /// Whether `packets` may include packets that a rule for their service dropped anyway.
+    #[serde(
+        rename = "overcounted",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_overcounted: bool,
 }
 
 impl fmt::Display for FaultRecord {
@@ -31,6 +38,10 @@ impl fmt::Display for FaultRecord {
                 "may have met no traffic, as nftables could not count it ({why})"
             ),
             (0, None) => f.write_str("met no traffic"),
+            (count, _) if self.is_overcounted => write!(
+                f,
+                "may have met no traffic, as its count of {count} includes services with 100% loss"
+            ),
             (1, None) => f.write_str("affected 1 packet"),
             (count, None) => write!(f, "affected {count} packets"),
             (count, Some(_)) => write!(f, "affected {count} or more packets"),
@@ -97,6 +108,7 @@ impl FaultLedger {
                 fault: describe(group),
                 packets: 0,
                 is_active: true,
+                is_overcounted: false,
                 uncounted: None,
             });
         }
@@ -106,6 +118,8 @@ impl FaultLedger {
             let own = faults
                 .iter()
                 .filter(|fault| open.rules.iter().any(|(key, _)| fault.key == *key));
+            self.records[open.index].is_overcounted |=
+                own.clone().any(|fault| fault.is_partly_hidden);
             open.paths = own.flat_map(|fault| &fault.paths).copied().collect();
             self.records[open.index].is_active = !open.rules.is_empty();
         }

@@ -1,6 +1,7 @@
 //! Lists the rules in force, each with the paths whose packets it affects. Performs no I/O.
 
 use std::collections::BTreeSet;
+use std::convert::identity;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,20 +28,19 @@ pub struct ActiveFault {
     /// The change, such as `loss 1%`, unless `target` includes it.
     pub effect: Option<String>,
     pub paths: BTreeSet<NodePair>,
+    /// Whether one of `paths` drops all packets of some services, which this fault then misses.
+    pub is_partly_hidden: bool,
 }
 
 impl Rules {
     /// Returns the faults on top of the base of `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
-        let mut dropped = BTreeSet::new();
-        if !self.settings.is_empty() {
-            dropped.extend(
-                self.dropping_paths(scope, rows)
-                    .iter()
-                    .map(|path| (path.from, path.to)),
-            );
-        }
+        let overrides = self.path_overrides(scope, rows);
+        let dropped = ends(&overrides, |path| drops(&path.now).all(identity));
+        let filtered = ends(&overrides, |path| {
+            drops(&path.now).any(identity) && !drops(&path.now).all(identity)
+        });
         for (index, setting) in self.settings.iter().enumerate() {
             let is_waiting = || {
                 setting.effect != SettingEffect::Reset
@@ -56,12 +56,10 @@ impl Rules {
                 // On a path that drops every packet, only the cause of that has an effect.
                 let alone = self
                     .with_only([setting].into_iter())
-                    .dropping_paths(scope, rows);
-                let caused: BTreeSet<_> = alone
-                    .iter()
-                    .filter(|path| !drops_everything(&path.before))
-                    .map(|path| (path.from, path.to))
-                    .collect();
+                    .path_overrides(scope, rows);
+                let caused = ends(&alone, |path| {
+                    drops(&path.now).all(identity) && !drops(&path.before).all(identity)
+                });
                 paths.retain(|path| !dropped.contains(path) || caused.contains(path));
             }
             let effect = setting.effect.to_string();
@@ -79,6 +77,7 @@ impl Rules {
                 ),
                 target: setting.paths.to_string(),
                 effect: Some(effect),
+                is_partly_hidden: !paths.is_disjoint(&filtered),
                 paths,
             });
         }
@@ -95,6 +94,7 @@ impl Rules {
                 command: FaultCommand::Partition,
                 key: cut.stated.to_string(),
                 target: cut.stated.to_string(),
+                is_partly_hidden: false,
                 effect: None,
                 paths,
             });
@@ -111,13 +111,15 @@ impl Rules {
         }
     }
 
-    /// Returns the changed paths that drop every packet.
-    fn dropping_paths(&self, scope: &NameScope, rows: &[Row]) -> Vec<PathOverride> {
+    /// Returns the paths that differ from the base, if any path has a setting.
+    fn path_overrides(&self, scope: &NameScope, rows: &[Row]) -> Vec<PathOverride> {
+        if self.settings.is_empty() {
+            return Vec::new();
+        }
         self.rows(scope, rows)
             .iter()
             .enumerate()
             .flat_map(|(from, row)| row.set_paths(&scope.nodes, from))
-            .filter(|path| drops_everything(&path.now))
             .collect()
     }
 
@@ -143,15 +145,10 @@ impl Rules {
                 self.with_only(own).row(scope, from, row)
             });
             let others = without.set_paths(&scope.nodes, from);
-            let dropping: BTreeSet<_> = others
-                .iter()
-                .filter(|path| drops_everything(&path.now))
-                .map(|path| path.to)
-                .collect();
             let changed = with.set_paths(&scope.nodes, from).into_iter();
             paths.extend(
                 changed
-                    .filter(|path| !others.contains(path) && !dropping.contains(&path.to))
+                    .filter(|path| !others.contains(path))
                     .map(|path| (from, path.to)),
             );
             if with.downlink != without.downlink {
@@ -213,12 +210,26 @@ impl Rules {
                     ),
                     effect: None,
                     paths: using.map(|(path, _)| *path).collect(),
+                    is_partly_hidden: false,
                 }
             })
             .collect()
     }
 }
 
-fn drops_everything(path: &PathImpairments) -> bool {
-    path.all.expected_loss() >= 1.0 && path.ports.is_empty()
+/// Returns the sender and receiver of each selected path.
+fn ends(paths: &[PathOverride], is_selected: impl Fn(&PathOverride) -> bool) -> BTreeSet<NodePair> {
+    paths
+        .iter()
+        .filter(|path| is_selected(path))
+        .map(|path| (path.from, path.to))
+        .collect()
+}
+
+/// Returns for each service of `path`, and for its other traffic, whether every packet is dropped.
+fn drops(path: &PathImpairments) -> impl Iterator<Item = bool> {
+    let services = path.ports.iter().map(|(_, impairment)| impairment);
+    services
+        .chain([&path.all])
+        .map(|impairment| impairment.expected_loss() >= 1.0)
 }

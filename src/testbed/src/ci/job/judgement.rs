@@ -22,7 +22,11 @@ impl Job<'_> {
         let faults = self.system.target().evidence()?.unwrap_or_default().faults;
         let mut unused = Vec::new();
         for record in &faults {
-            if record.packets > 0 {
+            if record.packets > 0 && record.is_overcounted {
+                self.warn(format!(
+                    "{record}; check that the test uses another service on these paths"
+                ));
+            } else if record.packets > 0 {
                 self.frontend.print(&record.to_string());
             } else {
                 self.warn(format!(
