@@ -20,7 +20,7 @@ pub struct FaultRecord {
     pub is_active: bool,
     /// The reason why `packets` may be too low.
     pub uncounted: Option<String>,
-    /// Whether `packets` may include packets that a rule for their service dropped anyway.
+    /// Marks a count that may include packets of services with 100% loss.
     #[serde(
         rename = "overcounted",
         default,

@@ -28,7 +28,7 @@ pub struct ActiveFault {
     /// The change, such as `loss 1%`, unless `target` includes it.
     pub effect: Option<String>,
     pub paths: BTreeSet<NodePair>,
-    /// Whether one of `paths` drops all packets of some services, which this fault then misses.
+    /// Marks a fault on a path that drops all packets of some services.
     pub is_partly_hidden: bool,
 }
 
