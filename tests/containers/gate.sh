@@ -37,7 +37,7 @@ is_down
 printf 'region,eu,us\neu,1,300\nus,300,1\n' > far.csv
 printf 'apiVersion: longhaul/v1\ntimeline:\n  - {at: 0s, matrix: regions.csv}\n  - {at: 2s, matrix: far.csv}\n' > day.yaml
 ci 124 --host-region eu --timeline day.yaml --timeout 8s -- bash -c '
-    db=$(docker inspect --format "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}" "$(docker ps --quiet --filter name=db)")
+    db=$(docker inspect --format "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}" "$(docker ps --quiet --filter label=com.docker.compose.service=db)")
     exec ping -i 0.2 "$db"'
 said "$delayed"
 said 'time=3[0-9][0-9] '
