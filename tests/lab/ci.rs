@@ -202,7 +202,7 @@ fn counts_take_the_loss_in_the_file_into_account() {
         (
             ", service: 'udp:9'",
             "--delay=9ms",
-            0,
+            2,
             "9ms` may have met no traffic",
         ),
     ] {

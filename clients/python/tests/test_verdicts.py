@@ -153,6 +153,25 @@ def test_fault_without_traffic_warns_or_fails(suite):
     result.assert_outcomes(passed=1, failed=1)
 
 
+def test_count_that_includes_a_dropped_service_is_no_evidence(suite):
+    Path("lossy.yaml").write_text(
+        "apiVersion: longhaul/v1\nmatrix: net.csv\n"
+        "paths: [{from: app, to: db, loss: 100%, service: 'udp:9'}]\n"
+    )
+    suite.makepyfile("""
+        import subprocess, pytest
+
+        @pytest.mark.lab("lossy.yaml")
+        def test_dropped(lab):
+            with lab.set("app", "db", delay="1ms"):
+                subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"), check=True)
+    """)
+    suite.runpytest_subprocess(timeout=120).assert_outcomes(passed=1, warnings=1)
+    result = suite.runpytest_subprocess("--longhaul-require-traffic", timeout=120)
+    result.assert_outcomes(failed=1)
+    assert "includes services with 100% loss" in result.stdout.str()
+
+
 def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
     suite.makepyfile("""
         import pytest, pytest_longhaul

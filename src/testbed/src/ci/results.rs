@@ -256,10 +256,12 @@ impl JobResults {
             .collect();
         let counts: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         for ((number, record), count) in (1..).zip(&self.faults).zip(&counts) {
-            let case = match record.packets {
-                0 if self.requires_traffic => CaseResult::Failed(count.clone()),
-                0 => CaseResult::Skipped(count),
-                _ => CaseResult::PassedWith(count),
+            let case = if record.has_met_traffic() {
+                CaseResult::PassedWith(count)
+            } else if self.requires_traffic {
+                CaseResult::Failed(count.clone())
+            } else {
+                CaseResult::Skipped(count)
             };
             cases.push((
                 escape(&format!("fault {number} meets traffic: {}", record.fault)),

@@ -29,6 +29,13 @@ pub struct FaultRecord {
     pub is_overcounted: bool,
 }
 
+impl FaultRecord {
+    /// Returns `true` if the count proves that the fault has affected a packet.
+    pub(crate) fn has_met_traffic(&self) -> bool {
+        self.packets > 0 && !self.is_overcounted
+    }
+}
+
 impl fmt::Display for FaultRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "`{}` ", OneLine(&self.fault))?;
