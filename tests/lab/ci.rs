@@ -199,12 +199,14 @@ fn counts_take_the_loss_in_the_file_into_account() {
     for (service, changes, code, expected) in [
         ("", "--delay=9ms", 2, "9ms` met no traffic"),
         ("", "--loss=0% --delay=9ms", 0, "0%` affected 1 packet"),
+        (", service: icmp", "--delay=9ms", 2, "9ms` met no traffic"),
         (
             ", service: 'udp:9'",
             "--delay=9ms",
-            2,
-            "9ms` may have met no traffic",
+            0,
+            "9ms` affected 1 packet",
         ),
+        (", service: 'udp:9'", "--loss=0%", 2, "0%` met no traffic"),
     ] {
         user.write(
             "lossy.yaml",

@@ -132,10 +132,6 @@ def _judge_evidence(item: pytest.Item, *, may_fail: bool = True) -> None:
             why = record["uncounted"]
             problem = f"could not be counted ({why})" if why else "met no traffic"
             unused.append(f"`{record['fault']}` {problem}; check that the test uses these paths")
-        elif record.get("overcounted"):
-            problem = "may have met no traffic, as its count includes services with 100% loss"
-            advice = "to get evidence, test this fault without that loss"
-            unused.append(f"`{record['fault']}` {problem}; {advice}")
     if unused and may_fail and item.config.getoption("longhaul_require_traffic"):
         raise LonghaulError("\n".join(unused))
     for text in dict.fromkeys([*new_warnings, *unused]):

@@ -44,6 +44,46 @@ def test_counts_match_a_model_of_overlapping_faults(seed, tmp_path):
     assert [index for index, fault in enumerate(faults) if fault["active"]] == list(active)
 
 
+# Sends one datagram for each pair of ports.
+SEND = """
+import socket, sys
+family = getattr(socket, sys.argv[1])
+for source in 7001, 7002, 7005, 40000, 900:
+    with socket.socket(family, socket.SOCK_DGRAM) as udp:
+        udp.bind(("", source))
+        for port in 7001, 7002, 7005, 40000, 900:
+            udp.sendto(b"", ("b", port))
+"""
+
+
+@pytest.mark.parametrize("family", ["AF_INET", "AF_INET6"])
+@pytest.mark.parametrize(
+    ("exempt", "impaired", "expected"),
+    [
+        ("tcp:7001", "udp:7002", 25),
+        ("udp:7001", "udp:7002", 17),
+        ("udp:sport=7001", "udp:7000-7009", 20),
+        ("udp:7000-7003", "udp:7000-7009", 11),
+        ("udp:1024-65535", "udp:dport=7001", 6),
+        ("udp", "udp:7001", 9),
+    ],
+)
+def test_set_counts_only_the_services_that_it_affects(family, exempt, impaired, expected, tmp_path):
+    (tmp_path / "net.csv").write_text(",a,b\na,0,1\nb,1,0\n")
+    (tmp_path / "net.yaml").write_text(
+        "apiVersion: longhaul/v1\nmatrix: net.csv\n"
+        f"paths: [{{except: ['{exempt}']}}, {{service: '{impaired}', delay: 2ms}}]\n"
+    )
+    with Lab(tmp_path / "net.yaml") as lab:
+        send = lab.command("a", sys.executable, "-c", SEND, family)
+        with lab.set("a", "b", loss="100%"):
+            subprocess.run(send, check=True)
+        with lab.partition("a", "b", one_way=True):
+            subprocess.run(send, check=True)
+        faults = json.loads(lab.call("status", "--json"))["faults"]
+    assert [fault["packets"] for fault in faults] == [expected, 25]
+
+
 @pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
 def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -153,7 +153,7 @@ def test_fault_without_traffic_warns_or_fails(suite):
     result.assert_outcomes(passed=1, failed=1)
 
 
-def test_count_that_includes_a_dropped_service_is_no_evidence(suite):
+def test_packets_of_a_dropped_service_are_no_evidence(suite):
     Path("lossy.yaml").write_text(
         "apiVersion: longhaul/v1\nmatrix: net.csv\n"
         "paths: [{from: app, to: db, loss: 100%, service: 'udp:9'}]\n"
@@ -169,7 +169,7 @@ def test_count_that_includes_a_dropped_service_is_no_evidence(suite):
     suite.runpytest_subprocess(timeout=120).assert_outcomes(passed=1, warnings=1)
     result = suite.runpytest_subprocess("--longhaul-require-traffic", timeout=120)
     result.assert_outcomes(failed=1)
-    assert "includes services with 100% loss" in result.stdout.str()
+    assert "met no traffic" in result.stdout.str()
 
 
 def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):

@@ -62,8 +62,8 @@ pub use row_edits::RowChanges;
 pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
 pub use rules::{
-    ActiveFault, Expiry, FaultCommand, NameScope, Partition, ReplayRules, RuleChange, RuleError,
-    Rules,
+    ActiveFault, AffectedServices, Expiry, FaultCommand, NameScope, PacketClass, Partition,
+    ReplayRules, RuleChange, RuleError, Rules,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]

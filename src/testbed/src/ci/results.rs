@@ -256,12 +256,10 @@ impl JobResults {
             .collect();
         let counts: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         for ((number, record), count) in (1..).zip(&self.faults).zip(&counts) {
-            let case = if record.has_met_traffic() {
-                CaseResult::PassedWith(count)
-            } else if self.requires_traffic {
-                CaseResult::Failed(count.clone())
-            } else {
-                CaseResult::Skipped(count)
+            let case = match record.packets {
+                0 if self.requires_traffic => CaseResult::Failed(count.clone()),
+                0 => CaseResult::Skipped(count),
+                _ => CaseResult::PassedWith(count),
             };
             cases.push((
                 escape(&format!("fault {number} meets traffic: {}", record.fault)),

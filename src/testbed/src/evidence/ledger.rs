@@ -1,13 +1,13 @@
 //! Credits packets to the faults on their paths. Performs no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
-use longhaul_network::intended::{ActiveFault, FaultCommand};
+use longhaul_network::intended::{ActiveFault, AffectedServices, FaultCommand, PacketClass};
 
 /// One partition or `set`, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,20 +20,6 @@ pub struct FaultRecord {
     pub is_active: bool,
     /// The reason why `packets` may be too low.
     pub uncounted: Option<String>,
-    /// Marks a count that may include packets of services with 100% loss.
-    #[serde(
-        rename = "overcounted",
-        default,
-        skip_serializing_if = "std::ops::Not::not"
-    )]
-    pub is_overcounted: bool,
-}
-
-impl FaultRecord {
-    /// Returns `true` if the count proves that the fault has affected a packet.
-    pub(crate) fn has_met_traffic(&self) -> bool {
-        self.packets > 0 && !self.is_overcounted
-    }
 }
 
 impl fmt::Display for FaultRecord {
@@ -45,10 +31,6 @@ impl fmt::Display for FaultRecord {
                 "may have met no traffic, as nftables could not count it ({why})"
             ),
             (0, None) => f.write_str("met no traffic"),
-            (count, _) if self.is_overcounted => write!(
-                f,
-                "may have met no traffic, as its count of {count} includes services with 100% loss"
-            ),
             (1, None) => f.write_str("affected 1 packet"),
             (count, None) => write!(f, "affected {count} packets"),
             (count, Some(_)) => write!(f, "affected {count} or more packets"),
@@ -61,7 +43,7 @@ struct OpenRecord {
     index: usize,
     /// The keys and effects of those rules.
     rules: Vec<(String, Option<String>)>,
-    paths: BTreeSet<(NodeIndex, NodeIndex)>,
+    paths: Vec<BTreeMap<(NodeIndex, NodeIndex), AffectedServices>>,
 }
 
 #[derive(Default)]
@@ -75,18 +57,22 @@ impl FaultLedger {
         &self.records
     }
 
-    pub(super) fn add(&mut self, path: (NodeIndex, NodeIndex), packets: u64) {
-        for open in self.open.iter().filter(|open| open.paths.contains(&path)) {
-            self.records[open.index].packets += packets;
+    pub(super) fn add(&mut self, path: (NodeIndex, NodeIndex), class: PacketClass, packets: u64) {
+        for open in &self.open {
+            let mut services = open.paths.iter().filter_map(|paths| paths.get(&path));
+            if services.any(|services| services.includes(class)) {
+                self.records[open.index].packets += packets;
+            }
         }
     }
 
     pub(super) fn mark_uncounted(&mut self, sender: NodeIndex, why: &str) {
-        for open in self
-            .open
-            .iter()
-            .filter(|open| open.paths.iter().any(|(from, _)| *from == sender))
-        {
+        for open in self.open.iter().filter(|open| {
+            open.paths
+                .iter()
+                .flat_map(BTreeMap::keys)
+                .any(|(from, _)| *from == sender)
+        }) {
             self.records[open.index].uncounted = Some(why.to_owned());
         }
     }
@@ -108,14 +94,13 @@ impl FaultLedger {
             self.open.push(OpenRecord {
                 index: self.records.len(),
                 rules: group.iter().copied().map(identify).collect(),
-                paths: BTreeSet::new(),
+                paths: Vec::new(),
             });
             self.records.push(FaultRecord {
                 command: group[0].command,
                 fault: describe(group),
                 packets: 0,
                 is_active: true,
-                is_overcounted: false,
                 uncounted: None,
             });
         }
@@ -125,9 +110,7 @@ impl FaultLedger {
             let own = faults
                 .iter()
                 .filter(|fault| open.rules.iter().any(|(key, _)| fault.key == *key));
-            self.records[open.index].is_overcounted |=
-                own.clone().any(|fault| fault.is_partly_hidden);
-            open.paths = own.flat_map(|fault| &fault.paths).copied().collect();
+            open.paths = own.map(|fault| fault.paths.clone()).collect();
             self.records[open.index].is_active = !open.rules.is_empty();
         }
         self.open.retain(|open| !open.rules.is_empty());

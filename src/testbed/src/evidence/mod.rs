@@ -1,8 +1,8 @@
 //! Counts the packets that each partition and each `set` of a job affects.
 //!
-//! Every node counts what it sends by destination, before any impairment. The process through which
-//! all changes pass reads these counters at each change, and credits the new packets to the faults
-//! that were in force on their paths.
+//! Every node counts what it sends by destination and service, before any impairment. The process
+//! through which all changes pass reads these counters at each change, and credits the new packets
+//! to the faults that were in force for them.
 
 mod ledger;
 mod packet_counter;
@@ -51,7 +51,8 @@ impl FaultMeter {
                 self.has_failed = true;
                 self.ledger.mark_uncounted(from, why);
             }
-            for (address, count) in counts.unwrap_or_default() {
+            for (class, count) in counts.unwrap_or_default() {
+                let address = class.destination;
                 let known = self.addresses.get(&address);
                 for to in known
                     .map_or_else(|| receivers(address), |node| vec![*node])
@@ -59,7 +60,7 @@ impl FaultMeter {
                     .filter(|to| *to != from)
                 {
                     self.packets += count;
-                    self.ledger.add((from, to), count);
+                    self.ledger.add((from, to), class, count);
                 }
             }
         }
@@ -75,8 +76,13 @@ impl FaultMeter {
         let mut known: BTreeMap<_, _> = self.counters.drain(..).collect();
         self.addresses.clear();
         for (index, (id, node)) in nodes.enumerate() {
+            let ports = faults
+                .iter()
+                .flat_map(|fault| fault.paths.range((index, 0)..(index + 1, 0)))
+                .flat_map(|(_, services)| services.ports());
+            let counter = known.remove(&id).unwrap_or_else(|| open(id));
             self.counters
-                .push((id, known.remove(&id).unwrap_or_else(|| open(id))));
+                .push((id, counter.and_then(|counter| counter.with_ports(ports))));
             self.addresses
                 .extend(node.prefixes().iter().map(|prefix| (prefix.addr(), index)));
         }

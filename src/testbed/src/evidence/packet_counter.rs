@@ -1,29 +1,47 @@
 //! An nftables table that counts the packets which a network namespace sends to each address.
+//!
+//! Only the ports of services become part of a key, so that new connections add no elements.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use longhaul_measure::MAGIC;
-use longhaul_shaping::IpFamily;
-use longhaul_tc::nftables::PacketField::{Destination, IcmpType, OutputInterface, Protocol};
+use longhaul_network::intended::PacketClass;
+use longhaul_shaping::{IpFamily, PortRange, TransportProtocol};
+use longhaul_tc::nftables::PacketField::{
+    self, Destination, DestinationPort, IcmpType, OutputInterface, Protocol, SourcePort,
+};
 use longhaul_tc::nftables::{Hook, Rule, SetEdit, Table, TableEdit, TableFamily, TableLifetime};
 
-const MAX_ADDRESSES: u32 = 1 << 16;
+const MAX_CLASSES: u32 = 1 << 16;
+/// Keeps a batch within the default send buffer of a netlink socket.
+const EDITS_PER_BATCH: usize = 512;
 const LOOPBACK: u32 = 1;
 const IGMP: u8 = 2;
 
 /// The protocol number, echo request and echo reply of ICMP for each version of IP.
 const ECHOES: [[u8; 3]; 2] = [[1, 8, 0], [58, 128, 129]];
 
-const SETS: [(&str, IpFamily, IpAddr); 2] = [
-    ("sent4", IpFamily::V4, IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
-    ("sent6", IpFamily::V6, IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
+/// The set of the protocols and ports that are counted separately.
+const PORTS: &str = "ports";
+
+/// The counting sets, with the ports in their keys. A packet counts in the first one that fits.
+const SETS: [(&str, IpFamily, &[PacketField]); 8] = [
+    ("both4", IpFamily::V4, &[SourcePort, DestinationPort]),
+    ("both6", IpFamily::V6, &[SourcePort, DestinationPort]),
+    ("from4", IpFamily::V4, &[SourcePort]),
+    ("from6", IpFamily::V6, &[SourcePort]),
+    ("to4", IpFamily::V4, &[DestinationPort]),
+    ("to6", IpFamily::V6, &[DestinationPort]),
+    ("sent4", IpFamily::V4, &[]),
+    ("sent6", IpFamily::V6, &[]),
 ];
 
 pub(crate) struct PacketCounter {
     table: Table,
-    taken: BTreeMap<IpAddr, u64>,
+    ports: BTreeSet<(TransportProtocol, PortRange)>,
+    taken: BTreeMap<PacketClass, u64>,
 }
 
 impl PacketCounter {
@@ -60,16 +78,29 @@ impl PacketCounter {
             ignored.push(icmp.clone().echo_payload(&MAGIC));
             ignored.push(icmp.unless(IcmpType, &[request]).unless(IcmpType, &[reply]));
         }
-        let mut edits = vec![TableEdit::AddTable(lifetime)];
+        let mut edits = vec![
+            TableEdit::AddTable(lifetime),
+            TableEdit::Set(PORTS, SetEdit::Create(vec![Protocol, DestinationPort])),
+        ];
         let mut rules: Vec<_> = ignored.into_iter().map(Rule::accept).collect();
-        for (set, family, any) in SETS {
-            let key = vec![Destination(family)];
-            let count = Rule::default().destination(any).count_by(&key, set);
+        for (set, family, ports) in SETS {
+            let key = [&[Destination(family), Protocol], ports].concat();
+            let any = Rule::default().destination(match family {
+                IpFamily::V4 => Ipv4Addr::UNSPECIFIED.into(),
+                IpFamily::V6 => Ipv6Addr::UNSPECIFIED.into(),
+            });
+            let count = ports
+                .iter()
+                .fold(any, |rule, port| {
+                    rule.when_key_in(&[Protocol, *port], PORTS)
+                })
+                .count_by(&key, set)
+                .accept();
             edits.push(TableEdit::Set(
                 set,
                 SetEdit::CreateCounting {
                     key,
-                    capacity: MAX_ADDRESSES,
+                    capacity: MAX_CLASSES,
                 },
             ));
             rules.push(count);
@@ -89,23 +120,71 @@ impl PacketCounter {
         table.commit(&edits)?;
         Ok(Self {
             table,
+            ports: BTreeSet::new(),
             taken: BTreeMap::new(),
         })
     }
 
-    /// Returns the packets to each address since the last call.
-    pub(super) fn take(&mut self) -> io::Result<Vec<(IpAddr, u64)>> {
+    /// Counts these ports separately from now on.
+    pub(super) fn with_ports(
+        mut self,
+        ranges: impl Iterator<Item = (TransportProtocol, PortRange)>,
+    ) -> io::Result<Self> {
+        let mut edits = Vec::new();
+        for (transport, range) in ranges.filter(|range| self.ports.insert(*range)) {
+            for [high, low] in (range.first()..=range.last()).map(u16::to_be_bytes) {
+                let key = vec![transport.number(), 0, 0, 0, high, low, 0, 0];
+                edits.push(TableEdit::Set(PORTS, SetEdit::Insert(key)));
+            }
+        }
+        for batch in edits.chunks(EDITS_PER_BATCH) {
+            self.table.commit(batch)?;
+        }
+        Ok(self)
+    }
+
+    /// Returns the packets of each class since the last call.
+    pub(super) fn take(&mut self) -> io::Result<Vec<(PacketClass, u64)>> {
         let mut new = Vec::new();
-        for (set, ..) in SETS {
-            for (key, total) in self.table.counts(set)? {
-                let address = <[u8; 4]>::try_from(key)
-                    .map(IpAddr::from)
-                    .or_else(|key| <[u8; 16]>::try_from(key).map(IpAddr::from))
-                    .map_err(|_| io::ErrorKind::InvalidData)?;
-                let before = self.taken.insert(address, total).unwrap_or_default();
-                new.extend((total > before).then(|| (address, total - before)));
+        for (set, family, ports) in SETS {
+            if self.ports.is_empty() && !ports.is_empty() {
+                continue;
+            }
+            let counts = self.table.counts(set)?;
+            if counts.len() >= MAX_CLASSES as usize {
+                return Err(io::Error::other(format!(
+                    "a node reached the limit of {MAX_CLASSES} combinations of address and ports"
+                )));
+            }
+            for (key, total) in counts {
+                let class = parse_key(&key, family, ports).ok_or(io::ErrorKind::InvalidData)?;
+                let before = self.taken.insert(class, total).unwrap_or_default();
+                new.extend((total > before).then(|| (class, total - before)));
             }
         }
         Ok(new)
     }
+}
+
+fn parse_key(key: &[u8], family: IpFamily, ports: &[PacketField]) -> Option<PacketClass> {
+    let (destination, rest) = match family {
+        IpFamily::V4 => (IpAddr::from(*key.first_chunk::<4>()?), &key[4..]),
+        IpFamily::V6 => (IpAddr::from(*key.first_chunk::<16>()?), &key[16..]),
+    };
+    let mut words = rest.chunks(4);
+    let mut class = PacketClass {
+        destination,
+        protocol: words.next()?[0],
+        source_port: 0,
+        destination_port: 0,
+    };
+    for field in ports {
+        let port = u16::from_be_bytes(*words.next()?.first_chunk()?);
+        if *field == SourcePort {
+            class.source_port = port;
+        } else {
+            class.destination_port = port;
+        }
+    }
+    Some(class)
 }

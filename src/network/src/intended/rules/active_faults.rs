@@ -1,13 +1,13 @@
 //! Lists the rules in force, each with the paths whose packets it affects. Performs no I/O.
 
-use std::collections::BTreeSet;
-use std::convert::identity;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::affected_services::{AffectedServices, Treatment, drops_all, impairment_of};
 use super::setting::{PathSetting, SettingEffect};
 use super::{NameScope, NodePair, Rules, link_rules, paths_cut_by};
-use longhaul_shaping::{PathImpairments, PathOverride, Row};
+use longhaul_shaping::Row;
 
 /// The command that has caused a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,20 +27,14 @@ pub struct ActiveFault {
     pub target: String,
     /// The change, such as `loss 1%`, unless `target` includes it.
     pub effect: Option<String>,
-    pub paths: BTreeSet<NodePair>,
-    /// Marks a fault on a path that drops all packets of some services.
-    pub is_partly_hidden: bool,
+    pub paths: BTreeMap<NodePair, AffectedServices>,
 }
 
 impl Rules {
     /// Returns the faults on top of the base of `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
-        let overrides = self.path_overrides(scope, rows);
-        let dropped = ends(&overrides, |path| drops(&path.now).all(identity));
-        let filtered = ends(&overrides, |path| {
-            drops(&path.now).any(identity) && !drops(&path.now).all(identity)
-        });
+        let current = self.with_only(self.settings.iter()).rows(scope, rows);
         for (index, setting) in self.settings.iter().enumerate() {
             let is_waiting = || {
                 setting.effect != SettingEffect::Reset
@@ -48,19 +42,8 @@ impl Rules {
                         .paths()
                         .any(|path| setting.paths.contains(scope, path))
             };
-            if self.changed_paths(setting, &[], scope, rows).is_empty() && !is_waiting() {
+            if !self.changes_base(setting, scope, rows) && !is_waiting() {
                 continue;
-            }
-            let mut paths = self.changed_paths(setting, &self.settings[index + 1..], scope, rows);
-            if !paths.is_disjoint(&dropped) {
-                // On a path that drops every packet, only the cause of that has an effect.
-                let alone = self
-                    .with_only([setting].into_iter())
-                    .path_overrides(scope, rows);
-                let caused = ends(&alone, |path| {
-                    drops(&path.now).all(identity) && !drops(&path.before).all(identity)
-                });
-                paths.retain(|path| !dropped.contains(path) || caused.contains(path));
             }
             let effect = setting.effect.to_string();
             let is_sum = matches!(setting.effect, SettingEffect::Shift(_));
@@ -77,24 +60,25 @@ impl Rules {
                 ),
                 target: setting.paths.to_string(),
                 effect: Some(effect),
-                is_partly_hidden: !paths.is_disjoint(&filtered),
-                paths,
+                paths: self.affected_paths(index, scope, rows, &current),
             });
         }
-        faults.extend(self.link_faults(scope, rows));
+        faults.extend(self.link_faults(scope, &current));
         for cut in &self.cuts {
-            let paths = BTreeSet::from_iter(paths_cut_by(std::slice::from_ref(cut), scope));
+            let paths: BTreeMap<_, _> = paths_cut_by(std::slice::from_ref(cut), scope)
+                .into_iter()
+                .map(|path| (path, AffectedServices::all()))
+                .collect();
             for hidden in faults
                 .iter_mut()
                 .filter(|fault| fault.command == FaultCommand::Set)
             {
-                hidden.paths.retain(|path| !paths.contains(path));
+                hidden.paths.retain(|path, _| !paths.contains_key(path));
             }
             faults.push(ActiveFault {
                 command: FaultCommand::Partition,
                 key: cut.stated.to_string(),
                 target: cut.stated.to_string(),
-                is_partly_hidden: false,
                 effect: None,
                 paths,
             });
@@ -111,48 +95,67 @@ impl Rules {
         }
     }
 
-    /// Returns the paths that differ from the base, if any path has a setting.
-    fn path_overrides(&self, scope: &NameScope, rows: &[Row]) -> Vec<PathOverride> {
-        if self.settings.is_empty() {
-            return Vec::new();
-        }
-        self.rows(scope, rows)
-            .iter()
+    /// Returns `true` if `setting` alone makes any row differ from its base.
+    fn changes_base(&self, setting: &PathSetting, scope: &NameScope, rows: &[Row]) -> bool {
+        let alone = self.with_only([setting].into_iter());
+        rows.iter()
             .enumerate()
-            .flat_map(|(from, row)| row.set_paths(&scope.nodes, from))
-            .collect()
+            .filter(|(from, _)| setting.paths.starts_at(scope, *from))
+            .any(|(from, row)| {
+                let changed = alone.row(scope, from, row);
+                changed.downlink != row.as_applied().downlink
+                    || !changed.set_paths(&scope.nodes, from).is_empty()
+            })
     }
 
-    /// Returns the paths on which `setting` makes a difference if only the `later` ones follow it.
-    fn changed_paths(
+    /// Returns the packets for which the setting at `index` makes a difference in spite of the later
+    /// ones. The `current` rows have all settings.
+    fn affected_paths(
         &self,
-        setting: &PathSetting,
-        later: &[PathSetting],
+        index: usize,
         scope: &NameScope,
         rows: &[Row],
-    ) -> BTreeSet<NodePair> {
-        let mut paths = BTreeSet::new();
+        current: &[Row],
+    ) -> BTreeMap<NodePair, AffectedServices> {
+        let settings = &self.settings[index..];
+        let mut paths = BTreeMap::new();
         for (from, row) in rows
             .iter()
             .enumerate()
-            .filter(|(from, _)| setting.paths.starts_at(scope, *from))
+            .filter(|(from, _)| settings[0].paths.starts_at(scope, *from))
         {
-            let [with, without] = [Some(setting), None].map(|first| {
-                let own = first
-                    .into_iter()
-                    .chain(later)
-                    .filter(|one| one.paths.starts_at(scope, from));
+            let [with, without, alone] = [settings, &settings[1..], &settings[..1]].map(|part| {
+                let own = part.iter().filter(|one| one.paths.starts_at(scope, from));
                 self.with_only(own).row(scope, from, row)
             });
-            let others = without.set_paths(&scope.nodes, from);
-            let changed = with.set_paths(&scope.nodes, from).into_iter();
-            paths.extend(
-                changed
-                    .filter(|path| !others.contains(path))
-                    .map(|path| (from, path.to)),
-            );
+            for path in with.set_paths(&scope.nodes, from) {
+                let receiver = &scope.nodes[path.to];
+                let services =
+                    AffectedServices::select(&current[from], receiver, |service, treatment| {
+                        let [base, with, without, alone] =
+                            [row.as_applied(), &with, &without, &alone]
+                                .map(|row| impairment_of(row, receiver, service));
+                        let is_changed = with != base && with != without;
+                        match treatment {
+                            Treatment::Exempt => false,
+                            // Only the cause of a total loss has an effect.
+                            Treatment::Dropped => {
+                                is_changed && drops_all(&alone) && !drops_all(&base)
+                            }
+                            Treatment::Carried => is_changed,
+                        }
+                    });
+                add(&mut paths, (from, path.to), services);
+            }
             if with.downlink != without.downlink {
-                paths.extend(scope.peers(from).map(|peer| (peer, from)));
+                for peer in scope.peers(from) {
+                    let services = AffectedServices::select(
+                        &current[peer],
+                        &scope.nodes[from],
+                        |_, treatment| treatment != Treatment::Dropped,
+                    );
+                    add(&mut paths, (peer, from), services);
+                }
             }
         }
         paths
@@ -209,27 +212,29 @@ impl Rules {
                         |end| format!("node {end}: failed"),
                     ),
                     effect: None,
-                    paths: using.map(|(path, _)| *path).collect(),
-                    is_partly_hidden: false,
+                    paths: using
+                        .map(|&((from, to), _)| {
+                            let services = AffectedServices::select(
+                                &rows[from],
+                                &scope.nodes[to],
+                                |_, treatment| treatment == Treatment::Carried,
+                            );
+                            ((from, to), services)
+                        })
+                        .collect(),
                 }
             })
             .collect()
     }
 }
 
-/// Returns the sender and receiver of each selected path.
-fn ends(paths: &[PathOverride], is_selected: impl Fn(&PathOverride) -> bool) -> BTreeSet<NodePair> {
+fn add(
+    paths: &mut BTreeMap<NodePair, AffectedServices>,
+    path: NodePair,
+    services: AffectedServices,
+) {
     paths
-        .iter()
-        .filter(|path| is_selected(path))
-        .map(|path| (path.from, path.to))
-        .collect()
-}
-
-/// Returns for each service of `path`, and for its other traffic, whether every packet is dropped.
-fn drops(path: &PathImpairments) -> impl Iterator<Item = bool> {
-    let services = path.ports.iter().map(|(_, impairment)| impairment);
-    services
-        .chain([&path.all])
-        .map(|impairment| impairment.expected_loss() >= 1.0)
+        .entry(path)
+        .and_modify(|known| known.merge(&services))
+        .or_insert(services);
 }

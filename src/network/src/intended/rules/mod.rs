@@ -7,6 +7,7 @@
 //! ```
 
 mod active_faults;
+mod affected_services;
 mod apply_to_network;
 mod change;
 mod compaction;
@@ -26,6 +27,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 pub use self::active_faults::{ActiveFault, FaultCommand};
+pub use self::affected_services::{AffectedServices, PacketClass};
 use self::change::until_suffix;
 pub use self::change::{Expiry, RuleChange};
 use self::link_rules::{LinkRules, rerouted_paths};

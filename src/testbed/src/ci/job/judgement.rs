@@ -22,20 +22,17 @@ impl Job<'_> {
         let faults = self.system.target().evidence()?.unwrap_or_default().faults;
         let mut unused = Vec::new();
         for record in &faults {
-            if record.has_met_traffic() {
+            if record.packets > 0 {
                 self.frontend.print(&record.to_string());
-                continue;
-            }
-            let advice = if record.packets == 0 {
-                "check that the test uses these paths while the fault lasts"
             } else {
-                "to get evidence, test this fault without that loss"
-            };
-            self.warn(format!("{record}; {advice}"));
-            unused.push(record.to_string());
+                self.warn(format!(
+                    "{record}; check that the test uses these paths while the fault lasts"
+                ));
+                unused.push(record.to_string());
+            }
         }
         if self.results.gaps.is_empty()
-            && faults.iter().all(|record| record.packets == 0)
+            && unused.len() == faults.len()
             && !packets_before.is_empty()
             && packets_before == self.delayed_packets()?
         {

@@ -1,0 +1,142 @@
+//! [`AffectedServices`]: the packets of one path that a fault affects.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use longhaul_core::topology::Node;
+use longhaul_shaping::{
+    Impairment, PathImpairments, PortRange, PortSide, ProtocolPorts, Row, TransportProtocol,
+};
+
+/// The fields that assign a packet to a path and a service. A port that no service has may be 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PacketClass {
+    pub destination: IpAddr,
+    pub protocol: u8,
+    pub source_port: u16,
+    pub destination_port: u16,
+}
+
+/// Marks each service of a path as affected or not. [`ProtocolPorts::All`] stands for the rest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AffectedServices(BTreeMap<ProtocolPorts, bool>);
+
+/// The way in which a row treats the packets of a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// They bypass the path and its links.
+    Exempt,
+    /// All of them are lost.
+    Dropped,
+    Carried,
+}
+
+impl AffectedServices {
+    pub(super) fn all() -> Self {
+        Self([(ProtocolPorts::All, true)].into())
+    }
+
+    /// Selects among the services from the node of `row` to `receiver`.
+    pub(super) fn select(
+        row: &Row,
+        receiver: &Node,
+        is_affected: impl Fn(ProtocolPorts, Treatment) -> bool,
+    ) -> Self {
+        let prefixes = receiver.prefixes();
+        let mut services = BTreeMap::new();
+        for selector in &row.exclusions {
+            if prefixes.contains(&selector.prefix) {
+                let service = selector.service;
+                services.insert(service, is_affected(service, Treatment::Exempt));
+            }
+        }
+        let path = current_path(row, receiver);
+        for (service, impairment) in path
+            .ports
+            .into_iter()
+            .chain([(ProtocolPorts::All, path.all)])
+        {
+            let treatment = if drops_all(&impairment) {
+                Treatment::Dropped
+            } else {
+                Treatment::Carried
+            };
+            services.insert(service, is_affected(service, treatment));
+        }
+        Self(services)
+    }
+
+    /// Adds the affected services of another selection from the same path.
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (service, is_affected) in &other.0 {
+            *self.0.entry(*service).or_default() |= is_affected;
+        }
+    }
+
+    /// Returns `true` if the most specific service of these packets is affected.
+    pub fn includes(&self, packets: PacketClass) -> bool {
+        self.0
+            .iter()
+            .filter_map(|(service, is_affected)| Some((rank(*service, packets)?, *is_affected)))
+            .min()
+            .is_some_and(|(_, is_affected)| is_affected)
+    }
+
+    /// Returns the ports on which the result of [`Self::includes`] can depend.
+    pub fn ports(&self) -> impl Iterator<Item = (TransportProtocol, PortRange)> {
+        let is_mixed = self.0.values().min() != self.0.values().max();
+        self.0.keys().filter_map(move |service| match *service {
+            ProtocolPorts::Port(transport, ports) if is_mixed => Some((transport, ports)),
+            _ => None,
+        })
+    }
+}
+
+/// The precedence of a matching service, highest first, as in both backends.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Port(PortSide),
+    Range { side: PortSide, width: u16 },
+    Protocol,
+    All,
+}
+
+fn rank(service: ProtocolPorts, packets: PacketClass) -> Option<Rank> {
+    match service {
+        ProtocolPorts::All => Some(Rank::All),
+        ProtocolPorts::Protocol(protocol) => {
+            let number = protocol.number(&packets.destination.into());
+            (number == packets.protocol).then_some(Rank::Protocol)
+        }
+        ProtocolPorts::Port(transport, ports) => {
+            let (side, _) = [
+                (PortSide::Destination, packets.destination_port),
+                (PortSide::Source, packets.source_port),
+            ]
+            .into_iter()
+            .find(|&(side, port)| ports.matches_on(side) && ports.contains(port))?;
+            (transport.number() == packets.protocol).then_some(match ports.width() {
+                0 => Rank::Port(side),
+                width => Rank::Range { side, width },
+            })
+        }
+    }
+}
+
+fn current_path(row: &Row, receiver: &Node) -> PathImpairments {
+    row.current_intent(receiver, row.applied.as_deref())
+}
+
+/// Returns the impairment of a service without its random stream, which differs between services.
+pub(super) fn impairment_of(row: &Row, receiver: &Node, service: ProtocolPorts) -> Impairment {
+    let mut path = current_path(row, receiver);
+    path.set_apart(service);
+    let own = path.ports.into_iter().find(|(known, _)| *known == service);
+    let mut impairment = own.map_or(path.all, |(_, impairment)| impairment);
+    (impairment.seed, impairment.stream) = (None, 0);
+    impairment
+}
+
+pub(super) fn drops_all(impairment: &Impairment) -> bool {
+    impairment.expected_loss() >= 1.0
+}
