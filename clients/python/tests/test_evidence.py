@@ -84,6 +84,29 @@ def test_set_counts_only_the_services_that_it_affects(family, exempt, impaired, 
     assert [fault["packets"] for fault in faults] == [expected, 25]
 
 
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ("--link ab --loss 100%; b --down 1mbit; a b --delay 5ms", [1, 0, 0]),
+        ("--link ab --loss 100%; --link ab --rate 1mbit", [1, 0]),
+        ("--link ab --delay 50ms; --link ab --loss 100%; --link ac --loss 1%", [1, 0, 1]),
+        ("--link ab --fail; --link ac --fail; a b --delay 5ms", [1, 1, 0]),
+        ("--link ab --fail; --link cb --delay 2ms; a b --delay 5ms", [1, 1, 1]),
+        ("--link ab --fail; --link ac --loss 100%; --link cb --loss 100%", [1, 1, 0]),
+        ("--link ac --fail; --link ab --loss 1%", [0, 1]),
+    ],
+)
+def test_counts_follow_the_routes_and_losses_of_links(changes, expected, tmp_path):
+    links = [f"{x}{y}: {{between: [{x}, {y}], delay: 1ms}}" for x, y in ("ab", "ac", "cb")]
+    (tmp_path / "net.yaml").write_text(f"apiVersion: longhaul/v1\nlinks: {{{', '.join(links)}}}\n")
+    with Lab(tmp_path / "net.yaml") as lab:
+        for change in changes.split(";"):
+            lab.call("set", *change.split())
+        subprocess.run(lab.command("a", "bash", "-c", "echo > /dev/udp/b/9"), check=True)
+        faults = json.loads(lab.call("status", "--json"))["faults"]
+    assert [fault["packets"] for fault in faults] == expected
+
+
 @pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
 def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

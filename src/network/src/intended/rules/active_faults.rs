@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::affected_services::{AffectedServices, Treatment, drops_all, impairment_of};
 use super::setting::{PathSetting, SettingEffect};
-use super::{NameScope, NodePair, Rules, link_rules, paths_cut_by};
+use super::{NameScope, NodePair, Rules, paths_cut_by};
 use longhaul_shaping::Row;
 
 /// The command that has caused a fault.
@@ -34,7 +34,7 @@ impl Rules {
     /// Returns the faults on top of the base of `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
-        let current = self.with_only(self.settings.iter()).rows(scope, rows);
+        let current = self.without_partitions().rows(scope, rows);
         for (index, setting) in self.settings.iter().enumerate() {
             let is_waiting = || {
                 setting.effect != SettingEffect::Reset
@@ -108,8 +108,8 @@ impl Rules {
             })
     }
 
-    /// Returns the packets for which the setting at `index` makes a difference in spite of the later
-    /// ones. The `current` rows have all settings.
+    /// Returns the packets for which the setting at `index` makes a difference despite the later
+    /// ones. The `current` rows have all rules but partitions.
     fn affected_paths(
         &self,
         index: usize,
@@ -137,7 +137,7 @@ impl Rules {
                                 .map(|row| impairment_of(row, receiver, service));
                         let is_changed = with != base && with != without;
                         match treatment {
-                            Treatment::Exempt => false,
+                            Treatment::Exempt | Treatment::Blocked => false,
                             // Only the cause of a total loss has an effect.
                             Treatment::Dropped => {
                                 is_changed && drops_all(&alone) && !drops_all(&base)
@@ -152,79 +152,13 @@ impl Rules {
                     let services = AffectedServices::select(
                         &current[peer],
                         &scope.nodes[from],
-                        |_, treatment| treatment != Treatment::Dropped,
+                        |_, treatment| matches!(treatment, Treatment::Exempt | Treatment::Carried),
                     );
                     add(&mut paths, (peer, from), services);
                 }
             }
         }
         paths
-    }
-
-    /// Returns the changes of links. They affect the paths that use the link with or without them.
-    fn link_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
-        let base = rows
-            .iter()
-            .find_map(|row| row.as_applied().topology.as_deref());
-        let Some(base) = base.filter(|_| !self.links.is_empty()) else {
-            return Vec::new();
-        };
-        let mut routes = Vec::new();
-        let now = self.links.on(base);
-        for topology in [base, &now] {
-            for from in 0..scope.nodes.len() {
-                let all = link_rules::routes(topology, scope, from)
-                    .into_iter()
-                    .enumerate();
-                routes.extend(all.filter_map(|(to, route)| Some(((from, to), route?))));
-            }
-        }
-        let hops = |part| self.links.part_on(base, part).hops;
-        let changes = self
-            .links
-            .all()
-            .enumerate()
-            .filter(|&(index, _)| hops(index..index + 1) != hops(0..0));
-        changes
-            .map(|(index, (rule, until))| {
-                let is_replaced = hops(index..usize::MAX) == hops(index + 1..usize::MAX);
-                let is_idle = rule.state().is_none()
-                    && now
-                        .hops
-                        .iter()
-                        .all(|hop| hop.is_failed || !rule.selects(hop));
-                // The links that are down because of one node make one fault.
-                let failed_end = self.failed_ends().find(|end| {
-                    rule.state().is_some()
-                        && base
-                            .hops
-                            .iter()
-                            .any(|hop| rule.selects(hop) && hop.from == **end)
-                });
-                let using = routes.iter().filter(|(_, route)| {
-                    !is_replaced && !is_idle && route.hops.iter().any(|hop| rule.selects(hop))
-                });
-                ActiveFault {
-                    command: FaultCommand::Set,
-                    key: format!("{rule} {until:?}"),
-                    target: failed_end.map_or_else(
-                        || format!("link {rule}"),
-                        |end| format!("node {end}: failed"),
-                    ),
-                    effect: None,
-                    paths: using
-                        .map(|&((from, to), _)| {
-                            let services = AffectedServices::select(
-                                &rows[from],
-                                &scope.nodes[to],
-                                |_, treatment| treatment == Treatment::Carried,
-                            );
-                            ((from, to), services)
-                        })
-                        .collect(),
-                }
-            })
-            .collect()
     }
 }
 

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use longhaul_core::topology::Node;
 use longhaul_shaping::{
-    Impairment, PathImpairments, PortRange, PortSide, ProtocolPorts, Row, TransportProtocol,
+    Hop, Impairment, PathImpairments, PortRange, PortSide, ProtocolPorts, Route, Row,
+    TransportProtocol,
 };
 
 /// The fields that assign a packet to a path and a service. A port that no service has may be 0.
@@ -26,8 +27,10 @@ pub struct AffectedServices(BTreeMap<ProtocolPorts, bool>);
 pub(super) enum Treatment {
     /// They bypass the path and its links.
     Exempt,
-    /// All of them are lost.
+    /// The path loses all of them.
     Dropped,
+    /// The path's links lose all of them.
+    Blocked,
     Carried,
 }
 
@@ -58,6 +61,8 @@ impl AffectedServices {
         {
             let treatment = if drops_all(&impairment) {
                 Treatment::Dropped
+            } else if impairment.route.as_ref().is_some_and(is_blocked) {
+                Treatment::Blocked
             } else {
                 Treatment::Carried
             };
@@ -139,4 +144,12 @@ pub(super) fn impairment_of(row: &Row, receiver: &Node, service: ProtocolPorts) 
 
 pub(super) fn drops_all(impairment: &Impairment) -> bool {
     impairment.expected_loss() >= 1.0
+}
+
+pub(super) fn blocks(hop: &Hop) -> bool {
+    hop.is_failed || drops_all(&hop.impairment)
+}
+
+fn is_blocked(route: &Route) -> bool {
+    route.is_broken() || route.hops.iter().any(|hop| blocks(hop))
 }

@@ -100,18 +100,17 @@ impl LinkRules {
 
     /// Returns the links with all changes, as far as `base` allows them.
     pub(super) fn on(&self, base: &Topology) -> Topology {
-        self.part_on(base, 0..usize::MAX)
+        self.part_on(base, |_| true)
     }
 
-    /// Returns the links with only those changes whose positions in [`Self::all`] are in `part`.
-    pub(super) fn part_on(&self, base: &Topology, part: std::ops::Range<usize>) -> Topology {
+    /// Returns the links with only those changes whose positions in [`Self::all`] are selected.
+    pub(super) fn part_on(&self, base: &Topology, is_selected: impl Fn(usize) -> bool) -> Topology {
         let mut topology = base.clone();
         for hop in &mut topology.hops {
             let rules = self
                 .all()
-                .take(part.end)
-                .skip(part.start)
-                .map(|(rule, _)| rule);
+                .enumerate()
+                .filter_map(|(index, (rule, _))| is_selected(index).then_some(rule));
             let rules: Vec<&PathRule> = rules.filter(|rule| rule.selects(hop)).collect();
             if rules.is_empty() {
                 continue;

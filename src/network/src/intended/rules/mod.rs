@@ -12,6 +12,7 @@ mod apply_to_network;
 mod change;
 mod compaction;
 mod evaluate;
+mod link_faults;
 mod link_rules;
 mod node_selection;
 mod profiles;
