@@ -107,6 +107,21 @@ def test_counts_follow_the_routes_and_losses_of_links(changes, expected, tmp_pat
     assert [fault["packets"] for fault in faults] == expected
 
 
+def test_exempt_stream_does_not_count_while_a_fault_begins(tmp_path):
+    (tmp_path / "net.csv").write_text(",a,b\na,0,1\nb,1,0\n")
+    (tmp_path / "net.yaml").write_text(
+        "apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{except: ['udp:1-30000']}]\n"
+    )
+    stream = "echo; while read -t 0.002; (($? > 128)); do echo > /dev/udp/b/30000; done"
+    with Lab(tmp_path / "net.yaml") as lab:
+        argv = lab.command("a", "bash", "-c", stream)
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as sender:
+            sender.stdout.readline()
+            lab.set("a", "b", loss="100%")
+            faults = json.loads(lab.call("status", "--json"))["faults"]
+    assert [fault["packets"] for fault in faults] == [0]
+
+
 @pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
 def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -140,6 +140,10 @@ impl PacketCounter {
         for batch in edits.chunks(EDITS_PER_BATCH) {
             self.table.commit(batch)?;
         }
+        if !edits.is_empty() {
+            // The packets sent meanwhile may lack their ports, and so prove nothing.
+            self.take()?;
+        }
         Ok(self)
     }
 
