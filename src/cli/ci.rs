@@ -271,6 +271,9 @@ fn read_config(
     };
     let timeline = args.timeline.clone().map(|file| {
         let loaded = TimelineArgs::from_file(file, args.split.clone(), args.sharing).load(nodes)?;
+        if let Some(warning) = loaded.burst_length_warning(Some(&delays.table)) {
+            super::unused_inputs::warn(&warning);
+        }
         anyhow::Ok(loaded.tables(&delays.table, &delays.place)?)
     });
     Ok(JobConfig {

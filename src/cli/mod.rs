@@ -53,6 +53,7 @@ mod status;
 mod status_links;
 mod testbed_selection;
 mod timed_change;
+mod unused_inputs;
 mod verify;
 mod virtual_time;
 mod watch;
@@ -64,7 +65,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use longhaul_bench as bench;
 use longhaul_console::{json_option, progress};
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
@@ -221,6 +222,7 @@ pub fn main() -> ExitCode {
     match parsed {
         Ok((cli, matches)) => finish(|out| {
             overwrite_protection::check(&matches)?;
+            unused_inputs::warn_about_options(&Cli::command(), &matches);
             dispatch(cli.command, out)
         }),
         Err(error) if is_plain || !error.use_stderr() => error.exit(),

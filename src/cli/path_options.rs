@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
+use super::unused_inputs;
 use longhaul_core::units::Delay;
 use longhaul_network::intended::{
     AccessProfile, DelayChange, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone,
@@ -153,20 +154,26 @@ impl PathOptions {
         Ok(rule)
     }
 
+    /// Returns `true` if `--up` or `--down` is given, and neither sets a rate.
+    fn only_removes_rates(&self) -> bool {
+        let mut rates = self.up.into_iter().chain(self.down);
+        self.up.or(self.down).is_some() && rates.all(|rate| rate.0.is_none())
+    }
+
     /// Returns the changes of a node's access links. They get the queue if they `have_queue`.
     fn access_links(&self, have_queue: bool) -> anyhow::Result<PathChanges> {
         let queue = self.fields.get("queue").filter(|_| have_queue);
         let queue: Option<QueueConfig> = queue.map(str::parse).transpose()?;
-        let rates: Vec<RateOrNone> = self.up.into_iter().chain(self.down).collect();
         ensure!(
-            queue.is_none() || rates.is_empty() || rates.iter().any(|rate| rate.0.is_some()),
+            queue.is_none() || !self.only_removes_rates(),
             "--queue needs a rate, but `none` removes it; remove --queue"
         );
         let link = |rate: Option<RateOrNone>| LinkChange {
             rate,
             queue: queue.filter(|_| rate.is_none_or(|rate| rate.0.is_some())),
         };
-        let is_queue_of_both = queue.is_some() && (rates.is_empty() || self.profile.is_some());
+        let is_queue_of_both =
+            queue.is_some() && (self.up.or(self.down).is_none() || self.profile.is_some());
         Ok(PathChanges {
             uplink: (is_queue_of_both || self.up.is_some()).then(|| link(self.up)),
             downlink: (is_queue_of_both || self.down.is_some()).then(|| link(self.down)),
@@ -183,7 +190,13 @@ impl PathOptions {
         both: bool,
     ) -> anyhow::Result<Vec<RuleChange>> {
         let ends = [from, to.unwrap_or("*")];
-        let rule = PathRule::new(ends, both, &self.access_links(to.is_none())?);
+        let is_queue_unused =
+            self.has("queue") && self.only_removes_rates() && self.profile.is_none();
+        if is_queue_unused {
+            unused_inputs::warn("--queue has no effect without a rate, which `none` removes");
+        }
+        let links = self.access_links(to.is_none() && !is_queue_unused)?;
+        let rule = PathRule::new(ends, both, &links);
         Ok(self.around(vec![self.with_fields(rule, to.is_some())?], from, to))
     }
 

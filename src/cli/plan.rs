@@ -142,6 +142,9 @@ pub(super) fn run(args: &PlanArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
 fn check(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     for path in &args.plans {
         let plan = load(path, &args.settings)?;
+        for warning in plan.warnings() {
+            super::unused_inputs::warn(warning);
+        }
         InputDigests::check_files(&plan).with_context(|| shown_path(path))?;
         let trials: Vec<Trial> = plan.trials().collect();
         out.write_all(overview(&plan, &trials).as_bytes())?;

@@ -62,24 +62,14 @@ pub(super) struct RemoteTestbedArgs {
     #[arg(long, value_name = "FILE", group = "remote", conflicts_with_all = ["kube", "context", "kubeconfig", "selector", "pods"])]
     compose: Vec<PathBuf>,
     /// Name of the Compose project [default: the name that Compose uses]
-    #[arg(
-        long,
-        value_name = "NAME",
-        requires = "compose",
-        conflicts_with = "hosts"
-    )]
+    #[arg(long, value_name = "NAME", requires = "compose")]
     project: Option<String>,
     /// Delay this machine's traffic to the containers as if it were in this region; use `none` for
     /// no delay
-    #[arg(
-        long,
-        value_name = "REGION",
-        requires = "compose",
-        conflicts_with = "hosts"
-    )]
+    #[arg(long, value_name = "REGION", requires = "compose")]
     host_region: Option<String>,
     /// Copy the longhaul agent to hosts that do not have it
-    #[arg(long, requires = "hosts", conflicts_with = "compose")]
+    #[arg(long, requires = "hosts")]
     push: bool,
     #[command(flatten)]
     kube: KubeArgs,
@@ -240,7 +230,6 @@ impl RemoteTestbedArgs {
     /// Returns the testbed that the options select, if any. This reads the inventory, so call it
     /// only once.
     pub(super) fn select(&self, matrix: &KubeMatrixArgs) -> TestbedSelectionResult {
-        matrix.check(&self.kube)?;
         KINDS
             .iter()
             .find_map(|kind| kind(self, matrix).transpose())
@@ -271,7 +260,7 @@ impl RemoteTestbedArgs {
         };
         Ok(Some(InventorySelection {
             inventory,
-            push: self.push,
+            push: self.push && self.hosts.is_some(),
         }))
     }
 

@@ -132,7 +132,7 @@ fn sweep_has_an_effect_or_says_that_it_has_none() {
         ("{vary: testbed, over: [lab]}", "once for each testbed"),
         ("{vary: repetitions, over: [2, 3]}", "once for each value"),
         (
-            "{vary: strategies.1.name, over: [c]}",
+            "{vary: claims.0.atLeast, over: [1]}",
             "does not affect trials",
         ),
         (

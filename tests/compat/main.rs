@@ -21,6 +21,8 @@ mod options;
 mod program;
 mod recorded;
 mod release_folder;
+mod unused_inputs;
 mod v0_2;
 mod v0_3;
 mod v0_4;
+mod v0_5;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints what the pytest plugin of 0.4.0 offered and the current one does not; exits with 1 then.
+"""Prints what a released pytest plugin offered and the current one does not; exits with 1 then.
 
 `tests/lab/clients.rs` tests what the plugin does.
 """
@@ -7,6 +7,7 @@
 import ast
 import importlib
 import inspect
+import re
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -14,6 +15,7 @@ from types import ModuleType
 
 COMPAT = Path(__file__).resolve().parent
 PACKAGE = "pytest_longhaul"
+RELEASES = ("a64db269", "043886de")
 PROTOCOLS = ("__init__", "__enter__", "__exit__")
 Parameter = inspect.Parameter
 
@@ -65,6 +67,11 @@ def class_breaks(old: type, new: type) -> Iterator[str]:
             yield from (f"{name}: {each}" for each in signature_breaks(method, getattr(new, name)))
 
 
+def options(plugin: ModuleType) -> set[str]:
+    """Returns the options that a plugin adds to pytest."""
+    return set(re.findall(r'addoption\(\s*"(--[a-z-]+)"', inspect.getsource(plugin)))
+
+
 def breaks(old: ModuleType, new: ModuleType) -> Iterator[str]:
     for name in old.__all__:
         if name not in new.__all__:
@@ -74,6 +81,8 @@ def breaks(old: ModuleType, new: ModuleType) -> Iterator[str]:
             yield from (f"{name}: {each}" for each in found)
     if type(getattr(new.plugin, "lab", None)) is not type(old.plugin.lab):
         yield "the fixture `lab` is missing"
+    for option in sorted(options(old.plugin) - options(new.plugin)):
+        yield f"the option {option} is missing"
 
 
 def check_comparison() -> None:
@@ -89,4 +98,9 @@ if __name__ == "__main__":
     sys.dont_write_bytecode = True
     check_comparison()
     current = load(COMPAT.parent.parent / "clients/python")
-    sys.exit("\n".join(breaks(load(COMPAT / "fixtures/a64db269"), current)) or None)
+    problems = [
+        f"{release}: {problem}"
+        for release in RELEASES
+        for problem in breaks(load(COMPAT / "fixtures" / release), current)
+    ]
+    sys.exit("\n".join(problems) or None)

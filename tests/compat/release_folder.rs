@@ -36,6 +36,15 @@ impl Folder {
         self.directory.path().join(name)
     }
 
+    pub(crate) fn write(&self, name: &str, content: &str) {
+        std::fs::write(self.join(name), content).unwrap();
+    }
+
+    pub(crate) fn start_lab(&self, file: &str) -> RunningLab<'_> {
+        self.run(0, &format!("lab up {file} --detach"));
+        RunningLab(self)
+    }
+
     /// Runs longhaul with this folder's stand-ins for other programs.
     pub(crate) fn output(&self, line: &str) -> Output {
         let path = format!(
@@ -69,8 +78,16 @@ impl Folder {
 
     /// Asserts that `run` has every row of the `metrics.csv` of the stored run `released`.
     pub(crate) fn assert_metrics(&self, run: &str, released: &str) {
+        self.assert_metrics_except(run, released, &[]);
+    }
+
+    /// Like [`Self::assert_metrics`], but skips the metrics in `skipped`.
+    pub(crate) fn assert_metrics_except(&self, run: &str, released: &str, skipped: &[&str]) {
         let metrics = text(self.join(run).join("metrics.csv"));
         for line in text(self.stored(released).join("metrics.csv")).lines() {
+            if line.split(',').any(|cell| skipped.contains(&cell)) {
+                continue;
+            }
             // New columns follow the released ones.
             let prefix = format!("{line},");
             assert!(
@@ -92,6 +109,15 @@ impl Folder {
             "{released}"
         );
         current
+    }
+}
+
+/// Stops the lab of a folder when it is dropped.
+pub(crate) struct RunningLab<'a>(&'a Folder);
+
+impl Drop for RunningLab<'_> {
+    fn drop(&mut self) {
+        self.0.output("lab down");
     }
 }
 

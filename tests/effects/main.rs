@@ -1,10 +1,11 @@
-//! Tests that every input has an effect or is refused.
+//! Tests that every input has an effect, is refused, or gets a warning.
 //!
 //! The inputs are the options of all commands, and the fields and columns of users' files. For each
 //! input and each form of its command or file, two runs that differ only in this input must give
-//! different results, or the second must be refused. The forms and sample values are in `cases/`,
-//! whose format [`cases`] describes. `LONGHAUL_EFFECTS=NAME` tests only the subjects that start
-//! with `NAME`.
+//! different results, or the second must be refused. It may instead warn that the input has no
+//! effect, and the results must then be equal. The forms and sample values are in `cases/`, whose
+//! format [`cases`] describes. `LONGHAUL_EFFECTS=NAME` tests only the subjects that start with
+//! `NAME`.
 #![allow(clippy::unwrap_used)]
 
 mod cases;
@@ -91,7 +92,7 @@ struct Findings {
     /// The inputs that have an effect.
     covered: BTreeSet<String>,
     exempt: BTreeSet<String>,
-    /// The message for each refused input.
+    /// The message for each input that is refused or gets a warning.
     refusals: BTreeMap<String, String>,
     problems: Vec<String>,
 }
@@ -141,6 +142,13 @@ fn try_form(subject: &Subject, name: &str, inputs: &[Input]) -> Findings {
         let first = (firsts.entry(base.with(&sample.without_last()))).or_insert_with_key(observe);
         let second = observe(&base.with(&sample));
         if second.is_refusal {
+            findings.refusals.insert(input.clone(), second.printed);
+        } else if second.unused.contains(input) {
+            if let Some(difference) = first.difference(&second) {
+                problem(format!(
+                    "{input} has an effect despite its warning: {difference}"
+                ));
+            }
             findings.refusals.insert(input.clone(), second.printed);
         } else if first.difference(&second).is_some() {
             findings.covered.insert(input.clone());
@@ -252,5 +260,8 @@ fn ignored_inputs_and_noise_are_found() {
     };
     assert_eq!(problems("echo @"), "x (plain): --value has no sample");
     assert!(problems("true @").contains("--flag is ignored"));
+    let warn = r#"set -- @; test -z "$3" || echo "warning: $3 has no effect" >&2"#;
+    assert_eq!(problems(warn), "x (plain): --value has no sample");
+    assert!(problems(&format!("{warn}; echo $3")).contains("despite its warning"));
     assert!(problems("echo $$ @").contains("two equal runs differ"));
 }

@@ -18,7 +18,9 @@ pub(crate) struct Observation {
     pub(crate) printed: String,
     /// The run ended with an error before it wrote a file or called a tool.
     pub(crate) is_refusal: bool,
-    /// The text that is compared.
+    /// The inputs that a warning names as having no effect.
+    pub(crate) unused: Vec<String>,
+    /// The text that is compared, without those warnings.
     results: String,
 }
 
@@ -121,7 +123,14 @@ impl Sandbox {
         files.retain(|name, content| {
             self.inputs.get(name) != Some(content) && name.to_str() != case
         });
-        let mut results = printed.clone();
+        let mut results = String::new();
+        let mut unused = Vec::new();
+        for line in printed.split_inclusive('\n') {
+            match unused_input(line) {
+                Some(input) => unused.push(input.to_owned()),
+                None => results.push_str(line),
+            }
+        }
         for (name, content) in &files {
             let content = String::from_utf8_lossy(content);
             results.extend(["\nfile ", &name.to_string_lossy(), "\n", &content]);
@@ -140,6 +149,7 @@ impl Sandbox {
         Observation {
             printed,
             is_refusal: has_failed && files.is_empty(),
+            unused,
             results,
         }
     }
@@ -151,6 +161,14 @@ impl Drop for Sandbox {
             self.run("longhaul lab down --all");
         }
     }
+}
+
+/// Returns the option or the quoted field that `line` names, if it warns that this has no effect.
+fn unused_input(line: &str) -> Option<&str> {
+    let (subject, _) = line
+        .strip_prefix("warning: ")?
+        .split_once(" has no effect")?;
+    Some(subject.split('`').nth(1).unwrap_or(subject))
 }
 
 /// Returns the files below `folder` by their relative names.

@@ -68,24 +68,6 @@ pub(super) struct KubeMatrixArgs {
     object_name: Option<String>,
 }
 
-impl KubeMatrixArgs {
-    /// Fails if options for the nodes of a cluster are given, but `kube` selects none.
-    pub(super) fn check(&self, kube: &KubeArgs) -> anyhow::Result<()> {
-        const OPTIONS: &str = "--map, --no-protect and --nodes-only";
-        if self.map.is_some() || self.no_protect || self.nodes_only {
-            anyhow::ensure!(
-                kube.is_given(),
-                "{OPTIONS} apply only to the nodes of a cluster; add --kube, or remove the option"
-            );
-            anyhow::ensure!(
-                !kube.has_pods(),
-                "{OPTIONS} cannot be used with --pods; each pod gets the delays of its region"
-            );
-        }
-        Ok(())
-    }
-}
-
 impl KubeArgs {
     /// Returns `true` if any option selects a cluster.
     pub(super) fn is_given(&self) -> bool {
@@ -158,6 +140,11 @@ impl KubeArgs {
         let Some(labels) = &self.pods else {
             return Ok(None);
         };
+        anyhow::ensure!(
+            matrix.map.is_none() && !matrix.no_protect && !matrix.nodes_only,
+            "--map, --no-protect and --nodes-only cannot be used with --pods; each pod gets the \
+             delays of its region"
+        );
         Ok(Some(Box::new(PodSelection {
             kubectl: self.kubectl()?,
             labels: labels.clone(),

@@ -9,6 +9,7 @@ use clap::Args;
 
 use super::input_options::MatrixSource;
 use crate::cli::overwrite_protection::write_picture;
+use crate::cli::unused_inputs;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::units::Delay;
 use longhaul_network::intended::ImpairmentTableFiles;
@@ -46,10 +47,9 @@ pub(super) struct PlotArgs {
 
 pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let extension = args.output.extension().unwrap_or_default();
-    anyhow::ensure!(
-        args.scale.is_none() || extension.eq_ignore_ascii_case("png"),
-        "--scale applies only to PNG files, as SVG and PDF have no pixels; remove the option"
-    );
+    if args.scale.is_some() && !extension.eq_ignore_ascii_case("png") {
+        unused_inputs::warn("--scale has no effect on SVG and PDF files, which have no pixels");
+    }
     if let Some(trace) = args.source.trace()? {
         return plot_trace(args, &trace, out);
     }

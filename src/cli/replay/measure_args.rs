@@ -20,12 +20,7 @@ pub(super) struct MeasureArgs {
     pub(super) interval: Option<Span>,
     /// Allowed error of a path's median delay, such as 5% or 1ms; if both are given, the larger
     /// applies
-    #[arg(
-        long,
-        value_name = "TOLERANCE",
-        default_value = "5%,1ms",
-        requires = "measure"
-    )]
+    #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
     pub(super) tolerance: ToleranceArg,
     /// Output directory for the samples, plots and results of --measure [default:
     /// runs/NAME-TIME]

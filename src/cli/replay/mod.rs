@@ -108,7 +108,6 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
     args.lab |= args.is_lab_implied;
     let args = &args;
     args.line.check(args.lab)?;
-    args.kube.check(args.target.kube())?;
     let needs_no_testbed = args.lab || args.dry_run;
     let selection = (!needs_no_testbed || args.target.is_named())
         .then(|| args.target.select(&args.kube))
@@ -138,6 +137,9 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         .needing_rates(args.needs_rates())
         .load(members.as_deref())?;
     loaded.check_length()?;
+    if let Some(warning) = loaded.burst_length_warning(None) {
+        super::unused_inputs::warn(&warning);
+    }
     let out = &mut *args.json.text(out);
     if args.dry_run {
         return match selection {

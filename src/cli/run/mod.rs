@@ -159,6 +159,9 @@ impl RunArgs {
 pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let prepared = PreparedRun::new(args.options(), args).map_err(command_error)?;
     let plan = prepared.plan();
+    for warning in plan.warnings() {
+        super::unused_inputs::warn(warning);
+    }
     if args.dry_run {
         let trials = prepared.trials()?;
         out.write_all(super::plan::overview(plan, &trials).as_bytes())?;

@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::{ArgGroup, Args};
+use clap::builder::Resettable;
+use clap::{Arg, ArgGroup, Args, Id};
 use longhaul_rescheduler::api::{ApiError, parse_name};
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::moves::client::{
@@ -53,9 +54,21 @@ const RECOMMENDING: [&str; 10] = [
     "seed",
 ];
 
+/// Lets given moves take the settings for Prometheus without `--prometheus`, as in 0.4.0.
+fn allow_with_given_moves(arg: Arg) -> Arg {
+    match arg.get_id().as_str() {
+        "prometheus_credentials" | "prometheus_cluster" | "source" | "names" => arg
+            .requires(Resettable::<Id>::Reset)
+            .requires("prometheus_or_moves"),
+        _ => arg,
+    }
+}
+
 /// Move pods of Deployments to other nodes
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).required(true)))]
+#[command(group(ArgGroup::new("prometheus_or_moves").args(["prometheus", "workload", "recommendation"]).multiple(true)))]
+#[command(mut_args(allow_with_given_moves))]
 #[command(mut_arg("namespace", |arg| arg.short('n')))]
 #[command(override_usage = "longhaul move --kube [OPTIONS] [WORKLOAD FROM TO]")]
 #[command(after_help = "\

@@ -193,7 +193,6 @@ pub fn parse<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap:
 fn parse_with_matches<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap::Error> {
     let mut command = C::command();
     let matches = command.try_get_matches_from_mut(arguments)?;
-    crate::requirements::check(C::command(), arguments, &matches)?;
     let parsed = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     Ok((parsed, matches))
 }

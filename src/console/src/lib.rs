@@ -21,4 +21,3 @@
 pub mod backend_option;
 pub mod json_option;
 pub mod progress;
-mod requirements;

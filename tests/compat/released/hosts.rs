@@ -3,6 +3,9 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
 
 use crate::bridged_nodes::v4;
 use crate::fixture::{Fixture, by_v4, in_own_namespaces};
@@ -163,6 +166,51 @@ fn agent_daemon_upgrade_does_not_disturb_traffic() {
         );
         let status = succeed(&fixture, Path::new(CURRENT), "status");
         assert!(status.contains("0 of 2 nodes differ from "), "{status}");
+        succeed(&fixture, Path::new(CURRENT), "clear");
+        assert_eq!(fixture.network_state(0), before);
+    });
+}
+
+/// Waits until the current program finds exactly one rule on the hosts, and returns it.
+fn wait_for_single_rule(fixture: &Fixture) -> String {
+    let deadline = Instant::now() + Duration::from_secs(100);
+    loop {
+        let output = fixture.run(&["status", "--hosts", "edge.yaml", "--json"]);
+        let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        if output.status.success()
+            && let Some([rule]) = status["rules"].as_array().map(Vec::as_slice)
+        {
+            return rule.to_string();
+        }
+        assert!(Instant::now() < deadline, "{output:?}");
+        std::thread::sleep(Duration::from_millis(500));
+    }
+}
+
+#[test]
+fn timed_changes_survive_an_upgrade_and_end() {
+    // The build may need the network, which the namespaces lack.
+    let released = program::v0_5();
+    in_own_namespaces(|| {
+        let fixture = Fixture::new(2);
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", v4(host))
+        });
+        let before = fixture.network_state(0);
+        install(&fixture, &released);
+        succeed(&fixture, &released, "set n1 n2 --delay 50ms --for 5m");
+        succeed(&fixture, &released, "set n2 n1 --delay 200ms --for 20s");
+        let status = succeed(&fixture, Path::new(CURRENT), "status --json");
+        assert!(status.contains("delay 50ms (until "), "{status}");
+        install(&fixture, Path::new(CURRENT));
+        // Only one keeper is replaced, so the released timer meets both versions.
+        let session = "session --interface eth0 --testbed edge --lease 10s --renew";
+        let arguments: Vec<&str> = session.split(' ').collect();
+        let renewed = fixture.run_program(&fixture.path("h0/bin/longhaul-agent"), 0, &arguments);
+        assert!(renewed.status.success(), "{renewed:?}");
+        let rule = wait_for_single_rule(&fixture);
+        assert!(rule.contains("delay 50ms (until "), "{rule}");
+        fixture.assert_round_trip(0, 1, 50.0);
         succeed(&fixture, Path::new(CURRENT), "clear");
         assert_eq!(fixture.network_state(0), before);
     });

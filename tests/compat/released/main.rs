@@ -1,6 +1,6 @@
-//! Tests the first release's binary against the current one, in both directions.
+//! Tests the binaries of 0.1.0 and 0.5.0 against the current one.
 //!
-//! Building it takes minutes, so `cargo test` skips these tests. Run them with `cargo test --test
+//! A build takes minutes, so `cargo test` skips these tests. Run them with `cargo test --test
 //! released`.
 #![allow(clippy::unwrap_used)]
 

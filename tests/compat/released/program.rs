@@ -1,16 +1,25 @@
-//! Builds the first release's binary from the repository's history.
+//! Builds released binaries from the repository's history.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Returns the path of the released binary: `$LONGHAUL_RELEASED`, or else one that is built on
-/// first use.
+/// Returns the binary of the first release.
 pub(crate) fn released() -> PathBuf {
-    if let Some(program) = std::env::var_os("LONGHAUL_RELEASED") {
+    find_or_build("LONGHAUL_RELEASED", "607e6beabea3")
+}
+
+pub(crate) fn v0_5() -> PathBuf {
+    find_or_build("LONGHAUL_RELEASED_0_5", "043886dee59a")
+}
+
+/// Returns the binary that `variable` names, or else one that is built on first use.
+fn find_or_build(variable: &str, commit: &str) -> PathBuf {
+    if let Some(program) = std::env::var_os(variable) {
         return PathBuf::from(program);
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/released/build");
     let output = Command::new(script)
+        .arg(commit)
         .stderr(Stdio::inherit())
         .output()
         .unwrap();

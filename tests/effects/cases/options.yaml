@@ -1,5 +1,5 @@
 # The forms of each command, and a sample for each option; see ../cases.rs. A sample that a form
-# refuses passes, as long as the option has an effect in another form.
+# refuses or warns about passes, as long as the option has an effect in another form.
 shared:
   - &abc-lab longhaul lab up abc.csv --name one --detach
   - &links-lab longhaul lab up links.yaml --name one --detach

@@ -40,11 +40,17 @@ impl Plan {
             Some(bytes) => Ok(bytes.clone()),
             None => longhaul_formats::read_bytes(&self.folder.join(file)),
         };
-        let (mut point, _) =
-            build::point(text, overrides, &read, &mut BTreeSet::new()).map_err(|error| {
-                let error = error.in_file(Path::new("the plan"));
-                ExecuteError::Failed(format!("with the nodes drawn for this repetition: {error}"))
-            })?;
+        let (mut point, _) = build::point(
+            text,
+            overrides,
+            &read,
+            &mut BTreeSet::new(),
+            &mut BTreeSet::new(),
+        )
+        .map_err(|error| {
+            let error = error.in_file(Path::new("the plan"));
+            ExecuteError::Failed(format!("with the nodes drawn for this repetition: {error}"))
+        })?;
         point.varied.clone_from(&trial.point.varied);
         let mut outcome = execute(&Trial {
             point: &point,

@@ -129,9 +129,11 @@ impl<'a> PathTracker<'a> {
                     (input.read)(path)
                 })
                 .map_err(|error| in_topology(&topology.name, error))?;
-            if !matches!(link.lasts, ChangeLifetime::Until(_)) {
-                (state.now.check_burst_length(&rule, &paths))
-                    .map_err(|problem| (location, problem.into()))?;
+            if !matches!(link.lasts, ChangeLifetime::Until(_))
+                && state.now.is_burst_length_unused(&rule, &paths)
+            {
+                let warning = "`burstLength` of an event has no effect without `loss`";
+                input.warnings.borrow_mut().insert(warning.to_owned());
             }
             if let Some(simulator) = input.simulator {
                 can_be_simulated(simulator, &state.now, &paths)

@@ -34,6 +34,7 @@ pub struct ScenarioInput<'a> {
     #[doc(hidden)]
     pub mixes_faults: bool,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
+    pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulator: Option<Simulator>,
 }

@@ -77,6 +77,18 @@ pub(crate) fn varied(
         .collect())
 }
 
+/// Returns a warning if an axis varies only a description, on which no result depends.
+pub(crate) fn warning(axis: &SweepAxisDocument) -> Option<String> {
+    let path = &axis.vary.value;
+    let parts: Vec<&str> = path.split('.').collect();
+    let is_description = matches!(
+        parts[..],
+        ["apiVersion" | "name" | "question" | "figures", ..]
+            | ["strategies" | "topologies", _, "name"]
+    );
+    is_description.then(|| format!("the sweep of `{}` has no effect on trials", excerpt(path)))
+}
+
 /// Returns what to do instead of varying `path`, if its value cannot differ between sweep points.
 fn shared_by_all_points(path: &str) -> Option<&'static str> {
     Some(match path.split('.').collect::<Vec<_>>()[..] {
@@ -85,11 +97,7 @@ fn shared_by_all_points(path: &str) -> Option<&'static str> {
         ["repetitions" | "redraw" | "timeScale" | "trial"] => {
             "run the plan once for each value with --set"
         }
-        [
-            "apiVersion" | "name" | "question" | "sweep" | "crossCheck" | "claims" | "figures",
-            ..,
-        ]
-        | ["strategies" | "topologies", _, "name"] => "it does not affect trials",
+        ["sweep" | "crossCheck" | "claims", ..] => "it does not affect trials",
         _ => return None,
     })
 }

@@ -17,8 +17,6 @@ pub(super) const USE_VIRTUAL_TIME: &str =
 
 #[derive(Debug, thiserror::Error)]
 pub enum SessionError {
-    #[error("--no-shrink applies only to a search for failures; add --seeds or --until-failure")]
-    NothingToShrink,
     #[error("cannot read {}", .file.display())]
     SkipList { file: PathBuf, source: io::Error },
     #[error("the plan has no strategy `{name}`; its strategies are {}", .known.join(", "))]

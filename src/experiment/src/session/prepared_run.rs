@@ -32,9 +32,6 @@ impl<'a> PreparedRun<'a> {
     ) -> Result<Self, SessionError> {
         let (plan, adjustments) = options.load(resources)?;
         options.select_trial_of(&plan);
-        if options.no_shrink && !options.until_failure && options.seeds.is_none() {
-            return Err(SessionError::NothingToShrink);
-        }
         let skipped = options.selection.skipped()?;
         // This rejects unknown strategies and trials.
         options.selection.trials(&plan, &skipped)?;

@@ -41,6 +41,7 @@ struct ParsedPlan<'a> {
     fields: TopLevelFields,
     document: PlanDocument,
     drawn: RefCell<BTreeSet<NodeDraw>>,
+    warnings: RefCell<BTreeSet<String>>,
 }
 
 /// Builds and validates a plan. The error lists every problem found.
@@ -110,6 +111,7 @@ pub(super) fn plan(
         files: BTreeMap::new(),
         text: String::from_utf8_lossy(bytes).into_owned(),
         settings: Vec::new(),
+        warnings: text.warnings.take(),
     };
     let trials: u64 = plan
         .points
@@ -173,6 +175,7 @@ impl<'a> ParsedPlan<'a> {
             fields,
             document,
             drawn: RefCell::default(),
+            warnings: RefCell::default(),
         })
     }
 
@@ -205,11 +208,19 @@ impl<'a> ParsedPlan<'a> {
         if !errors.is_empty() {
             return points;
         }
+        let mut warnings = self.warnings.borrow_mut();
+        warnings.extend(self.document.sweep.iter().filter_map(sweep::warning));
         let mut failures = 0;
         for varied in varied {
             let text = varied.text.into_bytes();
             let drawn = &mut self.drawn.borrow_mut();
-            match point(&text, PlanValueOverrides::default(), read, drawn) {
+            match point(
+                &text,
+                PlanValueOverrides::default(),
+                read,
+                drawn,
+                &mut warnings,
+            ) {
                 Ok((mut point, options)) => {
                     point.varied = varied.values;
                     points.push(((point, options), text));
@@ -359,6 +370,7 @@ impl<'a> ParsedPlan<'a> {
             redraws: self.document.redraws(),
             mixes_faults: !self.document.has_released_draws(),
             drawn: &self.drawn,
+            warnings: &self.warnings,
             simulator: self.simulator(),
         });
         let location = self.fields.value(kind.name()).unwrap_or_default();
@@ -378,18 +390,20 @@ impl<'a> ParsedPlan<'a> {
 }
 
 /// Builds a sweep point from `bytes`, a copy of the plan in which the swept values are filled in.
-/// Adds what it draws to `drawn`.
+/// Adds what it draws to `drawn`, and its warnings to `warnings`.
 pub(crate) fn point(
     bytes: &[u8],
     overrides: PlanValueOverrides,
     read: PlanFileReader,
     drawn: &mut BTreeSet<NodeDraw>,
+    warnings: &mut BTreeSet<String>,
 ) -> Result<(SweepPoint, TestbedOptions), PlanBuildError> {
     let mut errors = ErrorCollector::default();
     let mut text = ParsedPlan::parse(bytes, &mut errors)?;
     text.document.apply(overrides);
     let parts = text.point(read, &mut errors);
     drawn.extend(text.drawn.take());
+    warnings.extend(text.warnings.take());
     errors.finish()?;
     parts
         .into_point()

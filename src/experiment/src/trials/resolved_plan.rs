@@ -1,6 +1,6 @@
 //! [`Plan`]: a validated plan with the scenario of each sweep point.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::kind_traits::SweepPoint;
@@ -50,9 +50,16 @@ pub struct Plan {
     pub text: String,
     /// Plan values that this run overrides, as `(path, value)` pairs.
     pub settings: Vec<(String, String)>,
+    pub(crate) warnings: BTreeSet<String>,
 }
 
 impl Plan {
+    /// Returns the warnings about fields that have no effect.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> &BTreeSet<String> {
+        &self.warnings
+    }
+
     /// Returns `true` if each repetition has its own [layout](crate::kind_traits::Trial::layout).
     pub(crate) fn redraws_layout(&self) -> bool {
         self.draws.as_ref().is_some_and(|draws| draws.redraw)

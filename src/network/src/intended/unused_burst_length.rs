@@ -1,14 +1,8 @@
-//! Refuses a burst length that meets no loss, and would therefore be ignored.
+//! Finds a burst length that meets no loss, and therefore has no effect.
 
 use super::resolved_rule::NodePair;
-use super::{ImpairmentFileErrorKind, IntendedNetwork, PathRule};
+use super::{IntendedNetwork, PathRule};
 use longhaul_shaping::PathImpairments;
-
-impl ImpairmentFileErrorKind {
-    pub(crate) fn unused_burst_length() -> Self {
-        Self::Form("a burst length has no effect without loss; add `loss`".to_owned())
-    }
-}
 
 impl PathRule {
     pub(crate) fn has_burst_length(&self) -> bool {
@@ -30,16 +24,12 @@ pub(crate) fn is_lossy(path: &PathImpairments) -> bool {
 }
 
 impl IntendedNetwork {
-    /// Fails if `rule`, which has been applied to its link or to `paths`, sets a burst length in
-    /// vain.
+    /// Returns `true` if `rule`, which has been applied to its link or to `paths`, sets a burst
+    /// length without loss.
     #[doc(hidden)]
-    pub fn check_burst_length(
-        &self,
-        rule: &PathRule,
-        paths: &[NodePair],
-    ) -> Result<(), ImpairmentFileErrorKind> {
+    pub fn is_burst_length_unused(&self, rule: &PathRule, paths: &[NodePair]) -> bool {
         if !rule.has_burst_length() || rule.has_loss() {
-            return Ok(());
+            return false;
         }
         let is_used = if rule.link().is_some() {
             let mut hops = self.topology.iter().flat_map(|topology| &topology.hops);
@@ -50,8 +40,6 @@ impl IntendedNetwork {
                 .filter_map(|path| self.paths.get(path))
                 .any(is_lossy)
         };
-        is_used
-            .then_some(())
-            .ok_or_else(ImpairmentFileErrorKind::unused_burst_length)
+        !is_used
     }
 }

@@ -87,6 +87,16 @@ impl LoadedTimeline {
         }
     }
 
+    /// Returns a warning if a trace has a burst length without loss. A trace without a base of its
+    /// own modifies `fallback`.
+    pub fn burst_length_warning(&self, fallback: Option<&IntendedNetwork>) -> Option<String> {
+        match &self.source {
+            TimelineSource::Trace(trace, Some(base)) => trace.burst_length_warning(Some(&base.1)),
+            TimelineSource::Trace(trace, None) => trace.burst_length_warning(fallback),
+            TimelineSource::Matrices(_) => None,
+        }
+    }
+
     /// Returns the settings that do not change over time.
     pub fn settings(&self) -> NetworkFileSettings {
         match &self.source {

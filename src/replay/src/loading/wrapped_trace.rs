@@ -68,6 +68,9 @@ pub fn load(
             name: name.clone(),
             source,
         })?;
+    if let Some(warning) = trace.burst_length_warning(None) {
+        on_note(&warning);
+    }
     for series in trace.delay_series() {
         let first = series.samples.iter().find(|(_, delay)| delay.is_some());
         if let Some((at, _)) = first.filter(|(at, _)| at.as_nanos() > 0) {

@@ -13,38 +13,34 @@ use super::super::{TimelineStep, TraceBaseline, write_moment};
 use super::shared_links::LinkStates;
 use super::{NodeEntry, PathLine, PathValues, RateEntry, Trace};
 use crate::intended::unused_burst_length::is_lossy;
-use crate::intended::{ImpairmentFileErrorKind, PathRule};
+use crate::intended::{IntendedNetwork, PathRule};
 use longhaul_shaping::{AccessLink, PathImpairments, Topology};
 
 type NodePair = (NodeIndex, NodeIndex);
 
 impl Trace {
-    /// Fails if a line has a burst length, but neither the trace nor its base has any loss.
-    fn check_burst_lengths(&self, base: &TraceBaseline) -> Result<(), TraceError> {
+    /// Returns a warning if a line has a burst length, but neither the trace nor `base` has loss.
+    pub fn burst_length_warning(&self, base: Option<&IntendedNetwork>) -> Option<String> {
         let paths = self.paths.iter().map(|line| (line.line, &line.values));
         let mut lines = paths.chain(
             self.shared_links
                 .iter()
                 .map(|line| (line.line, &line.values)),
         );
-        let Some((line, _)) = (lines.clone()).find(|(_, values)| {
+        let (line, _) = lines.clone().find(|(_, values)| {
             values
                 .rule
                 .as_deref()
                 .is_some_and(PathRule::has_burst_length)
-        }) else {
-            return Ok(());
-        };
-        let mut hops = base.network.topology.iter().flat_map(|links| &links.hops);
+        })?;
+        let base = base.map(IntendedNetwork::to_network).unwrap_or_default();
+        let mut hops = base.topology.iter().flat_map(|links| &links.hops);
         let has_loss = lines.any(|(_, values)| {
             values.loss.is_some() || values.rule.as_deref().is_some_and(PathRule::has_loss)
-        }) || base.network.paths.iter().any(is_lossy)
+        }) || base.paths.iter().any(is_lossy)
             || hops.any(|hop| hop.impairment.expected_loss() > 0.0);
-        if has_loss {
-            return Ok(());
-        }
-        let problem = ImpairmentFileErrorKind::unused_burst_length();
-        Err(TraceError::at_line(&self.file, line, problem))
+        let file = &self.file;
+        (!has_loss).then(|| format!("{file}:{line}: `burst_length` has no effect without `loss`"))
     }
 
     /// Returns one step per distinct timestamp, and the changes that pings do not show. The first
@@ -54,7 +50,6 @@ impl Trace {
         names: &[NodeName],
         base: &TraceBaseline,
     ) -> Result<(Vec<TimelineStep>, TraceChanges), TraceError> {
-        self.check_burst_lengths(base)?;
         let mut network = TraceState::new(self, names, base);
         network.find_listed_paths()?;
         let mut states = LinkStates::new(&self.shared_links, base);

@@ -1,0 +1,208 @@
+//! Warnings about options and fields that have no effect.
+//!
+//! Such an input is accepted if a release accepted it and the result is correct without it.
+
+use std::io::Write;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command};
+
+use longhaul_core::sanitize::OneLine;
+use longhaul_core::terminal;
+
+/// Options that have an effect only together with one of the options in `needs`.
+struct Dependency {
+    commands: &'static [&'static str],
+    options: &'static [&'static str],
+    /// The warning names the first.
+    needs: &'static [&'static str],
+}
+
+const TESTBED_COMMANDS: &[&str] = &[
+    "apply",
+    "clear",
+    "heal",
+    "measure",
+    "panic",
+    "partition",
+    "replay",
+    "run",
+    "set",
+    "status",
+    "verify",
+    "watch",
+];
+const MATRIX_COMMANDS: &[&str] = &["apply", "replay", "verify"];
+
+/// Many of these options also have clap's `requires`. That is not enough, because clap waives it if
+/// the required option conflicts with one that is given.
+const DEPENDENCIES: &[Dependency] = &[
+    Dependency {
+        commands: TESTBED_COMMANDS,
+        options: &["project", "host-region"],
+        needs: &["compose"],
+    },
+    Dependency {
+        commands: TESTBED_COMMANDS,
+        options: &["push"],
+        needs: &["hosts"],
+    },
+    Dependency {
+        commands: MATRIX_COMMANDS,
+        options: &["map", "no-protect", "nodes-only"],
+        needs: &["kube", "context", "kubeconfig", "selector", "pods"],
+    },
+    Dependency {
+        commands: MATRIX_COMMANDS,
+        options: &["local-delay", "object-name"],
+        needs: &["pods"],
+    },
+    Dependency {
+        commands: &["apply"],
+        options: &["from-creation"],
+        needs: &["objects"],
+    },
+    Dependency {
+        commands: &["replay"],
+        options: &["tolerance", "interval", "output", "ipv6"],
+        needs: &["measure"],
+    },
+    Dependency {
+        commands: &["lab run"],
+        options: &["seed"],
+        needs: &["virtual"],
+    },
+    Dependency {
+        commands: &["load"],
+        options: &["mix"],
+        needs: &["application"],
+    },
+    Dependency {
+        commands: &["run"],
+        options: &["shards", "detach", "engine-option", "image"],
+        needs: &["engine"],
+    },
+    Dependency {
+        commands: &["run"],
+        options: &["no-shrink"],
+        needs: &["until-failure", "seeds"],
+    },
+    Dependency {
+        commands: &["move"],
+        options: &[
+            "prometheus-credentials",
+            "prometheus-cluster",
+            "metrics",
+            "names",
+        ],
+        needs: &["prometheus"],
+    },
+];
+
+/// Prints a warning of the form "INPUT has no effect …".
+pub(super) fn warn(message: &str) {
+    // Standard error may be closed.
+    let _ = writeln!(terminal::errors(), "warning: {}", OneLine(message));
+}
+
+/// Warns about each given option that lacks the option on which it depends.
+pub(super) fn warn_about_options(root: &Command, matches: &ArgMatches) {
+    for message in option_warnings(root, matches) {
+        warn(&message);
+    }
+}
+
+fn option_warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<String> {
+    let mut names = Vec::new();
+    while let Some((name, inner)) = matches.subcommand()
+        && let Some(subcommand) = command.find_subcommand(name)
+    {
+        names.push(name);
+        command = subcommand;
+        matches = inner;
+    }
+    let path = names.join(" ");
+    let given: Vec<&str> = command
+        .get_arguments()
+        .filter(|arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine))
+        .filter_map(Arg::get_long)
+        .collect();
+    let mut warnings = Vec::new();
+    for dependency in DEPENDENCIES {
+        let is_met = dependency.needs.iter().any(|name| given.contains(name));
+        if is_met || !dependency.commands.contains(&path.as_str()) {
+            continue;
+        }
+        let needed = dependency.needs[0];
+        for option in dependency.options {
+            if given.contains(option) {
+                warnings.push(format!("--{option} has no effect without --{needed}"));
+            }
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    fn warnings(line: &str) -> Vec<String> {
+        let words = std::iter::once("longhaul").chain(line.split(' '));
+        let matches = Cli::command().try_get_matches_from(words).unwrap();
+        option_warnings(&Cli::command(), &matches)
+    }
+
+    #[test]
+    fn dependencies_name_existing_options() {
+        let root = Cli::command();
+        for dependency in DEPENDENCIES {
+            for path in dependency.commands {
+                let command = path
+                    .split(' ')
+                    .fold(&root, |parent, name| parent.find_subcommand(name).unwrap());
+                let known: Vec<&str> = command.get_arguments().filter_map(Arg::get_long).collect();
+                for option in dependency.options.iter().chain(dependency.needs) {
+                    assert!(known.contains(option), "{path} --{option}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn waived_requirements_get_a_warning() {
+        for (line, expected) in [
+            (
+                "load http://127.0.0.1:8080/ --service shop --mix buy=1",
+                "--mix has no effect without --application",
+            ),
+            (
+                "status --compose compose.yaml --push",
+                "--push has no effect without --hosts",
+            ),
+            (
+                "status --hosts edge.yaml --project shop",
+                "--project has no effect without --compose",
+            ),
+        ] {
+            assert_eq!(warnings(line), [expected]);
+        }
+    }
+
+    #[test]
+    fn defaults_and_used_options_get_no_warning() {
+        for line in [
+            "replay day.csv",
+            "replay day.csv --measure --tolerance 1ms",
+            "apply net.csv --context edge --map sorted",
+            "run plan.yaml --seeds 9 --no-shrink",
+            "ci --matrix net.csv --project shop -- true",
+        ] {
+            assert!(warnings(line).is_empty(), "{line}");
+        }
+    }
+}
