@@ -28,7 +28,6 @@ mod host_user_lookup;
 #[doc(hidden)]
 pub mod json;
 pub mod limited_reader;
-#[cfg(feature = "program")]
 pub mod log;
 pub mod percentiles;
 #[doc(hidden)]

@@ -1,16 +1,35 @@
-//! Removes directories that other programs have written to.
+//! Removes files and directories, also those that other programs have written to.
 
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Removes a directory recursively, including read-only subdirectories.
+/// Removes a directory recursively, including read-only subdirectories. The caller must know that
+/// longhaul created it.
 pub fn remove_all(folder: &Path) -> io::Result<()> {
     if fs::symlink_metadata(folder)?.is_dir() {
         make_writable(folder);
     }
     fs::remove_dir_all(folder)
+}
+
+/// Like [`remove_all`] for a directory that may be missing, and only logs a failure.
+pub fn discard_all(folder: impl AsRef<Path>) {
+    log_failure(folder.as_ref(), remove_all(folder.as_ref()));
+}
+
+/// Removes a file that may be missing, and only logs a failure.
+pub fn discard_file(file: impl AsRef<Path>) {
+    log_failure(file.as_ref(), fs::remove_file(file.as_ref()));
+}
+
+fn log_failure(path: &Path, removal: io::Result<()>) {
+    if let Err(error) = removal
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::debug!("cannot remove {}: {error}", path.display());
+    }
 }
 
 /// Makes a directory tree writable by its owner, without following symlinks. Errors surface later,

@@ -4,6 +4,8 @@
 mod directory_removal;
 pub mod output_directory;
 pub mod overwrite_policy;
+#[doc(hidden)]
+pub mod scratch_folder;
 
 use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io::{self, BufWriter, Read, Write};
@@ -15,6 +17,8 @@ use nix::unistd::{AccessFlags, access};
 use crate::sanitize::shown_path;
 
 pub use directory_removal::remove_all;
+#[doc(hidden)]
+pub use directory_removal::{discard_all, discard_file};
 
 /// The path that denotes standard output.
 pub const STDOUT: &str = "-";

@@ -227,7 +227,7 @@ fn move_inside(folder: &Path, command: OutputCommand) -> io::Result<PathBuf> {
     Ok(moved)
 }
 
-fn free_name(folder: &Path, name: &OsStr, separator: &str) -> PathBuf {
+pub(super) fn free_name(folder: &Path, name: &OsStr, separator: &str) -> PathBuf {
     let mut number = 1u32;
     loop {
         let mut numbered = name.to_owned();

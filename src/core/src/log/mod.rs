@@ -1,0 +1,80 @@
+//! Logging through `tracing`.
+//!
+//! `-v` shows the level `debug`: child processes, changes to the kernel, choices, phases, and errors
+//! that do not stop a command. `-vv` adds `trace`: queries and messages. Nothing is logged per
+//! packet, and users' arguments, variables and headers stay out, as they may hold secrets.
+
+mod capture;
+#[cfg(feature = "program")]
+mod subscriber;
+
+use std::fmt::Display;
+use std::panic::Location;
+
+use serde::{Deserialize, Serialize};
+use tracing::{Level, Metadata};
+
+#[doc(hidden)]
+pub use capture::{LogLine, capture, inherit};
+#[cfg(feature = "program")]
+pub use subscriber::{set_verbosity, start};
+
+/// The detail of the log.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verbosity {
+    Debug,
+    Trace,
+}
+
+impl Verbosity {
+    /// Returns the verbosity for `count` times `-v`.
+    pub const fn from_count(count: u8) -> Option<Self> {
+        match count {
+            0 => None,
+            1 => Some(Self::Debug),
+            _ => Some(Self::Trace),
+        }
+    }
+
+    /// Returns the verbosity at which this process shows the lines of other processes.
+    pub fn current() -> Option<Self> {
+        if tracing::enabled!(target: capture::TARGET, Level::TRACE) {
+            return Some(Self::Trace);
+        }
+        tracing::enabled!(target: capture::TARGET, Level::DEBUG).then_some(Self::Debug)
+    }
+
+    const fn level(self) -> Level {
+        match self {
+            Self::Debug => Level::DEBUG,
+            Self::Trace => Level::TRACE,
+        }
+    }
+
+    /// Returns `true` for longhaul's own events up to this level. Libraries may log headers.
+    fn includes(self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() <= self.level() && metadata.target().starts_with("longhaul")
+    }
+}
+
+/// Logs the error of an operation whose failure need not stop the caller.
+#[doc(hidden)]
+pub trait OrLog<T> {
+    /// Returns the value, or logs the error after `failure`, such as "cannot remove the socket".
+    #[track_caller]
+    fn or_log(self, failure: &str) -> Option<T>;
+}
+
+impl<T, E: Display> OrLog<T> for Result<T, E> {
+    fn or_log(self, failure: &str) -> Option<T> {
+        let caller = Location::caller();
+        self.inspect_err(|error| log_error(failure, error, caller))
+            .ok()
+    }
+}
+
+fn log_error(failure: &str, error: &dyn Display, caller: &Location<'_>) {
+    tracing::debug!(at = %caller, "{failure}: {error:#}");
+}
