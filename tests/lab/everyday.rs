@@ -86,6 +86,32 @@ fn icmp_packets(file: &[u8]) -> Vec<(f64, u8)> {
 }
 
 #[test]
+fn stopped_capture_keeps_the_times_of_packets() {
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    // The pings span more than 32 bits of nanoseconds.
+    let script = "./longhaul lab capture paris --output paris.pcap 2> notes &
+        until grep -q capturing notes; do kill -0 $! || exit; sleep 0.05; done
+        kill -STOP $!
+        ./longhaul lab exec paris -- ping -D -c 2 -i 4.5 oslo
+        kill $!; kill -CONT $!; wait $!";
+    let printed = user.succeed(&["lab", "run", "net.csv", "--", "sh", "-c", script]);
+    let seen: Vec<f64> = printed
+        .lines()
+        .filter_map(|line| line.strip_prefix('[')?.split_once(']')?.0.parse().ok())
+        .collect();
+    let mut replies = icmp_packets(&std::fs::read(user.folder().join("paris.pcap")).unwrap());
+    replies.retain(|(_, kind)| *kind == 0);
+    assert_eq!((seen.len(), replies.len()), (2, 2), "{printed}");
+    for (seconds, (captured_ms, _)) in seen.iter().zip(replies) {
+        assert!(
+            (seconds - captured_ms / 1e3).abs() < 2.0,
+            "{captured_ms} in {printed}"
+        );
+    }
+}
+
+#[test]
 fn capture_has_each_packet_once() {
     for user in User::all() {
         user.write("net.csv", MATRIX);

@@ -5,7 +5,7 @@
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use nix::poll::{PollFd, PollFlags};
 
@@ -29,6 +29,9 @@ const COUNTER: &str = "logged";
 const BATCH: usize = 256;
 /// Time within which the kernel has made the node's own copy of a multicast or broadcast.
 const COPY_TIME_NS: u128 = 1_000_000;
+/// The longest wait of a packet. With the margin, it is less than the period of the timestamps.
+const MAX_WAIT_NS: u128 = 3_600_000_000_000;
+const CLOCK_MARGIN_NS: u128 = 600_000_000_000;
 
 /// The first bytes of every capture file: a pcap header of version 2.4.
 pub const FILE_HEADER: &[u8] = [
@@ -46,6 +49,8 @@ pub struct Capture {
     table: Table,
     log: PacketLog,
     received: u64,
+    /// No waiting packet is much older than this time.
+    read_until: u128,
     /// The last multicast or broadcast that the node has sent, with its time.
     last_group_packet: Option<(u128, Vec<u8>)>,
 }
@@ -102,6 +107,7 @@ impl Capture {
             table,
             log,
             received: 0,
+            read_until: now_ns(),
             last_group_packet: None,
         })
     }
@@ -119,14 +125,20 @@ impl Capture {
         )?;
         let packets = self.log.take(BATCH)?;
         self.received += packets.len() as u64;
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_nanos();
+        let now = now_ns();
+        if packets.is_empty() {
+            self.read_until = now;
+        }
         let mut records = Vec::new();
         let mut count = 0;
         for packet in &packets {
-            let time = full_time(packet.mark, now);
+            let time = full_time(packet.mark, self.read_until, now).ok_or_else(|| {
+                io::Error::other(
+                    "it was held up for over an hour, so the times of the remaining packets are \
+                     unknown; write to a file, or keep reading the output",
+                )
+            })?;
+            self.read_until = self.read_until.max(time);
             if count < limit && !self.is_own_copy(packet, time) {
                 records.extend(record(packet, time));
                 count += 1;
@@ -174,10 +186,18 @@ impl Capture {
     }
 }
 
-/// Returns the last time up to `now` whose lowest 32 bits are `low`, all in nanoseconds.
+fn now_ns() -> u128 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos()
+}
+
+/// Returns the time in nanoseconds of a packet that was logged with `stamp` between `since` and
+/// `now`. Returns `None` if the stamps may have wrapped in that span.
 #[allow(clippy::cast_possible_truncation)] // Only the lowest bits are compared.
-fn full_time(low: u32, now: u128) -> u128 {
-    now.saturating_sub((now as u32).wrapping_sub(low).into())
+fn full_time(stamp: u32, since: u128, now: u128) -> Option<u128> {
+    // The margin allows for a clock that is set back while packets wait.
+    let latest = (now + CLOCK_MARGIN_NS) >> Rule::TIME_SHIFT;
+    let time = latest.saturating_sub((latest as u32).wrapping_sub(stamp).into());
+    (now.saturating_sub(since) <= MAX_WAIT_NS).then_some(time << Rule::TIME_SHIFT)
 }
 
 /// Encodes a packet with the header of its record.
@@ -224,8 +244,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn restores_times_across_an_overflow() {
-        assert_eq!(full_time(7, (5 << 32) + 9), (5 << 32) + 7);
-        assert_eq!(full_time(u32::MAX, (5 << 32) + 9), (5 << 32) - 1);
+    fn restores_times_for_an_hour_and_across_an_overflow() {
+        for stamp in [0, 7, u32::MAX] {
+            let sent = ((5 << 32) + u128::from(stamp)) << Rule::TIME_SHIFT;
+            for now in [sent - 5_000, sent, sent + 5_000_000_000, sent + MAX_WAIT_NS] {
+                assert_eq!(full_time(stamp, sent, now), Some(sent));
+            }
+            assert_eq!(full_time(stamp, sent, sent + MAX_WAIT_NS + 1), None);
+        }
     }
 }

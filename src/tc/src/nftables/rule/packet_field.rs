@@ -15,6 +15,7 @@ const META_OUTPUT: u32 = 5;
 /// The first of the registers of four bytes.
 const FIRST_WORD: u32 = 8;
 const NOT_EQUAL: u32 = 1;
+const SHIFT_RIGHT: u32 = 2;
 const ADD: u32 = 0;
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
@@ -96,14 +97,29 @@ impl Rule {
         )
     }
 
-    /// Like [`log`](Self::log), with the lowest 32 bits of the wall clock's nanoseconds in place of
-    /// the mark. The log has no timestamps of its own for packets that are sent.
+    /// The time of [`log_with_time`](Self::log_with_time) counts units of two to this power of
+    /// nanoseconds. It is exact to a microsecond, and wraps after 73 minutes.
+    pub const TIME_SHIFT: u32 = 10;
+
+    /// Like [`log`](Self::log), with 32 bits of the wall clock in place of the mark. The log has no
+    /// timestamps of its own for packets that are sent.
     pub fn log_with_time(self, group: u16) -> Self {
-        let (mark, time) = (FIRST_WORD, FIRST_WORD + 2);
-        let low_word = time + u32::from(cfg!(target_endian = "big"));
+        let [mark, time, shifted] = [0, 2, 6].map(|word| FIRST_WORD + word);
+        // A shift expects the high word first. If the low word is first, its copy follows.
+        let high_word = time + u32::from(cfg!(target_endian = "little"));
+        let shift = [
+            number(1, high_word),
+            number(2, shifted),
+            number(3, 8),
+            number(6, SHIFT_RIGHT),
+            data(7, &Self::TIME_SHIFT.to_ne_bytes()),
+        ];
         self.with("meta", &[number(1, mark), number(2, META_MARK)])
             .with("meta", &[number(1, time), number(2, META_TIME)])
-            .with("meta", &[number(2, META_MARK), number(3, low_word)])
+            .with("meta", &[number(2, META_MARK), number(3, time)])
+            .with("meta", &[number(1, time + 2), number(2, META_MARK)])
+            .with("bitwise", &shift)
+            .with("meta", &[number(2, META_MARK), number(3, shifted + 1)])
             .log(group)
             .with("meta", &[number(2, META_MARK), number(3, mark)])
     }
