@@ -10,7 +10,6 @@ use clap::Args;
 
 use super::{shell_completion, terminal};
 use longhaul_core::remedy;
-use longhaul_testbed::lab::program::UserAccount;
 use longhaul_testbed::lab::{self, exec};
 
 #[derive(Debug, Args)]
@@ -37,17 +36,12 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
         .context("expected a program to run after `--`")?;
     let mut command = Command::new(program);
     command.args(arguments);
-    let relay = exec::enter_node(
+    let (account, relay) = exec::enter_node(
         lab::find_running(args.name.as_deref())?,
         &args.node,
+        args.user.as_deref(),
         &mut command,
     )?;
-    let account = args
-        .user
-        .as_deref()
-        .map(UserAccount::find)
-        .transpose()
-        .context("--user")?;
     let status = match exec::run_attached(command, account, relay) {
         Ok(status) => status,
         Err(error) => {

@@ -75,6 +75,7 @@ fn current_commands_work_with_lab_from_first_release() {
         FlockArg::LockExclusive,
     )
     .unwrap();
+    std::fs::write(lab.join("hosts"), "10.77.0.1\tn1\n10.77.0.2\tn2\n").unwrap();
     let listener = UnixListener::bind(lab.join("control")).unwrap();
     let holder = std::thread::spawn(move || hold(&listener, lock));
     let succeed = |args: &str| succeed(folder.path(), args);

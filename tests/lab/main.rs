@@ -15,6 +15,7 @@ mod host;
 mod impaired;
 mod life;
 mod names;
+mod ownership;
 mod partition;
 mod ping;
 mod recording;

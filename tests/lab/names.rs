@@ -62,6 +62,28 @@ fn hosts_file_is_read_before_other_sources() {
 }
 
 #[test]
+fn running_programs_keep_names_when_the_hosts_file_is_replaced() {
+    let user = prepared_user();
+    let folder = user.folder().display();
+    // The program asks the machine for each replacement, and then waits for the name.
+    let check = format!(
+        "set -e; for round in 1 2; do
+            echo > {folder}/ask; cat {folder}/replaced
+            timeout 30 sh -c 'until grep -q 10.77.0.2 /etc/hosts; do sleep 0.05; done'
+        done; {IPV4_FIRST}"
+    );
+    user.write("check", &check);
+    let script = "mkfifo ask replaced
+        for command in 'lab run net.csv -- ./longhaul lab exec a -- sh check' 'run plan.yaml'; do
+            timeout 100 sh -c 'cat ask; sed -i 1p /etc/hosts; echo > replaced
+                cat ask; cp /etc/hosts old; rm /etc/hosts; echo > replaced; cp old /etc/hosts' &
+            ./longhaul $command; wait $!
+        done; ! grep 10.77.0.2 /etc/hosts";
+    let output = on_machine(&user, "", script);
+    assert!(output.status.success(), "{}", describe(&output));
+}
+
+#[test]
 fn socket_of_nscd_is_hidden() {
     let change = "mount -t tmpfs none /var/run; mkdir /var/run/nscd; touch /var/run/nscd/socket";
     assert_passes_on_node(change, "test ! -e /var/run/nscd/socket");

@@ -66,16 +66,7 @@ pub(crate) fn reduce() -> anyhow::Result<()> {
         // dropped capabilities.
         let _ = unsafe { libc::prctl(libc::PR_CAPBSET_DROP, libc::c_ulong::from(number), 0, 0, 0) };
     }
-    // SAFETY: the call takes only integers. Kernels that do not support it have no ambient set.
-    let _ = unsafe {
-        libc::prctl(
-            libc::PR_CAP_AMBIENT,
-            libc::PR_CAP_AMBIENT_CLEAR_ALL,
-            0,
-            0,
-            0,
-        )
-    };
+    // An empty inheritable set also empties the ambient one.
     keep(kept(permitted()?))
 }
 

@@ -55,6 +55,9 @@ fn enter(namespaces: &NodeNamespaces, host_name: &str) -> nix::Result<()> {
     // The lab's mount namespace has the hosts file with the names of the nodes.
     setns(&namespaces.mount, CloneFlags::CLONE_NEWNS)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)?;
+    // The lab shares its mounts, so later changes would reach all nodes.
+    let none = None::<&str>;
+    mount(none, c"/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
     // The lab's `/proc` shows only the lab's processes, so unmount it to expose the machine's.
     if access(c"/proc/self", AccessFlags::F_OK).is_err() {
         umount2(c"/proc", MntFlags::MNT_DETACH)?;

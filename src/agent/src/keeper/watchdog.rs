@@ -60,7 +60,10 @@ impl WatchdogProcess {
             close_all_but(&kept);
             set_name("lh-guardian");
             outlast_signals();
-            let _ = crate::privilege::reduce();
+            if let Err(error) = crate::privilege::reduce() {
+                tracing::error!("the watchdog cannot drop its capabilities: {error:#}");
+                return 1;
+            }
             guard(&remote, &keeper, limit, host);
             0
         })?;

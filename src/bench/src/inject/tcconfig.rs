@@ -92,7 +92,7 @@ impl Tcset {
         row: &[DelayedDestination],
         limit: Duration,
     ) -> anyhow::Result<TcsetTiming> {
-        let file = std::env::temp_dir().join(format!("longhaul-bench-{}.json", std::process::id()));
+        let file = tempfile::NamedTempFile::with_suffix(".json")?.into_temp_path();
         std::fs::write(&file, settings(row))
             .with_context(|| format!("cannot write {}", file.display()))?;
         // `tcset` invokes itself through `PATH` for every entry.
@@ -102,7 +102,6 @@ impl Tcset {
         let name = file.to_string_lossy();
         let args = ["--", "env", &path, "tcset", "--import-setting", &name];
         let imported = tc_runner::stopwatch(lab, &args, "", limit);
-        let _ = std::fs::remove_file(&file);
         let checked = tc_runner::expect_netems(lab, row.len());
         // A failed call may have left a partial layout, or nothing to remove.
         let removed = tc_runner::remove_root(lab);

@@ -1,7 +1,6 @@
 //! Starts the measured proxies and puts load on them, sequentially or interleaved.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
@@ -42,7 +41,7 @@ pub(super) struct LoadSettings {
 pub(super) struct ProxyTestbed {
     proxies: BTreeMap<ProxyKind, ServerProcess>,
     services: Vec<ServerProcess>,
-    _folder: TempFolder,
+    _folder: tempfile::TempDir,
     setting: LoadSettings,
 }
 
@@ -77,23 +76,11 @@ pub(super) struct UsageSample {
 /// The results of each installed proxy, by repetition.
 pub(super) type ProxyMeasurements = BTreeMap<ProxyKind, Vec<ProxyMeasurement>>;
 
-/// A temporary folder, removed on drop.
-#[derive(Debug)]
-struct TempFolder(PathBuf);
-
-impl Drop for TempFolder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 impl ProxyTestbed {
     /// Starts all proxies that are installed.
     pub(super) fn start(policy: &str, setting: LoadSettings) -> anyhow::Result<Self> {
-        let name = format!("longhaul-bench-{}-{}", std::process::id(), setting.services);
-        let folder = TempFolder(std::env::temp_dir().join(name));
-        std::fs::create_dir(&folder.0)
-            .with_context(|| format!("cannot create {}", folder.0.display()))?;
+        let folder = tempfile::TempDir::with_prefix("longhaul-bench-")
+            .context("cannot create a temporary folder")?;
         let mut services = Vec::new();
         for number in 0..setting.services {
             services.push(ServerProcess::service(&format!("i{number}"))?);
@@ -104,7 +91,7 @@ impl ProxyTestbed {
             .into_iter()
             .filter(|kind| kind.is_installed())
         {
-            proxies.insert(kind, kind.start(&folder.0, &addresses, policy)?);
+            proxies.insert(kind, kind.start(folder.path(), &addresses, policy)?);
         }
         Ok(Self {
             proxies,

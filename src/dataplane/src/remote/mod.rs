@@ -59,6 +59,12 @@ pub struct FilesArgs {
 impl FilesArgs {
     pub fn folder(&self) -> anyhow::Result<PathBuf> {
         if let Some(folder) = &self.folder {
+            anyhow::ensure!(
+                folder.ends_with("longhaul-trial") || folder.ends_with("longhaul/trial"),
+                "--folder {}: a trial deletes its folder, so name one that is called \
+                 `longhaul-trial`",
+                folder.display()
+            );
             return Ok(folder.clone());
         }
         let cache = std::env::var_os("XDG_CACHE_HOME")

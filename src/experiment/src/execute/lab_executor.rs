@@ -21,7 +21,7 @@ use crate::run::{NetworkConsistencyCheck, PlanFileCopies, RunDirectory, TrialNet
 use crate::time_scale::TimeScale;
 use crate::trial_outcome::TrialOutcome;
 use crate::trials::Plan;
-use longhaul_core::storage::remove_all;
+use longhaul_core::storage::scratch_folder;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_shaping::BackendChoice;
 
@@ -128,7 +128,8 @@ impl LabExecutor {
             trial.strategy.name, trial.topology.name
         ));
         let work = self.directory.path().join(WORK);
-        recreate(&work)?;
+        scratch_folder::recreate(&work)
+            .with_context(|| format!("cannot create {}", work.display()))?;
         // Use an absolute path, because programs also start in other folders.
         let folder =
             fs::canonicalize(&work).with_context(|| format!("cannot find {}", work.display()))?;
@@ -157,7 +158,7 @@ impl LabExecutor {
         self.directory.adopt(trial.id, &work.join(KEPT))?;
         self.directory.keep_network(trial.id, &network)?;
         // Files of a failed trial are kept for inspection.
-        let _ = remove_all(&work);
+        scratch_folder::discard(&work);
         if self.simulates {
             let simulated = simulated(trial, &self.folder)?;
             scenario.compare(&mut outcome, &simulated.outcome);
@@ -183,7 +184,7 @@ impl LabExecutor {
         if let Err(error) = self.directory.adopt_failed(trial.id, &kept) {
             return error.into();
         }
-        let _ = remove_all(work);
+        scratch_folder::discard(work);
         failure.into()
     }
 
@@ -230,7 +231,7 @@ impl TrialExecutor for LabExecutor {
         let execute = |trial: &Trial| {
             self.trial(trial).map_err(|error| {
                 if error.is::<InterruptedError>() {
-                    let _ = remove_all(&self.directory.path().join(WORK));
+                    scratch_folder::discard(&self.directory.path().join(WORK));
                     return ExecuteError::Interrupted;
                 }
                 failed(error)
@@ -241,15 +242,4 @@ impl TrialExecutor for LabExecutor {
             None => execute(trial),
         }
     }
-}
-
-/// Creates an empty folder, removing any previous content.
-fn recreate(folder: &Path) -> anyhow::Result<()> {
-    match remove_all(folder) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(error).with_context(|| format!("cannot clear {}", folder.display()));
-        }
-        _ => {}
-    }
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }

@@ -1,6 +1,6 @@
 //! Runs a program in a node, with the calling process as its stand-in outside of the lab.
 
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus};
 
@@ -12,22 +12,30 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use super::addressing::{hosts_file, known_names};
 use super::program::UserAccount;
 use super::stop_relay::StopRelay;
-use super::{LAB_VARIABLE, Lab, enter, name_host, proxy_exceptions, registry, system};
+use super::{
+    LAB_VARIABLE, Lab, NodeNamespaces, enter, name_host, proxy_exceptions, registry, system,
+};
 use crate::{Testbed, TestbedError};
+use longhaul_core::terminal;
 
 /// Signals that a terminal sends to the whole process group, and thus to the program too. They are
 /// passed on only if a process has sent them.
 const FROM_TERMINAL: [Signal; 2] = [Signal::SIGINT, Signal::SIGQUIT];
 
 /// Moves the calling, single-threaded process into `node`. Sets the variables with which `command`
-/// finds the lab and the other nodes from there.
+/// finds the lab and the other nodes from there, and returns the account of `user`.
 pub fn enter_node(
     mut lab: Lab,
     node: &str,
+    user: Option<&str>,
     command: &mut Command,
-) -> Result<StopRelay, TestbedError> {
+) -> Result<(Option<UserAccount>, StopRelay), TestbedError> {
     let node = lab.find_node(node)?;
     let namespaces = lab.namespaces(node)?;
+    let account = user
+        .map(|name| find_account(name, &namespaces))
+        .transpose()
+        .map_err(system("--user"))?;
     command.env(LAB_VARIABLE, &lab.info().name);
     command.envs(proxy_exceptions(
         || hosts_file(lab.nodes()),
@@ -43,9 +51,22 @@ pub fn enter_node(
     let relay =
         StopRelay::start().map_err(system("cannot start the process that passes on signals"))?;
     enter(&namespaces)?;
+    if let Some(warning) = super::name_service::missing_hosts_warning() {
+        let _ = writeln!(terminal::errors(), "{warning}");
+    }
     name_host(&known_names(lab.nodes())[node]);
     super::watch_connections(&folder).map_err(system("cannot watch the program's Unix sockets"))?;
-    Ok(relay)
+    Ok((account, relay))
+}
+
+fn find_account(name: &str, namespaces: &NodeNamespaces) -> io::Result<UserAccount> {
+    let mut account = UserAccount::find(name)?;
+    if namespaces.user.is_some() {
+        tracing::debug!("simulating the ID of `{name}`, as the lab has a user namespace");
+        account = account.simulated();
+    }
+    account.check_drops_root()?;
+    Ok(account)
 }
 
 /// Runs `command` as `account` and waits for it. The calling process must be single-threaded.

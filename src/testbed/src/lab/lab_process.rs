@@ -26,6 +26,7 @@ use nix::unistd::{Pid, dup2_stderr, setsid};
 
 use super::control_protocol::{LabConfig, LabInfo, StartResult};
 use super::job_evidence::EvidenceCollector;
+use super::name_mounts::NameMounts;
 use super::namespaces::{
     NodeNamespaces, explain, fork_child, isolate, lab_namespaces, mount_system, refused,
 };
@@ -46,6 +47,10 @@ use longhaul_tc::tcp_sockets::TcpSockets;
 const MAX_SOCKET_PATH: usize = 107;
 
 const LINE_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Interval between checks of the name files. Replacing a symbolic link to one causes no event.
+const NAMES_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The hidden subcommand that runs a lab's holder process.
 pub const HOLDER_COMMAND: &str = "lab-holder";
 
@@ -101,6 +106,9 @@ fn hold(
     raise_file_limit();
     let config = read_config(client)?;
     let entry = RegistryEntry::create(&config.info.name)?;
+    entry
+        .mark()
+        .map_err(system("cannot write lab.json in the lab's folder"))?;
     let socket = entry.folder().join("control");
     if socket.as_os_str().len() > MAX_SOCKET_PATH {
         return Err(format!(
@@ -117,9 +125,6 @@ fn hold(
         .map_err(system(
             "cannot write the lab's hosts file and resolver settings",
         ))?;
-    entry
-        .mark()
-        .map_err(system("cannot write lab.json in the lab's folder"))?;
     redirect_errors(&entry).map_err(system("cannot open the lab's log"))?;
     let own_user_namespace = isolate().map_err(refused)?;
     let signals = block_signals().map_err(system("cannot block signals"))?;
@@ -128,9 +133,10 @@ fn hold(
     let watch = entry
         .watch()
         .map_err(system("cannot watch the lab's folder"))?;
+    let names =
+        NameMounts::watch(&name_files).map_err(system("cannot mount the lab's name files"))?;
     let inner = fork_child(|| {
         mount_system("proc", "/proc");
-        name_service::mount_all(&name_files);
         let process = InnerLabProcess {
             config: &config,
             folder: entry.folder(),
@@ -143,22 +149,41 @@ fn hold(
             Err(error) => announce_failure(client, error, settings),
         }
     })?;
-    Ok(supervise(inner, &signals, &watch))
+    Ok(supervise(inner, &signals, &watch, names))
+}
+
+#[derive(PartialEq)]
+enum PollSource {
+    Signals,
+    Folder,
+    Mounts,
 }
 
 /// Waits for the lab's init process `inner` and returns its exit code. Kills it on a termination
 /// signal, or if the lab's directory is removed (as when a logout clears the runtime directory).
-fn supervise(inner: Pid, signals: &SignalFd, folder: &LabFolderWatcher) -> i32 {
+fn supervise(
+    inner: Pid,
+    signals: &SignalFd,
+    folder: &LabFolderWatcher,
+    mut names: NameMounts,
+) -> i32 {
     loop {
-        // The tag is `true` for the signal descriptor.
         let files = vec![
-            (true, PollFd::new(signals.as_fd(), PollFlags::POLLIN)),
-            (false, PollFd::new(folder.as_fd(), PollFlags::POLLIN)),
+            (
+                PollSource::Signals,
+                PollFd::new(signals.as_fd(), PollFlags::POLLIN),
+            ),
+            (
+                PollSource::Folder,
+                PollFd::new(folder.as_fd(), PollFlags::POLLIN),
+            ),
+            (PollSource::Mounts, names.poll_fd()),
         ];
-        let Ok(ready) = ready(files, Duration::MAX) else {
+        let Ok(ready) = ready(files, names.timeout().min(NAMES_INTERVAL)) else {
             break;
         };
-        let signalled = ready.contains(&true);
+        names.restore();
+        let signalled = ready.contains(&PollSource::Signals);
         if signalled
             && !matches!(signals.read_signal(), Ok(Some(signal)) if signal.ssi_signo != Signal::SIGCHLD as u32)
         {
@@ -167,7 +192,7 @@ fn supervise(inner: Pid, signals: &SignalFd, folder: &LabFolderWatcher) -> i32 {
                 Ok(WaitStatus::StillAlive) => {}
                 status => return exit_code(status),
             }
-        } else if signalled || (!ready.is_empty() && folder.is_lost()) {
+        } else if signalled || (ready.contains(&PollSource::Folder) && folder.is_lost()) {
             let _ = kill(inner, Signal::SIGKILL);
         }
     }

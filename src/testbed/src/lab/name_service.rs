@@ -5,8 +5,6 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use nix::mount::{MsFlags, mount};
-
 use super::addressing;
 use super::program::BindMount;
 use super::proxy_exceptions::is_proxy_variable;
@@ -31,16 +29,20 @@ pub(super) fn has_address_order() -> bool {
     Path::new(ADDRESS_ORDER).is_file()
 }
 
+/// Returns a warning if there is no hosts file to mount over, as in a minimal image.
+pub(super) fn missing_hosts_warning() -> Option<String> {
+    (!Path::new(HOSTS).is_file()).then(|| {
+        format!(
+            "warning: the nodes' names do not resolve, because this machine has no {HOSTS}; create \
+             the file"
+        )
+    })
+}
+
 /// Returns notes on what keeps nodes from being reached by name, and on changes to the environment
 /// of their programs.
 pub fn name_notes() -> Vec<String> {
-    let mut notes = Vec::new();
-    if !Path::new(HOSTS).is_file() {
-        notes.push(format!(
-            "warning: the nodes' names do not resolve, because this machine has no {HOSTS}; create \
-             the file and start the lab again"
-        ));
-    }
+    let mut notes = Vec::from_iter(missing_hosts_warning());
     let mut variables = std::env::vars_os().filter(|(_, value)| !value.is_empty());
     if let Some((name, _)) = variables.find(|(name, _)| is_proxy_variable(&name.to_string_lossy()))
     {
@@ -66,17 +68,16 @@ pub(super) fn write_all(
     if let Some(resolver) = resolver {
         mounts.push(replace("/etc/resolv.conf", folder, resolver)?);
     }
+    // Programs on the nodes may add names.
+    for mount in &mut mounts {
+        mount.read_only = false;
+    }
     Ok(mounts)
 }
 
-/// Mounts the files of [`write_all`] in the caller's mount namespace.
-///
-/// A minimal image may lack a mount point. The lab then works by address; see [`name_notes`].
-pub(super) fn mount_all(mounts: &[BindMount]) {
-    let none = None::<&str>;
-    for BindMount { from, to, .. } in mounts {
-        let _ = mount(Some(from), to, none, MsFlags::MS_BIND, none);
-    }
+/// Returns `true` if a mount on `path` serves to resolve names.
+pub(super) fn is_name_file(path: &Path) -> bool {
+    path.starts_with("/etc") || path == Path::new(CACHE_DAEMON)
 }
 
 /// Writes the files with which programs in a lab read the hosts file first and prefer IPv4.

@@ -20,6 +20,8 @@ use nix::unistd::{ForkResult, Pid, Uid, fork, sethostname};
 use super::program::{HOLD_COMMAND, PAUSE, RESUME, SHUT_DOWN};
 use super::system;
 use crate::{ErrorKind, TestbedError};
+use longhaul_core::log::OrLog;
+use longhaul_core::terminal;
 use longhaul_tc::namespaces::{
     Namespace, NamespaceSetupError, SetupStep, SystemSettings, diagnose, enter_user_namespace,
 };
@@ -175,8 +177,14 @@ fn join_all(namespaces: &NodeNamespaces) -> Result<(), TestbedError> {
     join(&namespaces.mount, CloneFlags::CLONE_NEWNS, "mount")?;
     join(&namespaces.pid, CloneFlags::CLONE_NEWPID, "process")?;
     join(&namespaces.net, CloneFlags::CLONE_NEWNET, "network")?;
-    if let Some(folder) = folder {
-        let _ = std::env::set_current_dir(folder);
+    if let Some(folder) = folder
+        && let Err(error) = std::env::set_current_dir(&folder)
+    {
+        let _ = writeln!(
+            terminal::errors(),
+            "warning: cannot enter {} in the lab, so the working directory is /: {error}",
+            folder.display()
+        );
     }
     Ok(())
 }
@@ -303,7 +311,10 @@ fn blocked_at_start(command: &Command) -> SigSet {
 /// Mounts a `/sys` that shows the node's interfaces, in a new mount namespace. Errors are ignored,
 /// as programs that use netlink do not need it.
 pub(super) fn remount_sysfs() {
-    if unshare(CloneFlags::CLONE_NEWNS).is_ok() {
+    let separated = Namespace::Mount
+        .create()
+        .and_then(|()| keep_mounts_inside());
+    if separated.or_log("cannot mount the node's /sys").is_some() {
         mount_system("sysfs", "/sys");
     }
 }

@@ -9,6 +9,7 @@ use nix::sys::wait::{WaitStatus, waitpid};
 
 use super::control_protocol::LabOptions;
 use super::feature_checks::{self, LabFeatures};
+use super::name_mounts::NameMounts;
 use super::namespaces::{explain, fork_child, isolate, mount_system, refused};
 use super::{name_service, network, system};
 use crate::TestbedError;
@@ -68,9 +69,9 @@ fn build_in_child(
     let name_files = name_service::write_all(folder, &nodes, None)
         .map_err(system("cannot write a hosts file"))?;
     isolate().map_err(refused)?;
+    NameMounts::watch(&name_files).map_err(system("cannot mount the lab's name files"))?;
     let init = fork_child(|| {
         mount_system("proc", "/proc");
-        name_service::mount_all(&name_files);
         let features = network::build(&nodes, &LabOptions::default(), None)
             .and_then(|networks| feature_checks::run(&nodes, &networks));
         report(writer, features, settings)

@@ -13,11 +13,13 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use nix::unistd::{AccessFlags, Uid, access};
 
+use super::lab_folder::{self, FolderKind};
 use super::program::MountPoint;
 use super::system;
 use crate::TestbedError;
 use crate::port::lock_file_name;
 use longhaul_agent::peer_version::PeerVersion;
+use longhaul_core::log::OrLog;
 
 /// Format version of a lab's directory. It also applies to directories without `lab.json`, which
 /// contain only `control`, `hosts`, `lock` and `log`.
@@ -48,7 +50,7 @@ pub(super) struct RegistryEntry {
     folder: PathBuf,
     /// The lab's lock file. It is never unlocked explicitly, so a free lock means that the lab's
     /// last process has exited.
-    _lock: ManuallyDrop<Flock<File>>,
+    lock: ManuallyDrop<Flock<File>>,
 }
 
 /// Returns the folder of this user's labs: `$LONGHAUL_RUNTIME_DIR`, else
@@ -156,6 +158,12 @@ impl RegistryEntry {
     fn try_acquire(folder: &Path) -> io::Result<Option<Self>> {
         // Another lab may have removed the root folder on exit.
         folder.parent().map_or(Ok(()), create_root)?;
+        if FolderKind::read(folder) == FolderKind::Foreign {
+            return Err(io::Error::new(
+                io::ErrorKind::AlreadyExists,
+                "it exists, and longhaul did not create it; choose another --name, or move it away",
+            ));
+        }
         fs::DirBuilder::new()
             .mode(0o700)
             .recursive(true)
@@ -178,7 +186,7 @@ impl RegistryEntry {
         let _ = fs::remove_file(folder.join(super::connection_rejection::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),
-            _lock: ManuallyDrop::new(lock),
+            lock: ManuallyDrop::new(lock),
         }))
     }
 
@@ -198,7 +206,7 @@ impl RegistryEntry {
     /// the lab.
     pub(super) fn mark(&self) -> io::Result<()> {
         let note = serde_json::json!({ "format": FORMAT, "program": PeerVersion::own() });
-        fs::write(self.folder.join("lab.json"), format!("{note:#}\n"))
+        fs::write(self.folder.join(lab_folder::MARKER), format!("{note:#}\n"))
     }
 
     pub(super) fn folder(&self) -> &Path {
@@ -226,7 +234,10 @@ impl LabFolderWatcher {
 
 impl Drop for RegistryEntry {
     fn drop(&mut self) {
-        remove(&self.folder);
+        // The folder may have been moved away, and its name taken by another lab.
+        if is_same_file(&self.lock, &self.folder) || !self.folder.join("lock").exists() {
+            remove(&self.folder);
+        }
     }
 }
 
@@ -268,8 +279,14 @@ pub fn living() -> Vec<String> {
     let Ok(entries) = fs::read_dir(root()) else {
         return Vec::new();
     };
+    let is_own_root = is_own_root(&root());
     let living = entries
         .flatten()
+        .filter(|entry| match FolderKind::read(&entry.path()) {
+            FolderKind::Lab => true,
+            FolderKind::Blank => is_own_root,
+            FolderKind::Foreign => false,
+        })
         .filter(|entry| !remove_if_dead(&entry.path()));
     let mut names: Vec<String> = living
         .filter_map(|entry| entry.file_name().into_string().ok())
@@ -289,11 +306,15 @@ fn remove_if_dead(folder: &Path) -> bool {
     let Ok(_lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else {
         return false;
     };
+    tracing::debug!("removing {}, as its lab has ended", folder.display());
     remove(folder);
     true
 }
 
 fn remove(folder: &Path) {
+    if FolderKind::read(folder) == FolderKind::Foreign {
+        return;
+    }
     if let Ok(at) = fs::read_link(folder.join(MOUNT_POINT)) {
         MountPoint::remove(&at);
     }
@@ -307,7 +328,7 @@ fn remove(folder: &Path) {
     // A command that is killed while it holds the delays leaves its lock file.
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let _ = fs::remove_file(folder.with_file_name(lock_file_name("lab", &name)));
-    let _ = fs::remove_dir_all(folder);
+    lab_folder::remove(folder).or_log("cannot remove the lab's folder");
     // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
     // namespace the user appears to be root.
     if let Some(parent) = folder.parent() {
@@ -318,9 +339,13 @@ fn remove(folder: &Path) {
 /// Removes the registry directory if it is empty. A directory set with `LONGHAUL_RUNTIME_DIR` is
 /// removed only if longhaul created it.
 pub(crate) fn remove_root(path: &Path) {
-    if std::env::var_os(ROOT_VARIABLE).is_none() || is_own(path) {
+    if is_own_root(path) {
         let _ = fs::remove_dir(path);
     }
+}
+
+fn is_own_root(path: &Path) -> bool {
+    std::env::var_os(ROOT_VARIABLE).is_none() || is_own(path)
 }
 
 fn is_own(root: &Path) -> bool {

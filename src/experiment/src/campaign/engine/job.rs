@@ -11,6 +11,7 @@ use crate::campaign::merge::{MergeError, MergeSummary, merge};
 use crate::run::{DirectoryError, RunDirectory, TRIALS, file_error, missing_trials, remove};
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::sanitize::{excerpt, shown_path};
+use longhaul_core::storage::scratch_folder;
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
 
 pub(super) const RECORD: &str = "job/job.json";
@@ -177,7 +178,8 @@ impl SubmittedJob {
             .path()
             .canonicalize()
             .map_err(file_error("find", directory.path()))?;
-        remove(&run.join("job"))?;
+        let folder = run.join("job");
+        scratch_folder::recreate(&folder).map_err(file_error("create", &folder))?;
         let done: String = directory
             .records()?
             .into_iter()
@@ -194,7 +196,7 @@ impl SubmittedJob {
             fs::create_dir_all(&folder).map_err(file_error("create", &folder))?;
         }
         let handle = engine.submit(&run, request).inspect_err(|_| {
-            let _ = remove(&run.join("job"));
+            scratch_folder::discard(&folder);
             let _ = fs::remove_dir(&logs);
             // Let the user repeat the corrected command without `--resume`.
             if request.is_new_run && done.is_empty() {

@@ -4,36 +4,64 @@
 //! other sources of `/etc/nsswitch.conf`, such as SSSD and systemd.
 
 use std::ffi::CString;
+use std::fmt::Display;
+use std::io::{self, ErrorKind};
 use std::process::{Command, Stdio};
 
 use nix::unistd::{Gid, Uid, User};
 
+/// The exit code of `getent` for an unknown key.
+const NOT_FOUND: i32 = 2;
+
 /// Finds a user by name or number. Returns `None` if there is none, or if `getent` is missing.
-pub(super) fn user(key: &str) -> Option<User> {
-    parse_user(&query("passwd", key)?)
+pub(super) fn user(key: &str) -> io::Result<Option<User>> {
+    query("passwd", key)?
+        .map(|line| parse_user(&line).ok_or_else(|| failure("passwd", key, "malformed entry")))
+        .transpose()
 }
 
 /// Returns the groups of a user, beginning with the primary one.
-pub(super) fn groups(user: &User) -> Vec<Gid> {
-    let line = query("initgroups", &user.name).unwrap_or_default();
+pub(super) fn groups(user: &User) -> io::Result<Vec<Gid>> {
+    let line = query("initgroups", &user.name)?
+        .ok_or_else(|| failure("initgroups", &user.name, "no entry"))?;
     let mut groups = vec![user.gid];
     groups.extend(parse_groups(&line, &user.name).filter(|gid| *gid != user.gid));
-    groups
+    Ok(groups)
 }
 
-fn query(database: &str, key: &str) -> Option<String> {
+fn query(database: &str, key: &str) -> io::Result<Option<String>> {
     // `getent` would parse such a key as an option.
     if key.starts_with('-') {
-        return None;
+        return Ok(None);
     }
-    let output = Command::new("getent")
+    let output = match Command::new("getent")
         .args([database, key])
         .stdin(Stdio::null())
         .output()
-        .ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    let line = text.lines().next()?;
-    output.status.success().then(|| line.to_owned())
+    {
+        Ok(output) => output,
+        // The second kind means that `PATH` also has a folder that is closed to this user.
+        Err(error)
+            if [ErrorKind::NotFound, ErrorKind::PermissionDenied].contains(&error.kind()) =>
+        {
+            return Ok(None);
+        }
+        Err(error) => return Err(failure(database, key, error)),
+    };
+    match output.status.code() {
+        Some(0) => Ok(String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .next()
+            .map(str::to_owned)),
+        Some(NOT_FOUND) => Ok(None),
+        _ => Err(failure(database, key, output.status)),
+    }
+}
+
+fn failure(database: &str, key: &str, reason: impl Display) -> io::Error {
+    io::Error::other(format!(
+        "`getent {database} {key}` failed ({reason}); check the sources in /etc/nsswitch.conf"
+    ))
 }
 
 fn parse_user(line: &str) -> Option<User> {
@@ -68,16 +96,16 @@ mod tests {
     #[test]
     fn finds_root_by_name_and_number() {
         for key in ["root", "0"] {
-            let root = user(key).expect("root exists");
+            let root = user(key).expect("an answer").expect("root exists");
             assert_eq!((root.name.as_str(), root.uid.as_raw()), ("root", 0));
-            assert_eq!(groups(&root)[0], root.gid);
+            assert_eq!(groups(&root).expect("an answer")[0], root.gid);
         }
     }
 
     #[test]
     fn unknown_or_option_like_users_return_none() {
         for key in ["no-such-user", "--service=files", ""] {
-            assert_eq!(user(key), None, "{key}");
+            assert_eq!(user(key).expect("an answer"), None, "{key}");
         }
     }
 

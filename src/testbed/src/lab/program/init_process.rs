@@ -106,6 +106,10 @@ fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
         .stdout(output.try_clone()?)
         .stderr(output);
     if let Some(account) = &account {
+        // A pod has no other way to change the ID, and holds only the trial's files.
+        if !config.plain {
+            account.check_drops_root()?;
+        }
         command.envs(account.environment());
         config
             .own

@@ -65,9 +65,17 @@ impl MountPoint {
     }
 }
 
+fn has_only_lock(folder: &Path) -> bool {
+    !folder.is_symlink()
+        && fs::read_dir(folder).is_ok_and(|entries| entries.count() == 1)
+        && fs::symlink_metadata(folder.join(LOCK))
+            .is_ok_and(|lock| lock.is_file() && lock.len() == 0)
+}
+
 fn remove_abandoned(base: &Path) {
     for entry in fs::read_dir(base).into_iter().flatten().flatten() {
-        if !entry.file_name().to_string_lossy().starts_with(PREFIX) {
+        if !entry.file_name().to_string_lossy().starts_with(PREFIX) || !has_only_lock(&entry.path())
+        {
             continue;
         }
         let path = entry.path().join(LOCK);

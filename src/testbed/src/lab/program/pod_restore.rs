@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 
 use crate::lab::proxy_exceptions::END_OF_NODES;
+use longhaul_core::log::OrLog;
 use longhaul_core::storage::remove_all;
 
 /// Marker lines around a trial's entries in `/etc/hosts`.
@@ -27,15 +28,14 @@ pub(super) struct PodRestoreGuard {
 impl PodRestoreGuard {
     /// Adds `names` to `/etc/hosts`. The file is written in place, as it is a mount point.
     pub(super) fn with_names(names: &str) -> io::Result<Self> {
+        let before = entries(Path::new(SHARED_MEMORY))?;
         let text = fs::read_to_string(HOSTS)?;
         let [begin, end] = MARKS;
         fs::write(
             HOSTS,
             format!("{begin}{names}{end}{}", strip_trial_names(&text)),
         )?;
-        Ok(Self {
-            before: entries(Path::new(SHARED_MEMORY)),
-        })
+        Ok(Self { before })
     }
 }
 
@@ -45,20 +45,19 @@ impl Drop for PodRestoreGuard {
             let _ = fs::write(HOSTS, strip_trial_names(&text));
         }
         let folder = Path::new(SHARED_MEMORY);
-        for left in entries(folder).difference(&self.before) {
+        let now = entries(folder).or_log("cannot list the shared memory");
+        for left in now.unwrap_or_default().difference(&self.before) {
             let path = folder.join(left);
             let _ = fs::remove_file(&path).or_else(|_| remove_all(&path));
         }
     }
 }
 
-fn entries(folder: &Path) -> BTreeSet<OsString> {
-    fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.file_name())
-        .collect()
+fn entries(folder: &Path) -> io::Result<BTreeSet<OsString>> {
+    match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
+        entries => entries?.map(|entry| Ok(entry?.file_name())).collect(),
+    }
 }
 
 /// Removes trial entries from a hosts file, including those left behind by a killed process.

@@ -7,12 +7,10 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use nix::fcntl::OFlag;
-use nix::mount::{MsFlags, mount};
 use nix::poll::{PollFd, PollFlags};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, pipe2};
 
@@ -25,6 +23,7 @@ use super::{
 };
 use crate::TestbedError;
 use crate::lab::lab_process::die_with;
+use crate::lab::name_mounts::{NameMounts, bind};
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
 use crate::lab::system;
 use longhaul_agent::process_control::{ProcessHandle, ready};
@@ -80,6 +79,10 @@ fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
         }
         Signal::SIGKILL
     };
+    let names = (!config.plain)
+        .then(|| NameMounts::watch(&config.binds))
+        .transpose()
+        .map_err(system("cannot watch the program's mounts"))?;
     let holder =
         ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
     let init = fork_child(|| {
@@ -95,6 +98,7 @@ fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
         signals,
         pipe: Some(std::fs::File::from(read)),
         log,
+        names,
         port: config.port,
     };
     held.wait().map_err(system("cannot wait for the program"))
@@ -139,28 +143,6 @@ fn create_namespaces() -> Result<(), NamespaceSetupError> {
     keep_mounts_inside()
 }
 
-fn bind(bind: &BindMount) -> io::Result<()> {
-    let none = None::<&str>;
-    let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
-    mount(Some(&bind.from), &bind.to, none, flags, none)?;
-    if bind.read_only {
-        // In a user namespace, a remount must repeat the file system's existing restrictions.
-        let current = statvfs(&bind.to)?.flags();
-        let mut flags = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
-        for (kept, flag) in [
-            (FsFlags::ST_NOSUID, MsFlags::MS_NOSUID),
-            (FsFlags::ST_NODEV, MsFlags::MS_NODEV),
-            (FsFlags::ST_NOEXEC, MsFlags::MS_NOEXEC),
-        ] {
-            if current.contains(kept) {
-                flags |= flag;
-            }
-        }
-        mount(none, &bind.to, none, flags, none)?;
-    }
-    Ok(())
-}
-
 /// A running program.
 struct RunningProgram {
     init: Pid,
@@ -172,6 +154,7 @@ struct RunningProgram {
     /// The program's output; `None` once all writers have closed it.
     pipe: Option<std::fs::File>,
     log: ProgramLog,
+    names: Option<NameMounts>,
     /// The port to probe for readiness; `None` once it has accepted a connection.
     port: Option<(Ipv4Addr, u16)>,
 }
@@ -180,6 +163,7 @@ struct RunningProgram {
 enum PollSource {
     Signals,
     Output,
+    Mounts,
 }
 
 impl RunningProgram {
@@ -194,12 +178,21 @@ impl RunningProgram {
                 let fd = PollFd::new(pipe.as_fd(), PollFlags::POLLIN);
                 files.push((PollSource::Output, fd));
             }
-            let timeout = if self.port.is_some() {
+            let mut timeout = if self.port.is_some() {
                 PROBE_INTERVAL
             } else {
                 Duration::MAX
             };
+            if let Some(names) = &self.names {
+                files.push((PollSource::Mounts, names.poll_fd()));
+                timeout = timeout.min(names.timeout());
+            }
             let sources = ready(files, timeout)?;
+            if let Some(names) = &mut self.names
+                && (sources.contains(&PollSource::Mounts) || names.is_incomplete())
+            {
+                names.restore();
+            }
             if sources.contains(&PollSource::Output) {
                 self.read_output()?;
             }

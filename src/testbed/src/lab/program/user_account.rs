@@ -1,15 +1,15 @@
 //! Runs a program as another user.
 //!
 //! A rootless lab has only one user. There, the program gets a user namespace that maps this user
-//! to the requested ID.
+//! to the requested ID. Such a simulated ID keeps the access to files of the real one.
 
 use std::ffi::CString;
 use std::fs;
 use std::io;
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use nix::unistd::{Gid, Uid, User, initgroups, setgid, setgroups, setuid};
+use nix::unistd::{Gid, Uid, User, getgrouplist, setgid, setgroups, setuid};
 
 use super::getent;
 use longhaul_tc::namespaces::{SystemSettings, diagnose, enter_user_namespace};
@@ -21,25 +21,19 @@ pub struct UserAccount {
     uid: Uid,
     gid: Gid,
     home: Option<PathBuf>,
-    /// The user's supplementary groups; set only if the C library cannot look them up itself.
-    groups: Option<Vec<Gid>>,
+    groups: Vec<Gid>,
     /// True if this process can switch to the user without a new user namespace.
     is_mapped: bool,
+    /// True if this process is the machine's root, whose files a simulated ID could still use.
+    is_caller_root: bool,
 }
 
 impl UserAccount {
-    /// Looks up a user by name or ID.
+    /// Looks up a user by name or ID. The calling process must be visible in `/proc`, so call this
+    /// before entering a lab.
     pub fn find(name: &str) -> io::Result<Self> {
         let number = name.parse().ok().map(Uid::from_raw);
-        let mut known = match number {
-            Some(uid) => User::from_uid(uid)?,
-            None => User::from_name(name)?,
-        };
-        let mut groups = None;
-        if known.is_none() {
-            known = getent::user(name);
-            groups = known.as_ref().map(getent::groups);
-        }
+        let (known, groups) = look_up(name, number)?.unzip();
         let (uid, gid) = match (&known, number) {
             (Some(user), _) => (user.uid, user.gid),
             (None, Some(uid)) => (uid, Gid::from_raw(uid.as_raw())),
@@ -55,13 +49,33 @@ impl UserAccount {
             name: CString::new(written)?,
             uid,
             gid,
-            groups,
+            groups: groups.unwrap_or_else(|| vec![gid]),
             home: known.map(|user| user.dir).filter(|home| home.is_dir()),
-            is_mapped: fs::read_to_string("/proc/self/uid_map")
-                .is_ok_and(|map| maps_uid(&map, uid.as_raw()))
-                && fs::read_to_string("/proc/self/status")
-                    .is_ok_and(|status| can_switch_user(&status)),
+            is_mapped: can_become(uid)?,
+            // The machine's root owns `/proc`, and has no ID in the namespace of another user.
+            is_caller_root: Uid::effective().is_root() && fs::metadata("/proc")?.uid() == 0,
         })
+    }
+
+    /// Returns the account for use in a user namespace that has a single user.
+    pub(in crate::lab) fn simulated(self) -> Self {
+        Self {
+            is_mapped: false,
+            ..self
+        }
+    }
+
+    /// Fails if a program would show this user's ID, but keep root's access to files.
+    pub(in crate::lab) fn check_drops_root(&self) -> io::Result<()> {
+        if self.is_mapped || !self.is_caller_root || self.uid.is_root() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "root cannot become user `{}` here, so the program would keep root's access to files; \
+             run longhaul as an ordinary user, or as root with CAP_SYS_ADMIN, CAP_SETUID, \
+             CAP_SETGID and CAP_CHOWN and outside any user namespace",
+            self.name.to_string_lossy()
+        )))
     }
 
     pub(crate) const fn uid(&self) -> Uid {
@@ -70,7 +84,6 @@ impl UserAccount {
 
     /// Returns `true` if the modes of `folder` and its parents let this user enter it.
     pub fn may_enter(&self, folder: &Path) -> bool {
-        use std::os::unix::fs::MetadataExt;
         !self.is_mapped
             || self.uid.is_root()
             || folder.ancestors().flat_map(fs::metadata).all(|found| {
@@ -104,11 +117,8 @@ impl UserAccount {
     /// Switches the calling process to this user.
     pub fn assume(&self) -> io::Result<()> {
         if self.is_mapped {
-            if !self.uid.is_root() {
-                match &self.groups {
-                    Some(groups) => setgroups(groups)?,
-                    None => initgroups(&self.name, self.gid)?,
-                }
+            if self.uid != Uid::effective() {
+                setgroups(&self.groups)?;
                 setgid(self.gid)?;
                 setuid(self.uid)?;
             }
@@ -120,6 +130,38 @@ impl UserAccount {
             io::Error::other(format!("cannot apply `user:`: {reason}"))
         })
     }
+}
+
+/// Finds a user and the groups, with the C library or else with `getent`.
+fn look_up(name: &str, number: Option<Uid>) -> io::Result<Option<(User, Vec<Gid>)>> {
+    if let Some(user) = number.map_or_else(|| User::from_name(name), User::from_uid)? {
+        let groups = getgrouplist(&CString::new(user.name.as_str())?, user.gid)?;
+        return Ok(Some((user, groups)));
+    }
+    let Some(user) = getent::user(name)? else {
+        return Ok(None);
+    };
+    let groups = getent::groups(&user)?;
+    Ok(Some((user, groups)))
+}
+
+/// Returns `true` if this process can switch to `uid` in its own user namespace.
+fn can_become(uid: Uid) -> io::Result<bool> {
+    let status = read_own("status")?;
+    let is_mapped = match read_own("uid_map") {
+        // `status` exists, so this kernel has no user namespaces.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+        map => maps_uid(&map?, uid.as_raw()),
+    };
+    Ok(is_mapped && can_switch_user(&status))
+}
+
+fn read_own(file: &str) -> io::Result<String> {
+    let path = format!("/proc/self/{file}");
+    fs::read_to_string(&path).map_err(|error| {
+        let message = format!("cannot read this process's rights from {path}: {error}");
+        io::Error::new(error.kind(), message)
+    })
 }
 
 /// Returns `true` if a UID map in the format of `/proc/PID/uid_map` contains `number`.
