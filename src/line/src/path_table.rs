@@ -12,7 +12,7 @@ use super::frame_parser::{Flow, Ports};
 use super::shared_links::HopIndex;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{
-    AccessLink, Hop, Impairment, PacketSelector, PortRange, PortSide, ProtocolPorts,
+    AccessLink, Hop, Impairment, PacketSelector, PortSide, Precedence, ProtocolPorts,
 };
 
 pub(crate) type PathIndex = usize;
@@ -58,69 +58,72 @@ struct PrefixLengthLevel<A> {
 
 #[derive(Debug, Default)]
 struct PrefixRules {
-    /// Protocol number, port range and path; sorted by the range's width and then by its first
-    /// port.
-    ports: Vec<(u8, PortRange, PathIndex)>,
-    protocols: Vec<(u8, PathIndex)>,
+    /// Sorted by precedence.
+    services: Vec<ServiceRule>,
+    /// The path of all other packets.
     all: Option<PathIndex>,
+}
+
+/// A protocol, or its ports on one side of a packet.
+#[derive(Debug)]
+struct ServiceRule {
+    precedence: Precedence,
+    service: ProtocolPorts,
+    protocol: u8,
+    side: PortSide,
+    path: PathIndex,
+}
+
+impl ServiceRule {
+    fn matches(&self, protocol: u8, ports: Option<Ports>) -> bool {
+        if self.protocol != protocol {
+            return false;
+        }
+        let ProtocolPorts::Port(_, range) = self.service else {
+            return true;
+        };
+        ports.is_some_and(|ports| match self.side {
+            PortSide::Destination => range.contains(ports.destination),
+            PortSide::Source => range.contains(ports.source),
+        })
+    }
 }
 
 impl PrefixRules {
     fn insert(&mut self, selector: &PacketSelector, path: PathIndex) {
-        match selector.service {
-            ProtocolPorts::Port(transport, ports) => {
-                let key = |ports: &PortRange| (ports.width(), ports.first());
-                let index = self
-                    .ports
-                    .partition_point(|(_, other, _)| key(other) < key(&ports));
-                self.ports.insert(index, (transport.number(), ports, path));
+        let service = selector.service;
+        let protocol = match service {
+            ProtocolPorts::Port(transport, _) => transport.number(),
+            ProtocolPorts::Protocol(protocol) => protocol.number(&selector.prefix),
+            ProtocolPorts::All => {
+                self.all = Some(path);
+                return;
             }
-            ProtocolPorts::Protocol(protocol) => self
-                .protocols
-                .push((protocol.number(&selector.prefix), path)),
-            ProtocolPorts::All => self.all = Some(path),
+        };
+        for side in PortSide::ALL {
+            let Some(precedence) = service.precedence(side) else {
+                continue;
+            };
+            let index = self
+                .services
+                .partition_point(|rule| rule.precedence <= precedence);
+            let rule = ServiceRule {
+                precedence,
+                service,
+                protocol,
+                side,
+                path,
+            };
+            self.services.insert(index, rule);
         }
     }
 
-    /// Returns the path for a flow. The order of precedence is single port, port range, protocol,
-    /// all traffic. The destination port takes precedence over the source port.
     fn find(&self, flow: &Flow) -> Option<PathIndex> {
-        if self.ports.is_empty() && self.protocols.is_empty() {
-            return self.all;
-        }
-        let ports = flow.ports.and_then(|ports| {
-            self.find_port(flow.protocol, ports, true)
-                .or_else(|| self.find_port(flow.protocol, ports, false))
-        });
-        ports.or_else(|| self.protocol(flow.protocol)).or(self.all)
-    }
-
-    /// Returns the first path whose port (if `single`) or port range (otherwise) matches the
-    /// destination port, or else the source port.
-    fn find_port(&self, number: u8, ports: Ports, single: bool) -> Option<PathIndex> {
-        [
-            (PortSide::Destination, ports.destination),
-            (PortSide::Source, ports.source),
-        ]
-        .into_iter()
-        .find_map(|(side, port)| {
-            self.ports
-                .iter()
-                .find(|(protocol, range, _)| {
-                    range.is_single() == single
-                        && *protocol == number
-                        && range.contains(port)
-                        && range.matches_on(side)
-                })
-                .map(|(.., path)| *path)
-        })
-    }
-
-    fn protocol(&self, number: u8) -> Option<PathIndex> {
-        self.protocols
+        self.services
             .iter()
-            .find(|(protocol, _)| *protocol == number)
-            .map(|(_, path)| *path)
+            .find(|rule| rule.matches(flow.protocol, flow.ports))
+            .map(|rule| rule.path)
+            .or(self.all)
     }
 
     /// Returns the path with the most specific selector that covers all packets of `protocol_ports`
@@ -131,30 +134,19 @@ impl PrefixRules {
         prefix: &IpNet,
         strictly: bool,
     ) -> Option<PathIndex> {
-        let all = self
-            .all
-            .filter(|_| !(strictly && protocol_ports == ProtocolPorts::All));
-        match protocol_ports {
-            ProtocolPorts::All => all,
-            ProtocolPorts::Protocol(protocol) => {
-                let same = self.protocol(protocol.number(prefix)).filter(|_| !strictly);
-                same.or(all)
-            }
-            ProtocolPorts::Port(transport, ports) => {
-                let wider = self
-                    .ports
-                    .iter()
-                    .find(|(protocol, wide, _)| {
-                        *protocol == transport.number()
-                            && wide.first() <= ports.first()
-                            && ports.last() <= wide.last()
-                            && wide.side().is_none_or(|_| wide.side() == ports.side())
-                            && !(strictly && *wide == ports)
-                    })
-                    .map(|(.., path)| *path);
-                wider.or_else(|| self.protocol(transport.number())).or(all)
-            }
-        }
+        let (protocol, side) = match protocol_ports {
+            ProtocolPorts::All => return self.all.filter(|_| !strictly),
+            ProtocolPorts::Protocol(protocol) => (protocol.number(prefix), None),
+            ProtocolPorts::Port(transport, ports) => (transport.number(), ports.side()),
+        };
+        let side = side.unwrap_or(PortSide::Destination);
+        self.services
+            .iter()
+            .filter(|rule| rule.protocol == protocol && rule.side == side)
+            .filter(|rule| !strictly || rule.service != protocol_ports)
+            .find(|rule| rule.service.covers(&protocol_ports))
+            .map(|rule| rule.path)
+            .or(self.all)
     }
 }
 

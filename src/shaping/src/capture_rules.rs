@@ -14,6 +14,7 @@ use std::fmt;
 
 use ipnet::IpNet;
 
+use super::precedence::Specificity;
 use super::{
     IpFamily, KernelObjectConfig, KernelObjectKey, KernelState, PacketSelector, PortBlock,
     PortRange, PortSide, ProtocolPorts, TransportProtocol,
@@ -247,18 +248,9 @@ fn chain<'a>(
 }
 
 /// Specificity of a selector, compared by prefix length (as an index into the enclosing prefixes,
-/// longest first), then by kind of match, then by width of the port range.
-type SelectorSpecificity = (Reverse<usize>, MatchKind, Reverse<u16>);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum MatchKind {
-    All,
-    Protocol,
-    SourceRange,
-    DestinationRange,
-    Source,
-    Destination,
-}
+/// longest first), then by service. The greatest wins. Ties need no order, as such selectors are
+/// captured alike.
+type SelectorSpecificity = Reverse<(usize, Specificity)>;
 
 /// Packets that a rule matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -277,32 +269,25 @@ fn ranked_matches(chain: &[&[(ProtocolPorts, bool)]], prefix: &IpNet) -> Vec<Ran
     let mut ranked: Vec<(SelectorSpecificity, PacketMatch, bool)> = Vec::new();
     for (index, services) in chain.iter().enumerate() {
         for (service, taken) in *services {
-            let mut add = |kind, narrow, matched| {
-                ranked.push(((Reverse(index), kind, Reverse(narrow)), matched, *taken));
-            };
-            match service {
-                ProtocolPorts::All => add(MatchKind::All, 0, PacketMatch::All),
-                ProtocolPorts::Protocol(protocol) => {
-                    add(
-                        MatchKind::Protocol,
-                        0,
-                        PacketMatch::Protocol(protocol.number(prefix)),
-                    );
-                }
-                ProtocolPorts::Port(transport, ports) => {
-                    let [to, from] = if ports.is_single() {
-                        [MatchKind::Destination, MatchKind::Source]
-                    } else {
-                        [MatchKind::DestinationRange, MatchKind::SourceRange]
-                    };
-                    let protocol = transport.number();
-                    if ports.matches_on(PortSide::Destination) {
-                        add(to, ports.width(), PacketMatch::To(protocol, *ports));
+            for side in PortSide::ALL {
+                let Some(precedence) = service.precedence(side) else {
+                    continue;
+                };
+                let matched = match (*service, side) {
+                    (ProtocolPorts::Port(transport, ports), PortSide::Destination) => {
+                        PacketMatch::To(transport.number(), ports)
                     }
-                    if ports.matches_on(PortSide::Source) {
-                        add(from, ports.width(), PacketMatch::From(protocol, *ports));
+                    (ProtocolPorts::Port(transport, ports), PortSide::Source) => {
+                        PacketMatch::From(transport.number(), ports)
                     }
-                }
+                    // A service without ports needs only one match.
+                    (_, PortSide::Source) => continue,
+                    (ProtocolPorts::Protocol(protocol), _) => {
+                        PacketMatch::Protocol(protocol.number(prefix))
+                    }
+                    (ProtocolPorts::All, _) => PacketMatch::All,
+                };
+                ranked.push((Reverse((index, precedence.specificity)), matched, *taken));
             }
         }
     }

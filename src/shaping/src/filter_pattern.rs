@@ -108,7 +108,13 @@ pub(super) fn patterns<'a>(
                     .into_iter()
                     .filter(|side| ports.matches_on(*side))
                 {
-                    insert(ProtocolMatch::Port(side, transport, ports.first()));
+                    let portion = ProtocolMatch::Port(side, transport, ports.first());
+                    let owner = patterns
+                        .entry(FilterPattern { prefix, portion })
+                        .or_insert(*selector);
+                    if selector.service.precedence(side) < owner.service.precedence(side) {
+                        *owner = *selector;
+                    }
                 }
             }
             ProtocolPorts::Port(transport, ports) => {
@@ -144,11 +150,14 @@ pub(super) fn patterns<'a>(
 fn without_overlap(ranges: &[PortRange]) -> Vec<(u16, u16, PortRange)> {
     let mut pieces: Vec<(u16, u16, PortRange)> = Vec::new();
     for (first, last) in PortRange::pieces(ranges.iter().copied()) {
-        // Of equally wide ranges, the lowest wins.
+        // Ranges have the same order for both protocols and on both sides.
         let Some(owner) = ranges
             .iter()
             .filter(|range| range.contains(first))
-            .min_by_key(|range| (range.width(), range.first()))
+            .min_by_key(|range| {
+                ProtocolPorts::Port(TransportProtocol::Tcp, **range)
+                    .precedence(PortSide::Destination)
+            })
         else {
             continue;
         };

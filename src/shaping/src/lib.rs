@@ -46,6 +46,7 @@ mod netem;
 mod packet_randomness;
 mod packet_selector;
 mod path_edits;
+mod precedence;
 mod queue;
 mod round_trip;
 mod route;
@@ -91,6 +92,8 @@ pub use packet_randomness::{Corruption, PathRandomState};
 pub use packet_selector::{
     PacketSelector, PortRange, Protocol, ProtocolPorts, SelectorError, TransportProtocol,
 };
+#[doc(hidden)]
+pub use precedence::Precedence;
 pub use queue::{
     AqmSettings, QueueConfig, QueueDocument, QueueError, QueueLimit, QueueSettingsError,
     is_discipline,

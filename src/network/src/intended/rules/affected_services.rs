@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use longhaul_core::topology::Node;
 use longhaul_shaping::{
-    Hop, Impairment, PathImpairments, PortRange, PortSide, ProtocolPorts, Route, Row,
+    Hop, Impairment, PathImpairments, PortRange, PortSide, Precedence, ProtocolPorts, Route, Row,
     TransportProtocol,
 };
 
@@ -97,35 +97,24 @@ impl AffectedServices {
     }
 }
 
-/// The precedence of a matching service, highest first, as in both backends.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    Port(PortSide),
-    Range { side: PortSide, width: u16 },
-    Protocol,
-    All,
-}
-
-fn rank(service: ProtocolPorts, packets: PacketClass) -> Option<Rank> {
-    match service {
-        ProtocolPorts::All => Some(Rank::All),
+/// Returns the precedence of a service, if it matches the packets.
+fn rank(service: ProtocolPorts, packets: PacketClass) -> Option<Precedence> {
+    [
+        (PortSide::Destination, packets.destination_port),
+        (PortSide::Source, packets.source_port),
+    ]
+    .into_iter()
+    .filter(|&(_, port)| match service {
+        ProtocolPorts::All => true,
         ProtocolPorts::Protocol(protocol) => {
-            let number = protocol.number(&packets.destination.into());
-            (number == packets.protocol).then_some(Rank::Protocol)
+            protocol.number(&packets.destination.into()) == packets.protocol
         }
         ProtocolPorts::Port(transport, ports) => {
-            let (side, _) = [
-                (PortSide::Destination, packets.destination_port),
-                (PortSide::Source, packets.source_port),
-            ]
-            .into_iter()
-            .find(|&(side, port)| ports.matches_on(side) && ports.contains(port))?;
-            (transport.number() == packets.protocol).then_some(match ports.width() {
-                0 => Rank::Port(side),
-                width => Rank::Range { side, width },
-            })
+            transport.number() == packets.protocol && ports.contains(port)
         }
-    }
+    })
+    .filter_map(|(side, _)| service.precedence(side))
+    .min()
 }
 
 fn current_path(row: &Row, receiver: &Node) -> PathImpairments {
