@@ -39,6 +39,7 @@ pub mod judgement;
 pub mod lab;
 mod large_packets;
 mod network_namespace;
+mod node_loss;
 mod node_operations;
 mod parallel;
 mod path_measurement;

@@ -11,6 +11,7 @@ use super::networks::ContainerNetworks;
 use super::{Container, find, procfs};
 use crate::TestbedError;
 use crate::inventory::{ContainerName, Host, HostAccess, InterfaceChoice};
+use crate::node_loss::{LossKind, NodeLoss};
 use longhaul_agent::protocol::ALL_INTERFACES;
 
 /// A network namespace on this machine, at the time it was looked up.
@@ -70,7 +71,7 @@ fn fingerprint(file: &Path) -> Option<String> {
 pub(crate) fn locate(
     hosts: &mut [Host],
     needs_addresses: bool,
-) -> Result<Vec<Result<Option<ResolvedNamespace>, String>>, TestbedError> {
+) -> Result<Vec<Result<Option<ResolvedNamespace>, NodeLoss>>, TestbedError> {
     let names: Vec<ContainerName> = hosts.iter().filter_map(container).cloned().collect();
     let found = if names.is_empty() {
         Vec::new()
@@ -88,6 +89,7 @@ pub(crate) fn locate(
                 .unwrap_or_else(|| {
                     Err("the container engine was not queried for this container".to_owned())
                 })
+                .map_err(NodeLoss::from)
                 .and_then(|container| Ok((namespace_of(&container, name)?, container)));
             match file {
                 Ok((file, container)) => {
@@ -166,10 +168,10 @@ const fn container(host: &Host) -> Option<&ContainerName> {
 const OTHER_MACHINE: &str = "run longhaul where the container engine runs, or instead of Docker \
     Desktop install Docker Engine in WSL2 or in a Linux VM (docs/start/install.md)";
 
-fn namespace_of(container: &Container, name: &ContainerName) -> Result<PathBuf, String> {
+fn namespace_of(container: &Container, name: &ContainerName) -> Result<PathBuf, NodeLoss> {
     let pid = container
         .pid
-        .ok_or_else(|| format!("container `{name}` does not run"))?;
+        .ok_or_else(|| NodeLoss::new(LossKind::Down, format!("container `{name}` does not run")))?;
     let process = PathBuf::from(format!("/proc/{pid}"));
     if process.exists() {
         procfs::check_identity(pid, container).map_err(|why| {
@@ -180,9 +182,10 @@ fn namespace_of(container: &Container, name: &ContainerName) -> Result<PathBuf, 
         })?;
         return Ok(process.join("ns/net"));
     }
-    Err(format!(
-        "the process {pid} of container `{name}` is not on this machine; {OTHER_MACHINE}"
-    ))
+    Err(
+        format!("the process {pid} of container `{name}` is not on this machine; {OTHER_MACHINE}")
+            .into(),
+    )
 }
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ fn run(
         return Ok(printed(&String::from_utf8_lossy(&output.stdout)).to_owned());
     }
     let stderr = String::from_utf8_lossy(&output.stderr);
-    let why = ssh_diagnosis::describe(output.status.code(), &stderr);
+    let why = ssh_diagnosis::describe(output.status.code(), &stderr).message;
     Err(PushError::Failed(why))
 }
 

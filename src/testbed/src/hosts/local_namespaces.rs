@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::containers::{ResolvedNamespace, locate};
 use crate::inventory::{Host, HostAccess, InterfaceChoice, Inventory};
+use crate::node_loss::NodeLoss;
 use crate::{Reachability, TestbedError};
 use longhaul_core::topology::NodeIndex;
 
@@ -12,7 +13,7 @@ pub(super) struct LocalNamespaces {
     /// The hosts as listed in the inventory.
     hosts: Vec<Host>,
     /// For each host, its local network namespace, if any, or the reason why it is missing.
-    namespace: Vec<Result<Option<ResolvedNamespace>, String>>,
+    namespace: Vec<Result<Option<ResolvedNamespace>, NodeLoss>>,
 }
 
 impl LocalNamespaces {
@@ -45,7 +46,7 @@ impl LocalNamespaces {
     }
 
     /// Fails if the host's container or network namespace was not found.
-    pub(super) fn check(&self, node: NodeIndex) -> Result<(), String> {
+    pub(super) fn check(&self, node: NodeIndex) -> Result<(), NodeLoss> {
         let namespace = self.namespace[node].as_ref();
         namespace.map(|_| ()).map_err(Clone::clone)
     }

@@ -56,6 +56,7 @@ use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
 use super::{ContainerChange, NodeResponses, OperationError, Reachability, Testbed, TestbedError};
 use crate::inventory::{Host, HostAccess, Inventory};
+use crate::node_loss::{LossKind, NodeLoss};
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::{
@@ -86,7 +87,7 @@ const READING_TIME: Duration = Duration::from_millis(400);
 enum HostConnection {
     Up(Session),
     /// The session has ended or could not be started, for this reason.
-    Lost(String),
+    Lost(NodeLoss),
 }
 
 /// An agent's response, with the local times at which the request was sent and the response
@@ -169,9 +170,11 @@ impl HostTestbed {
         };
         for (node, pushed) in pushed.into_iter().enumerate() {
             let is_reached = if hosts.has_agent(node) {
-                pushed.and_then(|()| hosts.local.check(node))
+                pushed
+                    .map_err(NodeLoss::from)
+                    .and_then(|()| hosts.local.check(node))
             } else {
-                Err(NO_AGENT.to_owned())
+                Err(NO_AGENT.to_owned().into())
             };
             let link = match is_reached {
                 Ok(()) => HostConnection::Up(hosts.starter.start(node, false, hosts.clock)?),
@@ -210,32 +213,31 @@ impl HostTestbed {
             .enumerate()
             .filter_map(|(node, link)| match link {
                 HostConnection::Up(_) => None,
-                HostConnection::Lost(why) => Some((node, why.as_str())),
+                HostConnection::Lost(loss) => Some((node, loss.message.as_str())),
             })
             .filter(|(node, _)| self.has_agent(*node))
     }
 
-    /// Marks a host as lost and closes its session.
+    /// Marks a host as lost and closes its session. An earlier loss keeps its kind.
     fn lose(&mut self, node: NodeIndex, why: &str) {
-        if let HostConnection::Up(mut session) = std::mem::replace(
-            &mut self.connections[node],
-            HostConnection::Lost(why.to_owned()),
-        ) {
-            session.close();
+        match &mut self.connections[node] {
+            HostConnection::Lost(loss) => why.clone_into(&mut loss.message),
+            HostConnection::Up(session) => {
+                session.close();
+                self.connections[node] = HostConnection::Lost(why.to_owned().into());
+            }
         }
     }
 
     /// Reaps a session that the host has ended, and returns the reason.
     fn remove(&mut self, node: NodeIndex) -> String {
-        let why = match std::mem::replace(
-            &mut self.connections[node],
-            HostConnection::Lost(String::new()),
-        ) {
+        let placeholder = HostConnection::Lost(NodeLoss::default());
+        let loss = match std::mem::replace(&mut self.connections[node], placeholder) {
             HostConnection::Up(session) => session.remove(),
-            HostConnection::Lost(why) => why,
+            HostConnection::Lost(loss) => loss,
         };
-        self.connections[node] = HostConnection::Lost(why.clone());
-        why
+        self.connections[node] = HostConnection::Lost(loss.clone());
+        loss.message
     }
 
     /// Sends a request if the host is connected. Returns the request's ID and send time.
@@ -261,8 +263,8 @@ impl HostTestbed {
         // Maps each request ID to the index of its answer, the host, and the send time.
         let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
         for (index, (node, request)) in requests.into_iter().enumerate() {
-            if let HostConnection::Lost(why) = &self.connections[node] {
-                answers.insert(index, Err(why.clone()));
+            if let HostConnection::Lost(loss) = &self.connections[node] {
+                answers.insert(index, Err(loss.message.clone()));
                 continue;
             }
             let (id, asked_ns) = self.send(node, request)?;
@@ -459,7 +461,7 @@ impl Testbed for HostTestbed {
     }
 
     fn is_down(&self, node: NodeIndex) -> bool {
-        matches!(&self.connections[node], HostConnection::Lost(why) if ssh_diagnosis::is_down(why))
+        matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind == LossKind::Down)
     }
 
     fn release(&mut self) {

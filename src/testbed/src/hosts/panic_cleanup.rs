@@ -54,7 +54,7 @@ pub fn clean_all(
     let found = pushed
         .into_iter()
         .enumerate()
-        .map(|(node, pushed)| pushed.and_then(|()| local.check(node)));
+        .map(|(node, pushed)| pushed.and_then(|()| local.check(node).map_err(|loss| loss.message)));
     let choice = AgentChoice {
         version,
         use_pushed: push,
@@ -100,12 +100,9 @@ fn clean(mut call: Command, program: &str) -> CleanupOutcome {
         Some(0) => CleanupOutcome::Clear(lines),
         // The agent prints what is left. Without any output, something other than the agent failed.
         Some(2) if !lines.is_empty() => CleanupOutcome::Stuck(lines),
-        code => CleanupOutcome::Unknown(
-            OneLine(ssh_diagnosis::describe(
-                code,
-                &String::from_utf8_lossy(&output.stderr),
-            ))
-            .to_string(),
-        ),
+        code => {
+            let loss = ssh_diagnosis::describe(code, &String::from_utf8_lossy(&output.stderr));
+            CleanupOutcome::Unknown(OneLine(loss.message).to_string())
+        }
     }
 }

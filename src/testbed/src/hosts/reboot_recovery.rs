@@ -9,8 +9,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use super::ssh_diagnosis::AGENT_ENDED;
 use super::{HostConnection, HostTestbed, node_list};
+use crate::node_loss::LossKind;
 use crate::node_operations::failure_of;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::hold_request::DelayHolder;
@@ -77,7 +77,7 @@ impl HostTestbed {
             .lost()
             .filter(|(node, _)| self.reboots.rows.contains_key(node))
             .filter(|(node, _)| !self.starter.inventory.hosts[*node].reach.is_local())
-            .map(|(node, why)| (node, !why.starts_with(AGENT_ENDED)))
+            .map(|(node, _)| (node, !self.has_agent_ended(node)))
             .collect();
         let mut events = Vec::new();
         for (node, was_unreachable) in lost {
@@ -94,7 +94,7 @@ impl HostTestbed {
                 };
                 self.end_sessions(&[node]);
                 let why = error.to_string();
-                self.connections[node] = HostConnection::Lost(why.clone());
+                self.lose(node, &why);
                 if lost_hosts.reported.replace(why.clone()).as_ref() != Some(&why) {
                     events.push((node, ContainerChange::Failed(why)));
                 }
@@ -102,6 +102,13 @@ impl HostTestbed {
             self.reboots.lost_hosts.insert(node, lost_hosts);
         }
         events
+    }
+
+    fn has_agent_ended(&self, node: NodeIndex) -> bool {
+        match &self.connections[node] {
+            HostConnection::Lost(loss) => loss.kind == LossKind::AgentEnded,
+            HostConnection::Up(_) => false,
+        }
     }
 
     fn is_back(&self, node: NodeIndex, lost_hosts: &mut LostHost) -> bool {

@@ -181,7 +181,7 @@ impl RemoteProgramConnections {
             SessionEvent::Line { line, .. } => line,
             SessionEvent::Ended => {
                 let session = self.sessions[node].take();
-                let why = session.map_or_else(String::new, Session::remove);
+                let why = session.map_or_else(String::new, |session| session.remove().message);
                 return Err(self.lost(node, &why));
             }
         };

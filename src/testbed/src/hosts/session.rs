@@ -14,6 +14,7 @@ use nix::sys::signal::SigSet;
 use super::clock::MonotonicClock;
 use super::ssh_diagnosis;
 use crate::bounded_command::wait_or_kill;
+use crate::node_loss::NodeLoss;
 use longhaul_agent::protocol::ALIVE;
 use longhaul_core::topology::NodeIndex;
 
@@ -102,7 +103,7 @@ impl Session {
     }
 
     /// Waits for the process to exit, killing it after a timeout, and describes why it ended.
-    pub(super) fn remove(mut self) -> String {
+    pub(super) fn remove(mut self) -> NodeLoss {
         self.close();
         let status = self.wait_until(Instant::now() + EXIT_TIMEOUT);
         // A lingering ssh master connection may keep the pipe open indefinitely.

@@ -1,28 +1,37 @@
 //! Turns the exit status and error output of ssh or the remote agent into an actionable message.
 //! Performs no I/O.
 
+use crate::node_loss::{LossKind, NodeLoss};
+
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
 const SSH_FAILED: i32 = 255;
 
-/// The start of the message for a session that the agent has ended, as opposed to ssh.
-pub(super) const AGENT_ENDED: &str = "the agent has ended";
+/// The starts of ssh's errors for a host that cannot be reached.
+const UNREACHABLE: [&str; 5] = [
+    "connect to host ",
+    "Connection ",
+    "Could not resolve ",
+    "Timeout, ",
+    "kex_exchange_identification",
+];
 
 /// Describes why a session ended, given its exit code, if any, and its standard error.
-pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
+pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
     let lines: Vec<&str> = stderr
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
     let ssh_failed = code == Some(SSH_FAILED) || code.is_none();
-    if ssh_failed && let Some(message) = describe_ssh_error(&lines) {
-        return message;
+    if ssh_failed && let Some(loss) = describe_ssh_error(&lines) {
+        return loss;
     }
     if let Some(line) = last_containing(&lines, "sudo:") {
         return format!(
             "{line}: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the \
              agent"
-        );
+        )
+        .into();
     }
     // Skip the final line of `kubectl exec`, which adds no information.
     let mut own = lines
@@ -32,7 +41,7 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
     let last = own
         .next()
         .map(|line| line.strip_prefix("error: ").unwrap_or(line));
-    match (code, last) {
+    let message = match (code, last) {
         (Some(127), Some(line)) => {
             format!(
                 "{line}: push the agent with --push, or set its path with `agent` in the inventory"
@@ -42,9 +51,7 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
             "longhaul-agent is not installed on the host; copy it there with --push".to_owned()
         }
         (Some(126), Some(line)) => format!("{line}: the agent cannot be executed on the host"),
-        (Some(SSH_FAILED), Some(line)) => {
-            format!("ssh: {}", line.strip_prefix("ssh: ").unwrap_or(line))
-        }
+        (Some(SSH_FAILED), Some(line)) => return quote_ssh_error(line),
         (Some(SSH_FAILED), None) => {
             "ssh could not connect to the host, or lost the connection".to_owned()
         }
@@ -52,57 +59,61 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
             let last = last.map_or(String::new(), |line| format!(": {line}"));
             format!("the connection was lost: ssh was killed{last}")
         }
-        (Some(0), None) => AGENT_ENDED.to_owned(),
-        (Some(_), Some(line)) => format!("{AGENT_ENDED}: {line}"),
-        (Some(code), None) => format!("{AGENT_ENDED} with exit code {code}"),
-    }
+        (Some(code), last) => return agent_ended(code, last),
+    };
+    message.into()
 }
 
-/// Returns `true` if the reason for a host's loss is that it does not run or cannot be reached. A
-/// host that refuses the login or lacks an agent is not down.
-pub(super) fn is_down(why: &str) -> bool {
-    const UNREACHABLE: [&str; 5] = [
-        "ssh: connect to host ",
-        "ssh: Connection ",
-        "ssh: Could not resolve ",
-        "ssh: Timeout, ",
-        "ssh: kex_exchange_identification",
-    ];
-    UNREACHABLE.iter().any(|start| why.starts_with(start)) || why.ends_with("` does not run")
+fn quote_ssh_error(line: &str) -> NodeLoss {
+    let error = line.strip_prefix("ssh: ").unwrap_or(line);
+    let kind = if UNREACHABLE.iter().any(|start| error.starts_with(start)) {
+        LossKind::Down
+    } else {
+        LossKind::Other
+    };
+    NodeLoss::new(kind, format!("ssh: {error}"))
+}
+
+fn agent_ended(code: i32, last_line: Option<&str>) -> NodeLoss {
+    let message = match (code, last_line) {
+        (0, None) => "the agent has ended".to_owned(),
+        (_, None) => format!("the agent has ended with exit code {code}"),
+        (_, Some(line)) => format!("the agent has ended: {line}"),
+    };
+    NodeLoss::new(LossKind::AgentEnded, message)
 }
 
 fn last_containing<'a>(lines: &[&'a str], part: &str) -> Option<&'a str> {
     lines.iter().rev().find(|line| line.contains(part)).copied()
 }
 
-fn describe_ssh_error(lines: &[&str]) -> Option<String> {
+fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
     if last_containing(lines, "REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
         let advice = "if the change is expected, remove the old key with `ssh-keygen -R`";
-        return Some(format!("ssh: the host key has changed; {advice}"));
+        return Some(format!("ssh: the host key has changed; {advice}").into());
     }
     if last_containing(lines, "Host key verification failed").is_some() {
         return Some(
             "ssh: the host key is unknown; connect to the host once with ssh, or add the key to \
              known_hosts"
-                .to_owned(),
+                .to_owned()
+                .into(),
         );
     }
     if let Some(line) = lines.last() {
         if line.starts_with("ssh: Could not resolve ") {
-            return Some(format!(
-                "{line}; correct the name, or define it in ~/.ssh/config"
-            ));
+            let message = format!("{line}; correct the name, or define it in ~/.ssh/config");
+            return Some(NodeLoss::new(LossKind::Down, message));
         }
         if line.starts_with("ssh: connect to host ") {
-            return Some(format!("{line}; check that the host is up and runs sshd"));
+            let message = format!("{line}; check that the host is up and runs sshd");
+            return Some(NodeLoss::new(LossKind::Down, message));
         }
     }
     let denied = last_containing(lines, "Permission denied (")?;
     let denied = denied.split_once(": ").map_or(denied, |(_, rest)| rest);
     let denied = denied.trim_end_matches('.').replacen('P', "p", 1);
-    Some(format!(
-        "ssh: {denied}: check the user and the key that ssh uses for this host"
-    ))
+    Some(format!("ssh: {denied}: check the user and the key that ssh uses for this host").into())
 }
 
 #[cfg(test)]
@@ -161,7 +172,22 @@ mod tests {
             (None, "", "the connection was lost: ssh was killed"),
         ];
         for (code, stderr, expected) in cases {
-            assert_eq!(describe(code, stderr), expected);
+            assert_eq!(describe(code, stderr).message, expected);
+        }
+    }
+
+    #[test]
+    fn only_unreachable_host_is_down() {
+        for (code, stderr, kind) in [
+            (255, "ssh: connect to host h port 22", LossKind::Down),
+            (255, "ssh: Could not resolve hostname h", LossKind::Down),
+            (255, "Timeout, server h not responding.", LossKind::Down),
+            (255, "h: Permission denied (publickey).", LossKind::Other),
+            (127, "", LossKind::Other),
+            (0, "", LossKind::AgentEnded),
+            (2, "Connection refused", LossKind::AgentEnded),
+        ] {
+            assert_eq!(describe(Some(code), stderr).kind, kind, "{stderr}");
         }
     }
 }

@@ -1,0 +1,30 @@
+//! [`NodeLoss`]: the reason why a host or container has no session.
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NodeLoss {
+    pub(crate) kind: LossKind,
+    pub(crate) message: String,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum LossKind {
+    /// The node does not run or cannot be reached. A host that refuses the login or lacks an agent
+    /// is not down.
+    Down,
+    /// The agent has ended the session, as opposed to ssh.
+    AgentEnded,
+    #[default]
+    Other,
+}
+
+impl NodeLoss {
+    pub(crate) const fn new(kind: LossKind, message: String) -> Self {
+        Self { kind, message }
+    }
+}
+
+impl From<String> for NodeLoss {
+    fn from(message: String) -> Self {
+        Self::new(LossKind::Other, message)
+    }
+}
