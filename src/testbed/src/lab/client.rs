@@ -319,6 +319,10 @@ impl HostNetworkAccess {
     /// Returns the host's network settings for a lab with outside access. Fails if this user cannot
     /// set up that access.
     pub fn here() -> Result<Self, TestbedError> {
+        Self::detect().map_err(uplink::UplinkUnavailable::for_option)
+    }
+
+    pub(super) fn detect() -> Result<Self, uplink::UplinkUnavailable> {
         uplink::check()?;
         Ok(Self {
             resolver: name_servers::settings(|file| std::fs::read_to_string(file).ok()),

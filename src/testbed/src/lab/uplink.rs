@@ -47,24 +47,39 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Prefix length of the point-to-point subnet between the host and a lab's gateway.
 const LINK_PREFIX: u8 = 30;
 
+/// A requirement of an uplink that this machine lacks.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub(super) enum UplinkUnavailable {
+    #[error(
+        "IP forwarding is disabled on this machine; enable it with `sysctl -w \
+         net.ipv4.ip_forward=1` (the setting remains after the lab is down)"
+    )]
+    NoForwarding,
+    #[error("reaching other hosts {NEEDS_PASTA}")]
+    NoPasta,
+}
+
+const NEEDS_PASTA: &str = "needs `pasta` unless longhaul runs as root; install the package `passt`";
+
+impl UplinkUnavailable {
+    /// Returns the error for a user who has given `--outside`.
+    pub(super) fn for_option(self) -> TestbedError {
+        match self {
+            Self::NoForwarding => format!("--outside: {self}").into(),
+            Self::NoPasta => format!("--outside {NEEDS_PASTA}").into(),
+        }
+    }
+}
+
 /// Fails if this user cannot create an uplink.
-pub(super) fn check() -> Result<(), TestbedError> {
+pub(super) fn check() -> Result<(), UplinkUnavailable> {
     if nix::unistd::Uid::effective().is_root() {
         let forward = fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap_or_default();
         if forward.trim() == "0" {
-            return Err(
-                "--outside: IP forwarding is disabled on this machine; enable it with `sysctl -w \
-                 net.ipv4.ip_forward=1` (the setting remains after the lab is down)"
-                    .to_owned()
-                    .into(),
-            );
+            return Err(UplinkUnavailable::NoForwarding);
         }
     } else if find_program(PASTA).is_none() {
-        return Err(
-            "--outside needs `pasta` unless longhaul runs as root; install the package `passt`"
-                .to_owned()
-                .into(),
-        );
+        return Err(UplinkUnavailable::NoPasta);
     }
     Ok(())
 }
@@ -99,17 +114,17 @@ pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
         .stdout(Stdio::piped());
     let mut uplink = command
         .spawn()
-        .map_err(system("cannot start the helper process for --outside"))?;
+        .map_err(system("cannot start the helper process for outside access"))?;
     let mut message = String::new();
     if let Some(mut output) = uplink.stdout.take() {
-        output
-            .read_to_string(&mut message)
-            .map_err(system("cannot read from the helper process for --outside"))?;
+        output.read_to_string(&mut message).map_err(system(
+            "cannot read from the helper process for outside access",
+        ))?;
     }
     match message.as_str() {
         READY => Ok(()),
         "" => Err(
-            "the helper process for --outside exited before it was ready"
+            "the helper process for outside access exited before it was ready"
                 .to_owned()
                 .into(),
         ),

@@ -133,7 +133,8 @@ pub fn start_lab() -> Result<(Lab, Option<String>), TestbedError> {
             options,
         )
     };
-    let connected = HostNetworkAccess::here().and_then(|outside| {
+    let access = HostNetworkAccess::detect().map_err(|error| TestbedError::from(error.to_string()));
+    let connected = access.and_then(|outside| {
         let lab = start(Some(outside))?;
         uplink::start(&lab.info().name).map(|()| lab)
     });
@@ -142,10 +143,7 @@ pub fn start_lab() -> Result<(Lab, Option<String>), TestbedError> {
         Err(_) if is_inside_wrapper() => {
             "inside another `wrap`, that means only the servers that were started there".to_owned()
         }
-        Err(error) => error
-            .to_string()
-            .replace("--outside: ", "")
-            .replace("--outside", "more"),
+        Err(error) => error.to_string(),
     };
     // Without a default route, programs fail at once instead of waiting for an answer.
     Ok((start(None)?, Some(reason)))
