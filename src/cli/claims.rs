@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_experiment::claims_page::{JudgedRun, MARK, page_with_intro};
 use longhaul_experiment::report;
@@ -83,7 +84,9 @@ pub(super) fn run(args: &ClaimsArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 fn check_replaceable(file: &Path) -> anyhow::Result<()> {
     let content = match fs::read(file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        content => content.with_context(|| format!("cannot read {}", file.display()))?,
+        content => content
+            .map_err(|error| remedy::reading(file, error))
+            .with_context(|| format!("cannot read {}", file.display()))?,
     };
     ensure!(
         content.trim_ascii().is_empty() || content.starts_with(MARK.as_bytes()),

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_kinds::KINDS;
@@ -146,6 +147,7 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         let path = args.folder.join(file.path);
         let folder = path.parent().unwrap_or(&args.folder);
         fs::create_dir_all(folder)
+            .map_err(remedy::writing)
             .with_context(|| format!("cannot create the folder {}", shown_path(folder)))?;
         storage::write(&path, file.text)?;
     }

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
+use longhaul_core::remedy;
 use longhaul_core::{formats, storage};
 use longhaul_experiment::report::history_picture;
 use longhaul_experiment::result_table::ResultTable;
@@ -67,6 +68,7 @@ fn read(files: &[PathBuf]) -> anyhow::Result<History> {
         let mut bytes = Vec::new();
         File::open(file)
             .and_then(|file| file.take(left + 1).read_to_end(&mut bytes))
+            .map_err(|error| remedy::reading(file, error))
             .with_context(|| format!("cannot read {name}"))?;
         left = left.checked_sub(bytes.len() as u64).with_context(|| {
             format!(

@@ -12,6 +12,7 @@ use clap::Args;
 
 use super::hold::{parse_stay, print_notes};
 use super::shell_completion;
+use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_testbed::lab;
@@ -50,7 +51,9 @@ impl CaptureArgs {
             return Ok(Box::new(io::stdout()));
         }
         let shown = shown_path(&self.output);
-        let file = File::create(&self.output).with_context(|| format!("cannot write {shown}"))?;
+        let file = File::create(&self.output)
+            .map_err(remedy::writing)
+            .with_context(|| format!("cannot write {shown}"))?;
         Ok(Box::new(file))
     }
 }

@@ -11,6 +11,7 @@ use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
 use super::{Cli, help, shell_completion};
+use longhaul_core::remedy;
 
 /// Print a shell completion script.
 #[derive(Debug, Args)]
@@ -47,10 +48,12 @@ pub(super) fn run_completions(
 
 pub(super) fn run_man(args: &ManArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     std::fs::create_dir_all(&args.folder)
+        .map_err(remedy::writing)
         .with_context(|| format!("cannot create the folder {}", args.folder.display()))?;
     let mut command = Cli::command().disable_help_subcommand(true);
     command.build();
     write_pages(command, &args.folder)
+        .map_err(remedy::writing)
         .with_context(|| format!("cannot write man pages to {}", args.folder.display()))?;
     writeln!(out, "wrote man pages to {}", args.folder.display())?;
     Ok(ExitCode::SUCCESS)

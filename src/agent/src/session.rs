@@ -14,6 +14,7 @@ use super::protocol::{
 };
 use super::replay::{lock, now_ns};
 use super::request_failure::RequestFailure;
+use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_measure::{PacketSink, ProbeReport, ProbeRequest, send_large};
@@ -193,7 +194,8 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     Response::ProbeFinishes
                 }
                 Request::OpenSink { address, lifetime } => {
-                    let opened = PacketSink::open(address, lifetime.min(MAX_SINK_LIFETIME));
+                    let opened = PacketSink::open(address, lifetime.min(MAX_SINK_LIFETIME))
+                        .map_err(remedy::listening);
                     let response = match &opened {
                         Ok(sink) => Response::SinkOpen(sink.ports()),
                         Err(error) => {

@@ -5,6 +5,7 @@ use std::io::{self, Read, StdinLock};
 use std::os::fd::AsFd;
 use std::path::Path;
 
+use crate::remedy;
 use crate::text_decoding::{TextDecodeError, collect};
 
 /// Maximum number of bytes read from a pipe, socket or device, which may never end.
@@ -31,7 +32,7 @@ pub struct LimitedReader<R> {
 impl LimitedReader<File> {
     /// Opens `path` for reading. Fails if it is a directory.
     pub fn open(path: &Path) -> io::Result<Self> {
-        let file = File::open(path)?;
+        let file = File::open(path).map_err(|error| remedy::reading(path, error))?;
         let kind = file.metadata()?.file_type();
         if kind.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());

@@ -1,9 +1,13 @@
 //! Remedies for failures that all commands share: missing files, unwritable folders, busy ports and
 //! programs that cannot start.
+//!
+//! A remedy is attached where the operation fails, by [`reading`], [`writing`] or [`listening`]. It
+//! is then part of the error's message, and survives any wrapper and any process boundary. The
+//! error keeps its [`io::ErrorKind`], and never gets a second remedy.
 
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 
@@ -18,40 +22,91 @@ const SHELL_WORDS: [&str; 11] = [
     "cd", "export", "exec", "source", ".", "set", "ulimit", "umask", "for", "while", "if",
 ];
 
-/// Appends a remedy to a message that ends with a common error of the operating system.
-///
-/// This reads the finished message, because parsers may not look at the file system, and many
-/// errors have crossed a process boundary as text.
-pub fn with_remedy(message: &str) -> String {
-    let remedy = match missing_file(message) {
-        Some(path) => for_missing_file(path),
-        None => for_system_error(message).map(str::to_owned),
+/// An input file that does not exist. Its folder is searched only when the error is shown, as many
+/// callers expect a file to be missing.
+#[derive(Debug, thiserror::Error)]
+#[error("{error}{}", missing_file_suffix(.path))]
+struct MissingFile {
+    path: PathBuf,
+    error: io::Error,
+}
+
+/// Adds a remedy to the error of opening the input file `path`.
+pub fn reading(path: &Path, error: io::Error) -> io::Error {
+    match errno(&error) {
+        Some(Errno::ENOENT) => {
+            let path = path.to_path_buf();
+            io::Error::new(io::ErrorKind::NotFound, MissingFile { path, error })
+        }
+        Some(Errno::EACCES) if !is_kernel_file(path) => {
+            attach(&error, "check the file's mode and owner")
+        }
+        _ => error,
+    }
+}
+
+/// Adds a remedy to the error of writing a file or creating a folder.
+pub fn writing(error: io::Error) -> io::Error {
+    let remedy = match errno(&error) {
+        Some(Errno::ENOENT) => "create the folder first, or choose another path",
+        Some(Errno::EACCES | Errno::EROFS) => "choose a path that this user may write to",
+        Some(Errno::ENOSPC) => "free some space, or choose a path on another disk",
+        _ => return error,
     };
-    match remedy {
-        Some(remedy) => format!("{message}; {remedy}"),
-        None => message.to_owned(),
-    }
+    attach(&error, remedy)
 }
 
-/// Returns the path of the input file that `message` reports as missing.
-fn missing_file(message: &str) -> Option<&str> {
-    let (subject, reason) = message.rsplit_once(": ")?;
-    if reason == "there is no such file" {
-        let path = subject.rsplit(": ").next()?;
-        return Some(path.trim_start_matches("cannot read "));
-    }
-    // With any other subject, the missing thing may be a program, or be on another machine.
-    let path = subject.trim_start_matches("cannot read ");
-    (final_errno(message)? == Errno::ENOENT && !path.contains(' ')).then_some(path)
+/// Adds a remedy to the error of binding a socket.
+pub fn listening(error: io::Error) -> io::Error {
+    let remedy = match errno(&error) {
+        Some(Errno::EACCES) => "choose a port above 1023, or run as root",
+        Some(Errno::EADDRINUSE) => "choose another port, or stop the program that uses it",
+        Some(Errno::EADDRNOTAVAIL) => "use an address of this machine, or 0.0.0.0",
+        _ => return error,
+    };
+    attach(&error, remedy)
 }
 
-/// Returns the error number at the end of `message`, unless it concerns a file of the kernel.
-fn final_errno(message: &str) -> Option<Errno> {
-    if message.contains(" /proc/") || message.contains(" /sys/") {
-        return None;
+/// Appends a remedy to a message that ends with the operating system's text for a file in the place
+/// of a folder, or the reverse. These two remedies hold for any operation.
+pub fn with_remedy(message: &str) -> String {
+    let remedies = [
+        (
+            Errno::ENOTDIR,
+            "a part of this path is a file, so name a folder in its place",
+        ),
+        (Errno::EISDIR, "name a file in that folder"),
+    ];
+    for (errno, remedy) in remedies {
+        if message.ends_with(&io::Error::from(errno).to_string()) {
+            return format!("{message}; {remedy}");
+        }
     }
-    let (_, number) = message.strip_suffix(')')?.rsplit_once("(os error ")?;
-    number.parse().ok().map(Errno::from_raw)
+    message.to_owned()
+}
+
+fn errno(error: &io::Error) -> Option<Errno> {
+    error.raw_os_error().map(Errno::from_raw)
+}
+
+fn attach(error: &io::Error, remedy: &str) -> io::Error {
+    io::Error::new(error.kind(), format!("{error}; {remedy}"))
+}
+
+pub(crate) fn is_kernel_file(path: &Path) -> bool {
+    path.starts_with("/proc") || path.starts_with("/sys")
+}
+
+/// Returns the path that [`reading`] has recorded for a missing file.
+pub(crate) fn missing_path(error: &io::Error) -> Option<&Path> {
+    let missing = error.get_ref()?.downcast_ref::<MissingFile>()?;
+    Some(missing.path.as_path())
+}
+
+/// Returns the text to append to the error for a missing input file. It may be empty.
+pub fn missing_file_suffix(path: &Path) -> String {
+    for_missing_file(&path.to_string_lossy())
+        .map_or_else(String::new, |remedy| format!("; {remedy}"))
 }
 
 fn for_missing_file(text: &str) -> Option<String> {
@@ -66,10 +121,6 @@ fn for_missing_file(text: &str) -> Option<String> {
         return Some(
             "name cloud regions as in aws:us-east-1,eu-west-1 (see `longhaul networks`)".to_owned(),
         );
-    }
-    // A shortened or escaped path does not name the file.
-    if text.contains(['…', '\\']) {
-        return None;
     }
     let path = std::path::absolute(text).ok()?;
     let folder = path.parent()?;
@@ -102,23 +153,6 @@ fn similar_entry(folder: &Path, wanted: &str) -> Option<String> {
 
 fn stem(name: &str) -> &str {
     name.rsplit_once('.').map_or(name, |(stem, _)| stem)
-}
-
-fn for_system_error(message: &str) -> Option<&'static str> {
-    let is_write = message.contains("cannot write ") || message.contains("create the folder ");
-    let is_listen = message.contains("cannot listen on ");
-    Some(match final_errno(message)? {
-        Errno::ENOENT if is_write => "create the folder first, or choose another path",
-        Errno::EACCES | Errno::EROFS if is_write => "choose a path that this user may write to",
-        Errno::ENOSPC if is_write => "free some space, or choose a path on another disk",
-        Errno::EACCES if is_listen => "choose a port above 1023, or run as root",
-        Errno::EACCES if message.starts_with("cannot read ") => "check the file's mode and owner",
-        Errno::EADDRINUSE if is_listen => "choose another port, or stop the program that uses it",
-        Errno::EADDRNOTAVAIL if is_listen => "use an address of this machine, or 0.0.0.0",
-        Errno::ENOTDIR => "a part of this path is a file, so name a folder in its place",
-        Errno::EISDIR => "name a file in that folder",
-        _ => return None,
-    })
 }
 
 /// Returns `true` if `word` can start a command only in a shell.
@@ -167,28 +201,36 @@ mod tests {
 
     #[test]
     fn remedy_depends_on_operation_and_error() {
-        for (subject, errno, expected) in [
-            ("cannot write a", Errno::EACCES, Some("may write")),
-            ("cannot write a", Errno::ENOSPC, Some("free some space")),
-            ("cannot read a", Errno::EACCES, Some("mode and owner")),
-            ("cannot listen on a", Errno::EACCES, Some("above 1023")),
+        for (error, expected) in [
+            (writing(Errno::EACCES.into()), "may write to"),
+            (writing(Errno::ENOSPC.into()), "on another disk"),
+            (writing(Errno::EPIPE.into()), "(os error 32)"),
+            (reading(Path::new("a"), Errno::EACCES.into()), "and owner"),
             (
-                "cannot listen on a",
-                Errno::EADDRINUSE,
-                Some("another port"),
+                reading(Path::new("/proc/a"), Errno::EACCES.into()),
+                "(os error 13)",
             ),
-            ("cannot listen on a", Errno::EADDRNOTAVAIL, Some("0.0.0.0")),
-            ("cannot write /proc/sys/a", Errno::EACCES, None),
-            ("cannot create a netem", Errno::ENOENT, None),
-            ("node `a`: cannot read b", Errno::ENOENT, None),
+            (listening(Errno::EACCES.into()), "or run as root"),
+            (listening(Errno::EADDRINUSE.into()), "that uses it"),
+            (listening(Errno::EADDRNOTAVAIL.into()), "0.0.0.0"),
         ] {
-            let message = format!("{subject}: {}", io::Error::from(errno));
-            let found = with_remedy(&message);
-            match expected {
-                Some(remedy) => assert!(found.contains(remedy), "{found}"),
-                None => assert_eq!(found, message),
-            }
+            assert!(error.to_string().ends_with(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn error_keeps_its_kind_and_its_first_remedy() {
+        let error = writing(reading(Path::new("Cargo.tml"), Errno::ENOENT.into()));
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
+        assert!(
+            error
+                .to_string()
+                .ends_with("2); did you mean `Cargo.toml`?")
+        );
+        assert_eq!(
+            crate::text_decoding::describe_io(&error),
+            "there is no such file; did you mean `Cargo.toml`?"
+        );
     }
 
     #[test]

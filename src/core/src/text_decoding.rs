@@ -5,6 +5,7 @@ use std::io::Read;
 
 use encoding_rs::{WINDOWS_1250, WINDOWS_1252};
 
+use crate::remedy;
 use crate::sanitize::excerpt;
 
 /// Number of bytes checked before the rest of a stream is read; enough to detect binary data and to
@@ -41,7 +42,10 @@ pub enum TextDecodeError {
 /// Returns a user-facing message for an error that occurred while reading a file.
 pub fn describe_io(error: &std::io::Error) -> String {
     match error.kind() {
-        std::io::ErrorKind::NotFound => "there is no such file".to_owned(),
+        std::io::ErrorKind::NotFound => {
+            let suffix = remedy::missing_path(error).map(remedy::missing_file_suffix);
+            format!("there is no such file{}", suffix.unwrap_or_default())
+        }
         std::io::ErrorKind::PermissionDenied => {
             "permission denied; check the file's mode and owner".to_owned()
         }

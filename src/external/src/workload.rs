@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::client::WorkloadClient;
 use crate::ReplyError;
+use longhaul_core::remedy;
 
 /// The hidden subcommand. Its arguments are a [`DriverConfig`] in JSON and the adapter's command.
 pub const COMMAND: &str = "workload-driver";
@@ -91,7 +92,13 @@ enum DriverError {
     #[error("the adapter `{0}` {1}; correct `workload.run`")]
     Start(String, ReplyError),
     #[error("cannot write the history: {0}")]
-    History(#[from] io::Error),
+    History(#[source] io::Error),
+}
+
+impl From<io::Error> for DriverError {
+    fn from(error: io::Error) -> Self {
+        Self::History(remedy::writing(error))
+    }
 }
 
 pub fn main() -> ExitCode {

@@ -18,6 +18,7 @@ use longhaul_consensus::manager::{
 use longhaul_consensus::raft::StateRecord;
 use longhaul_consensus::{DomainIndex, DomainModel, EventRecord, NamedEvent, NamedMigration};
 use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::remedy;
 use longhaul_core::storage::overwrite_policy::OutputKind;
 use longhaul_core::units::Moment;
 use longhaul_core::{formats, storage, terminal};
@@ -94,7 +95,9 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
         renamed,
     } = StateFile::open(&config.state, config.sync, group)?;
     let own = config.settings.address;
-    let socket = UdpSocket::bind(own).with_context(|| format!("cannot listen on {own}"))?;
+    let socket = UdpSocket::bind(own)
+        .map_err(remedy::listening)
+        .with_context(|| format!("cannot listen on {own}"))?;
     let rng = election_rng(config.seed, config.settings.own, read);
     let mut settings = config.settings.clone();
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
@@ -125,7 +128,11 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
     let log: &mut dyn Write = match &config.log {
         None => out,
         Some(path) => {
-            file = File::options().append(true).create(true).open(path);
+            file = File::options()
+                .append(true)
+                .create(true)
+                .open(path)
+                .map_err(remedy::writing);
             file.as_mut()
                 .map_err(|error| anyhow::anyhow!("cannot write {}: {error}", path.display()))?
         }

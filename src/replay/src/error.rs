@@ -1,6 +1,7 @@
 //! Errors of a replay that has started.
 
 use crate::measurement::MAX_PROBES;
+use longhaul_core::remedy;
 use longhaul_core::storage::WriteError;
 use longhaul_core::storage::output_directory::OutputDirectoryError;
 use longhaul_core::units::Span;
@@ -39,5 +40,11 @@ pub enum ReplayError {
     Write(#[from] WriteError),
     // Not transparent, so that callers can find a closed pipe among the sources.
     #[error("cannot write the output")]
-    Output(#[from] std::io::Error),
+    Output(#[source] std::io::Error),
+}
+
+impl From<std::io::Error> for ReplayError {
+    fn from(error: std::io::Error) -> Self {
+        Self::Output(remedy::writing(error))
+    }
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::error::{UmlError, at, system};
+use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
 
 /// The environment variable that overrides the kernel's path.
@@ -74,6 +75,7 @@ impl Kernel {
                 .map_err(system("cannot create a folder for the kernel build files"))?;
             for (name, text) in RECIPE {
                 fs::write(folder.path().join(name), text)
+                    .map_err(remedy::writing)
                     .map_err(system("cannot write the kernel build files"))?;
             }
             on_start();

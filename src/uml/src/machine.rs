@@ -25,6 +25,7 @@ use crate::clock_watchdog::ClockWatchdog;
 use crate::error::{UmlError, at, system};
 use crate::job::{JobConfig, JobExit, shared};
 use crate::{GuestJob, GuestSettings, Kernel, copy_tree, guest_init};
+use longhaul_core::remedy;
 use longhaul_core::units::Span;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -136,7 +137,9 @@ impl UmlMachine {
             settings: settings.clone(),
         };
         let config = serde_json::to_vec(&config).map_err(system("cannot serialise the job"))?;
-        fs::write(shared.join(shared::JOB), config).map_err(at("cannot write to", shared))?;
+        fs::write(shared.join(shared::JOB), config)
+            .map_err(remedy::writing)
+            .map_err(at("cannot write to", shared))?;
 
         let command = self.command(settings, job.seed, &program, shared)?;
         let slot = self.take_cpu();
@@ -199,7 +202,9 @@ impl UmlMachine {
             fsync_cost,
             ..
         } = settings;
-        let log = File::create(shared.join(KERNEL_LOG)).map_err(at("cannot write to", shared))?;
+        let log = File::create(shared.join(KERNEL_LOG))
+            .map_err(remedy::writing)
+            .map_err(at("cannot write to", shared))?;
         let mut command = Command::new(self.kernel.path());
         command
             .args([

@@ -13,6 +13,7 @@ use crate::setup::iperf::transfer;
 use crate::setup::node_commands::{ChildProcess, find_program, output};
 use crate::setup::packet_stream::RunningStream;
 use crate::setup::{BenchContext, BenchNodes, uniform};
+use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 
@@ -119,7 +120,9 @@ struct RattanPath {
 impl RattanPath {
     fn start() -> anyhow::Result<Self> {
         let file = tempfile::Builder::new().suffix(".toml").tempfile()?;
-        std::fs::write(&file, config()).context("cannot write Rattan's configuration")?;
+        std::fs::write(&file, config())
+            .map_err(remedy::writing)
+            .context("cannot write Rattan's configuration")?;
         let mut command = Command::new(NAME);
         command
             .args(["run", "--left-stdout", "--config"])

@@ -9,6 +9,7 @@ use anyhow::Context;
 use tempfile::TempDir;
 
 use crate::setup::node_commands::output;
+use longhaul_core::remedy;
 use longhaul_uml::Kernel;
 
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -21,6 +22,7 @@ impl BenchWorkDir {
         let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
         for (name, text) in files {
             fs::write(folder.path().join(name), text)
+                .map_err(remedy::writing)
                 .with_context(|| format!("cannot write {name}"))?;
         }
         Ok(Self(folder))

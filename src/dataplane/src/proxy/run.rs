@@ -28,6 +28,7 @@ use super::shared_state::{ProxyState, RoutingTable};
 use super::watch::watch;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, ShutdownSender};
 use longhaul_core::limited_reader;
+use longhaul_core::remedy;
 use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_core::units::{Moment, Span};
 
@@ -136,6 +137,7 @@ pub fn run(
         report_failures(&routes, warn);
         let proxy = Arc::new(ProxyState::new(clock, metrics, log.transpose()?, routes));
         let listener = serving::bind(config.listen)
+            .map_err(remedy::listening)
             .map_err(|error| listen_error("cannot listen on", config.listen, error))?;
         let addresses = ListenAddresses {
             listening: listener.local_addr()?,
@@ -230,7 +232,7 @@ fn open_admin(admin: &AdminAddress, proxy: &Arc<ProxyState>) -> Result<String, P
 fn unreadable(path: &Path, error: io::Error) -> ProxyError {
     ProxyError::Read {
         path: path.to_owned(),
-        error,
+        error: remedy::reading(path, error),
     }
 }
 

@@ -5,6 +5,8 @@
 
 use std::io::{self, BufRead, Read, Write};
 
+use longhaul_core::remedy;
+
 /// Maximum size of a chunk in bytes.
 const MAX_CHUNK: usize = 65_536;
 
@@ -65,7 +67,9 @@ pub fn receive(
         let mut chunk = vec![0; length];
         from.read_exact(&mut chunk)?;
         if outcome.is_ok() {
-            outcome = file.write_all(&chunk).map_err(|error| error.to_string());
+            outcome = file
+                .write_all(&chunk)
+                .map_err(|error| remedy::writing(error).to_string());
         }
     }
 }

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::{chunked_transfer, confined_folder};
 use crate::proxy::{ask_instances, ask_traffic};
 use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::remedy;
 use longhaul_core::storage::remove_all;
 
 /// A request, sent as one line on standard input. The response is one line of JSON.
@@ -75,6 +76,7 @@ fn empty(folder: &Path) -> anyhow::Result<()> {
             Err(error).with_context(|| format!("cannot empty the folder {}", folder.display()))
         }
         _ => fs::create_dir_all(folder)
+            .map_err(remedy::writing)
             .with_context(|| format!("cannot create the folder {}", folder.display())),
     }
 }
@@ -125,7 +127,7 @@ fn put(
     let received = chunked_transfer::receive(input, &mut new.file)?;
     let written = received
         .map_err(anyhow::Error::msg)
-        .and_then(|()| Ok(new.finish()?))
+        .and_then(|()| Ok(new.finish().map_err(remedy::writing)?))
         .with_context(|| format!("cannot write {name}"));
     Ok(respond(output, written.map(|()| Value::Null))?)
 }
@@ -161,6 +163,7 @@ fn answer(folder: &Path, request: FileRequest) -> anyhow::Result<Value> {
             let old = top_level_path(folder, &name)?;
             fs::write(&new, text)
                 .and_then(|()| fs::rename(&new, &old))
+                .map_err(remedy::writing)
                 .context("cannot write a file in the trial's folder")?;
             Value::Null
         }

@@ -14,6 +14,7 @@ use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
 use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
@@ -87,7 +88,7 @@ impl TrialFiles {
     /// `name` is relative to the trial's folder, where programs start, as in `inputs/put.py`.
     pub fn put(&self, node: NodeIndex, name: &str, source: &Path) -> anyhow::Result<()> {
         if source.is_dir() {
-            let entries = fs::read_dir(source);
+            let entries = fs::read_dir(source).map_err(|error| remedy::reading(source, error));
             for entry in entries.with_context(|| format!("cannot read {}", source.display()))? {
                 let entry = entry?;
                 let file_name = entry.file_name();
@@ -187,6 +188,7 @@ impl TrialFiles {
             Self::Local(folder) => {
                 let path = folder.join(name);
                 std::fs::read_to_string(&path)
+                    .map_err(|error| remedy::reading(&path, error))
                     .with_context(|| format!("cannot read {}", path.display()))
             }
             Self::Remote(_) => {

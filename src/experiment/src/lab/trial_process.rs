@@ -15,6 +15,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use longhaul_core::remedy;
 use longhaul_core::sanitize::short;
 use longhaul_testbed::port::LaunchCommand;
 
@@ -65,8 +66,9 @@ impl TrialProcess {
         folder: &Path,
     ) -> anyhow::Result<Self> {
         let errors = folder.join(format!("{name}.err"));
-        let file =
-            File::create(&errors).with_context(|| format!("cannot write {}", errors.display()))?;
+        let file = File::create(&errors)
+            .map_err(remedy::writing)
+            .with_context(|| format!("cannot write {}", errors.display()))?;
         let (mut command, is_remote, mark) = match launch_command {
             LaunchCommand::Local(command) => (command, false, None),
             LaunchCommand::Remote(command, mark) => (command, true, mark),

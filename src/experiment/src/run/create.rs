@@ -14,6 +14,7 @@ use super::plan_file_copies::{LIST, PlanFileCopies};
 use super::platform::{ExecutionPlatform, VIRTUAL};
 use super::program_inputs::{INPUTS, InputDigests, RECORD};
 use crate::trials::{CampaignMetadata, Plan};
+use longhaul_core::remedy;
 use longhaul_core::storage::{self, output_directory};
 
 impl RunDirectory {
@@ -34,7 +35,9 @@ impl RunDirectory {
             return Err(DirectoryError::Taken(directory.path));
         }
         fs::create_dir_all(path).map_err(file_error("create", path))?;
-        fs::write(&marker, "").map_err(file_error("write to", path))?;
+        fs::write(&marker, "")
+            .map_err(remedy::writing)
+            .map_err(file_error("write to", path))?;
         write().inspect_err(|_| directory.clear())?;
         remove(&marker)
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use super::error::DirectoryError;
 use longhaul_core::limited_reader::LimitedReader;
+use longhaul_core::remedy;
 use longhaul_core::storage::{self, remove_all};
 
 /// Returns a function that wraps the I/O error of `operation` on `path`.
@@ -78,7 +79,9 @@ pub(super) fn copy_file(from: &Path, to: &Path) -> Result<(), DirectoryError> {
 pub(super) fn copy(from: &Path, to: &Path) -> Result<(), DirectoryError> {
     let metadata = match fs::symlink_metadata(from) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        metadata => metadata.map_err(file_error("read", from))?,
+        metadata => metadata
+            .map_err(|error| remedy::reading(from, error))
+            .map_err(file_error("read", from))?,
     };
     if metadata.is_file() {
         return copy_file(from, to);

@@ -16,6 +16,7 @@ use super::program_inputs::{INPUTS, InputDigests};
 use crate::plan::PlanOverride;
 use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::remedy;
 use longhaul_formats::read_bytes;
 
 /// Name of the file that lists the copies.
@@ -51,6 +52,7 @@ impl PlanFileCopies {
             match fs::metadata(plan.folder.join(earlier.files.get(name).unwrap_or(name))) {
                 Ok(original) if original.is_file() => {
                     write_like(&original, &path, bytes.as_slice())
+                        .map_err(remedy::writing)
                         .map_err(file_error("write", &path))?;
                 }
                 _ => write_atomic(&path, bytes)?,

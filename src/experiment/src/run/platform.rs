@@ -10,6 +10,7 @@ use super::file_operations::{file_error, read_json, write_atomic};
 use crate::trials::Plan;
 use longhaul_core::formats::WithFormat;
 use longhaul_core::host_info;
+use longhaul_core::remedy;
 use longhaul_testbed::lab::program::digests;
 use longhaul_uml::{GuestSettings, Kernel};
 
@@ -44,7 +45,9 @@ impl GuestKernel {
     /// Describes a kernel on this machine, with the default settings.
     pub fn new(kernel: &Kernel) -> Result<Self, DirectoryError> {
         let path = kernel.path();
-        let digests = digests(&[path]).map_err(file_error("read", path))?;
+        let digests = digests(&[path])
+            .map_err(|error| remedy::reading(path, error))
+            .map_err(file_error("read", path))?;
         Ok(Self {
             kernel: kernel.release().to_owned(),
             kernel_digest: digests.concat(),

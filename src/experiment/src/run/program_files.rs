@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::{Context, ensure};
 
 use super::layout::STARTING;
+use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 
 /// Maximum folder depth searched for a script's modules.
@@ -66,6 +67,7 @@ pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeS
     for file in named(folder, command) {
         let path = folder.join(&file);
         let mode = fs::metadata(&path)
+            .map_err(|error| remedy::reading(&path, error))
             .with_context(|| format!("cannot read {}", shown_path(&path)))?
             .mode();
         let is_program = Path::new(&command[0]).ends_with(&file) || language(&path).is_some();

@@ -17,6 +17,7 @@ use super::program_files::is_program;
 use crate::kind_traits::CommandDependencies;
 use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::remedy;
 use longhaul_testbed::lab::program;
 
 pub use longhaul_testbed::lab::program::Executable;
@@ -296,7 +297,9 @@ fn digests(files: &[PathBuf]) -> Result<Vec<String>, DirectoryError> {
     let Some(first) = files.first() else {
         return Ok(Vec::new());
     };
-    program::digests(files).map_err(file_error("read", first))
+    program::digests(files)
+        .map_err(|error| remedy::reading(first, error))
+        .map_err(file_error("read", first))
 }
 
 #[cfg(test)]

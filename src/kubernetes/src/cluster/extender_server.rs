@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+use longhaul_core::remedy;
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::plugins::{PLUGINS, find};
@@ -116,6 +117,7 @@ pub(super) async fn run(
     let state = Arc::new(Mutex::new(state));
     let listener = TcpListener::bind(args.listen)
         .await
+        .map_err(remedy::listening)
         .with_context(|| format!("cannot listen on {}", args.listen))?;
     answer_probes(probes, || std::future::ready(true)).await?;
     tracing::info!(address = %listener.local_addr()?, "listening for requests from kube-scheduler");

@@ -28,6 +28,7 @@ use super::http_server::any_address;
 use super::label_error_events::write_fault;
 use crate::proxy_files::{NodeContext, PORT, ProxyFiles, files, read_slice};
 use crate::qos_labels::QOS_LABEL;
+use longhaul_core::remedy;
 
 /// Debounce interval: `EndpointSlice` changes within it are handled together. It is also the
 /// polling interval while the proxy starts.
@@ -259,6 +260,7 @@ fn write_atomically(folder: &Path, name: &str, content: &Value) -> anyhow::Resul
     let new = folder.join(format!(".{name}"));
     std::fs::write(&new, content.to_string())
         .and_then(|()| std::fs::rename(&new, &file))
+        .map_err(remedy::writing)
         .with_context(|| format!("cannot write {}", file.display()))
 }
 

@@ -8,6 +8,7 @@ use hyper::{StatusCode, Uri};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 
+use longhaul_core::remedy;
 use longhaul_core::units::Span;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::traffic::sockets::{PORT, TrafficAgent};
@@ -27,6 +28,7 @@ pub(super) async fn run() -> anyhow::Result<()> {
     let observer = Arc::new(Mutex::new(agent));
     let listener = TcpListener::bind((any_address(), PORT))
         .await
+        .map_err(remedy::listening)
         .with_context(|| format!("cannot listen on port {PORT}"))?;
     let shared = Arc::clone(&observer);
     tokio::spawn(serve(listener, move |request| {

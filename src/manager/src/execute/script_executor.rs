@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 
 use longhaul_consensus::migration_ledger::MigrationStep;
+use longhaul_core::remedy;
 
 use super::MigrationExecutor;
 
@@ -107,6 +108,7 @@ impl MigrationExecutor for ScriptExecutor {
             .context("cannot read /proc")
             .and_then(|recorded| {
                 std::fs::write(&self.record, &recorded)
+                    .map_err(remedy::writing)
                     .with_context(|| format!("cannot write {}", self.record.display()))?;
                 gate.context("cannot open the script's standard input")?
                     .write_all(b"\n")?;

@@ -10,6 +10,7 @@ use crate::TestbedError;
 use crate::containers::ProjectReadiness;
 use crate::lab::{LAB_VARIABLE, Lab, LabHealthChecker, LabProblem, own_program, program_control};
 use crate::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
+use longhaul_core::remedy;
 
 /// Pause between checks during the test. They only make warnings timely, as the last check covers
 /// the whole time.
@@ -133,7 +134,9 @@ impl SystemUnderTest for LabUnderTest {
         for log in self.logs.iter().filter(|log| log.exists()) {
             fs::create_dir_all(&folder).map_err(CiError::file("make", &folder))?;
             let copy = folder.join(log.file_name().unwrap_or_default());
-            fs::copy(log, &copy).map_err(CiError::file("write", &copy))?;
+            fs::copy(log, &copy)
+                .map_err(remedy::writing)
+                .map_err(CiError::file("write", &copy))?;
         }
         Ok(())
     }

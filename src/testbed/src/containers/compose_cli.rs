@@ -12,6 +12,7 @@ use self::config::{ComposeConfig, services};
 use super::compose;
 use crate::bounded_command::{self, StdinSource};
 use crate::{ErrorKind, TestbedError};
+use longhaul_core::remedy;
 use longhaul_core::yaml;
 use longhaul_network::intended::LookupNode;
 
@@ -127,7 +128,7 @@ impl ComposeFiles {
 
     fn check_files(&self) -> Result<(), TestbedError> {
         for file in &self.files {
-            std::fs::metadata(file).map_err(|error| format!("{}: {error}", file.display()))?;
+            std::fs::metadata(file).map_err(|error| in_file(file, remedy::reading(file, error)))?;
         }
         Ok(())
     }
@@ -170,7 +171,8 @@ impl ComposeFiles {
                 "no compose file found in this folder or its parents; specify one with --compose"
                     .to_owned()
             })?;
-        let text = std::fs::read(&file).map_err(|error| in_file(&file, error))?;
+        let text =
+            std::fs::read(&file).map_err(|error| in_file(&file, remedy::reading(&file, error)))?;
         let absolute = std::path::absolute(&file).map_err(|error| in_file(&file, error))?;
         let folder = without_parents(absolute.parent().unwrap_or(Path::new("/")));
         let settings = std::fs::read_to_string(folder.join(".env")).unwrap_or_default();

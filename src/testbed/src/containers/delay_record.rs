@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::TestbedError;
 use crate::lab::registry::{check_root, make_root, remove_root, root};
 use crate::port::DelayGap;
+use longhaul_core::remedy;
 
 const FORMAT: &str = "longhaul/containers/v1";
 
@@ -123,6 +124,7 @@ impl DelayRecord {
         };
         let path = path_of(testbed);
         LockedRecord::create(&path, &record)
+            .map_err(remedy::writing)
             .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
     }
 

@@ -18,6 +18,7 @@ use super::registry::{SCRATCH, SCRATCH_PREFIX, folder};
 use super::system;
 use crate::TestbedError;
 use longhaul_agent::line_io::{read_only_line, write_json};
+use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
 
 /// Name of the program list in a lab's folder.
@@ -165,7 +166,9 @@ pub fn list(lab: &str) -> Result<Vec<ProgramStatus>, TestbedError> {
     let read = fs::read(&file).and_then(|bytes| Ok(longhaul_core::json::from_slice(&bytes)?));
     let ProgramList { mut programs } = match read {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        read => read.map_err(system(format!("cannot read {}", file.display())))?,
+        read => read
+            .map_err(|error| remedy::reading(&file, error))
+            .map_err(system(format!("cannot read {}", file.display())))?,
     };
     // The labs of earlier versions list no states.
     for program in &mut programs {

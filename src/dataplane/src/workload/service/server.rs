@@ -22,6 +22,7 @@ use crate::serving::{self, Clock, ConnectionLimits, HttpListener, PreciseTimers,
 use crate::workload::{
     CALLER_HEADER, INSTANCE_HEADER, PROCESSING_HEADER, ServiceTime, WORK_HEADER,
 };
+use longhaul_core::remedy;
 use longhaul_core::units::{Moment, Span};
 use longhaul_sim::RandomStreams;
 
@@ -88,7 +89,7 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
     serving::runtime()?.block_on(async {
         let signalled = serving::signalled()?;
         let listener = serving::bind(options.listen)
-            .map_err(|error| ServiceError::Listen(options.listen, error))?;
+            .map_err(|error| ServiceError::Listen(options.listen, remedy::listening(error)))?;
         let service = Arc::new(SyntheticService::new(options, clock)?);
         let driver = Arc::clone(&service);
         let (shutdown, shutdown_receiver) = ShutdownSender::new();

@@ -19,6 +19,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
+use longhaul_core::remedy;
 use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::ClusterCache;
@@ -124,6 +125,7 @@ async fn start_servers(shared: &Arc<SharedState>, health: Option<u16>) -> anyhow
 async fn listen(port: u16) -> anyhow::Result<TcpListener> {
     TcpListener::bind((any_address(), port))
         .await
+        .map_err(remedy::listening)
         .with_context(|| format!("cannot listen on port {port}"))
 }
 

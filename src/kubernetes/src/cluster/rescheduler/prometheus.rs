@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use longhaul_core::remedy;
 use longhaul_rescheduler::traffic::MetricSourceQueries;
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, PrometheusClient};
 
@@ -48,7 +49,9 @@ impl PrometheusArgs {
         let sources = match self.source {
             Some(file) => {
                 let name = file.display().to_string();
-                let bytes = std::fs::read(file).with_context(|| format!("cannot read {name}"))?;
+                let bytes = std::fs::read(&file)
+                    .map_err(|error| remedy::reading(&file, error))
+                    .with_context(|| format!("cannot read {name}"))?;
                 vec![MetricSourceQueries::parse(&name, &bytes)?]
             }
             None => MetricSourceQueries::built_in(None)?,
