@@ -16,7 +16,7 @@ use longhaul_core::remedy;
 use longhaul_core::{formats, storage};
 use longhaul_experiment::report::history_picture;
 use longhaul_experiment::result_table::ResultTable;
-use longhaul_kinds::programs::history::{ConsistencyCheck, History, MAX_BYTES};
+use longhaul_kinds::programs::history::{ConsistencyCheck, History, InvalidHistory, MAX_BYTES};
 
 /// Check the operations that clients have recorded.
 #[derive(Debug, Args)]
@@ -44,11 +44,13 @@ pub(super) struct HistoryArgs {
 const EXAMPLE_LINE: &str = r#"{"op":"write","value":1,"start":0,"end":1,"outcome":"ok"}"#;
 
 /// Adds an example to an error in the first line, which suggests a file of another format.
-fn with_example(message: String) -> String {
-    if !message.starts_with("line 1: ") {
-        return message;
+fn with_example(error: &InvalidHistory) -> String {
+    match error {
+        InvalidHistory::Line(error) if error.line == 1 => {
+            format!("{error}; write one JSON object per line, such as {EXAMPLE_LINE}")
+        }
+        _ => error.to_string(),
     }
-    format!("{message}; write one JSON object per line, such as {EXAMPLE_LINE}")
 }
 
 fn read(files: &[PathBuf]) -> anyhow::Result<History> {
@@ -79,7 +81,7 @@ fn read(files: &[PathBuf]) -> anyhow::Result<History> {
             .add(&String::from_utf8_lossy(&bytes), &name, |node| {
                 Some(node.to_owned())
             })
-            .map_err(|error| anyhow::anyhow!("{name}: {}", with_example(error.to_string())))?;
+            .map_err(|error| anyhow::anyhow!("{name}: {}", with_example(&error)))?;
     }
     Ok(history)
 }

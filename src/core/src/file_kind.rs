@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 
-use crate::yaml::{self, YamlError, YamlLocation};
+use crate::yaml::{self, YamlError, YamlErrorKind, YamlLocation};
 
 /// Only so much of a file is examined, as it may be a large table.
 const EXAMINED_BYTES: usize = 1 << 16;
@@ -110,7 +110,7 @@ impl FileKind {
 
     /// Deserializes a file of this kind.
     pub fn parse<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, YamlError> {
-        yaml::parse(bytes).map_err(|error| match self.check(bytes) {
+        yaml::parse_with_kind(bytes).map_err(|(error, kind)| match self.check(bytes) {
             Err(other) => other,
             Ok(()) if is_table(&head(bytes)) => YamlError {
                 spot: YamlLocation::File,
@@ -119,7 +119,7 @@ impl FileKind {
                         `apply`, and a trace to `longhaul replay`, under a name that ends in .csv"
                         .to_owned(),
             },
-            Ok(()) => match self.layout_remedy(&error, &head(bytes)) {
+            Ok(()) => match self.layout_remedy(error.spot, kind, &head(bytes)) {
                 Some(remedy) => YamlError {
                     words: format!("{}; {remedy}", error.words),
                     ..error
@@ -130,16 +130,21 @@ impl FileKind {
     }
 
     /// Returns the remedy for a top-level field that is misplaced or has the wrong shape.
-    fn layout_remedy(self, error: &YamlError, text: &str) -> Option<&'static str> {
-        let (line, _) = error.spot.position();
+    fn layout_remedy(
+        self,
+        location: YamlLocation,
+        kind: YamlErrorKind,
+        text: &str,
+    ) -> Option<&'static str> {
+        let (line, _) = location.position();
         let line = usize::try_from(line)
             .ok()
             .filter(|line| *line <= text.lines().count())?;
         let key = text.lines().take(line).flat_map(top_level_keys).last()?;
-        let needs_mapping = error.words.ends_with("{name: value}");
+        let needs_mapping = kind == YamlErrorKind::NotAMapping;
         Some(match (self, key) {
             (Self::Network, "delay" | "latency" | "jitter" | "loss" | "rate" | "bandwidth")
-                if error.words.starts_with("unknown field") =>
+                if kind == YamlErrorKind::UnknownField =>
             {
                 "impairments belong under `defaults`, or in a rule under `paths`"
             }

@@ -79,6 +79,15 @@ pub struct YamlError {
     pub words: String,
 }
 
+/// The errors whose remedy depends on the kind of file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum YamlErrorKind {
+    UnknownField,
+    /// A mapping was expected, and no slip in the syntax explains its absence.
+    NotAMapping,
+    Other,
+}
+
 /// Maximum number of YAML nodes (keys, scalars, lists and maps) in a file.
 pub const MAX_VALUES: usize = 250_000;
 
@@ -88,6 +97,12 @@ pub const MAX_DEPTH: usize = 64;
 
 /// Deserializes a YAML file, stopping at the first error.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, YamlError> {
+    parse_with_kind(bytes).map_err(|(error, _)| error)
+}
+
+pub(crate) fn parse_with_kind<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<T, (YamlError, YamlErrorKind)> {
     let (result, _) = error_collection::read(bytes, &[], false);
     result.map_err(|error| error_messages::first_error(&error, bytes))
 }

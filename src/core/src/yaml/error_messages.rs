@@ -6,43 +6,54 @@ use serde_saphyr::{DefaultMessageFormatter, Error, MessageFormatter};
 
 use super::error_collection::read;
 use super::remedies::remedy;
-use super::{MAX_DEPTH, MAX_VALUES, YamlError, YamlLocation};
+use super::{MAX_DEPTH, MAX_VALUES, YamlError, YamlErrorKind, YamlLocation};
 
 /// Like [`describe_error`], but prefers a syntax error that may have caused `error`. After a
 /// missing comma or a wrong indentation, a value runs into the next key, as in `1% jitter`, and is
 /// rejected before the parser sees the colon.
-pub(super) fn first_error(error: &Error, bytes: &[u8]) -> YamlError {
-    let first = describe_error(error, bytes);
+pub(super) fn first_error(error: &Error, bytes: &[u8]) -> (YamlError, YamlErrorKind) {
+    let (first, kind) = describe_with_kind(error, bytes);
+    // serde passes on a rejected value only as a quotation in the error's text.
     let value = first.words.split('`').nth(1).unwrap_or_default();
     if value.contains(' ')
         && let Err(later) = read::<IgnoredAny>(bytes, &[], false).0
         && matches!(cause(&later), Error::ExternalMessage { .. })
     {
-        return describe_error(&later, bytes);
+        return describe_with_kind(&later, bytes);
     }
-    first
+    (first, kind)
 }
 
 /// Converts a parser error into a user-facing message with its position. `bytes` is the file's
 /// contents.
 pub(super) fn describe_error(error: &Error, bytes: &[u8]) -> YamlError {
-    let location = error.location();
-    if let Some(error) = location.and_then(|at| special_space(bytes, at.line())) {
-        return error;
-    }
-    YamlError {
-        spot: location.map_or(YamlLocation::File, YamlLocation::from_location),
-        words: location
-            .and_then(|at| decimal_comma(bytes, at.line(), at.column()))
-            .unwrap_or_else(|| describe_with_remedy(cause(error), bytes)),
-    }
+    describe_with_kind(error, bytes).0
 }
 
-fn describe_with_remedy(error: &Error, bytes: &[u8]) -> String {
-    match remedy(error, bytes) {
+fn describe_with_kind(error: &Error, bytes: &[u8]) -> (YamlError, YamlErrorKind) {
+    let location = error.location();
+    if let Some(error) = location.and_then(|at| special_space(bytes, at.line())) {
+        return (error, YamlErrorKind::Other);
+    }
+    let spot = location.map_or(YamlLocation::File, YamlLocation::from_location);
+    if let Some(words) = location.and_then(|at| decimal_comma(bytes, at.line(), at.column())) {
+        return (YamlError { spot, words }, YamlErrorKind::Other);
+    }
+    let error = cause(error);
+    let remedy = remedy(error, bytes);
+    let kind = match error {
+        Error::SerdeUnknownField { .. } => YamlErrorKind::UnknownField,
+        Error::Unexpected {
+            expected: "mapping start",
+            ..
+        } if remedy.is_none() => YamlErrorKind::NotAMapping,
+        _ => YamlErrorKind::Other,
+    };
+    let words = match remedy {
         Some(remedy) => format!("{}; {remedy}", describe(error)),
         None => describe(error),
-    }
+    };
+    (YamlError { spot, words }, kind)
 }
 
 /// Returns the error without the wrappers that add a snippet or the position of an alias.

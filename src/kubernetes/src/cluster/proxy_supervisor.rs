@@ -29,6 +29,7 @@ use super::label_error_events::write_fault;
 use crate::proxy_files::{NodeContext, PORT, ProxyFiles, files, read_slice};
 use crate::qos_labels::QOS_LABEL;
 use longhaul_core::remedy;
+use longhaul_core::sanitize::OneLine;
 
 /// Debounce interval: `EndpointSlice` changes within it are handled together. It is also the
 /// polling interval while the proxy starts.
@@ -176,9 +177,10 @@ impl ProxySupervisor {
         let last = self.files.as_ref().map_or(&none, |files| &files.settings);
         let updated = files(slices, &context, last, |config| {
             let parsed = longhaul_dataplane::proxy::parse(CONFIG, &config.to_string());
+            // The location is left out, as users never see the generated file.
             parsed
                 .map(drop)
-                .map_err(|error| strip_location(&error.to_string()))
+                .map_err(|error| OneLine(error.message).to_string())
         });
         if self.files.as_ref() == Some(&updated) {
             return Ok(());
@@ -219,15 +221,6 @@ impl ProxySupervisor {
         self.files = Some(updated);
         Ok(())
     }
-}
-
-/// Strips a location such as `proxy.json:1:275: ` from a message, as users never see the generated
-/// file.
-fn strip_location(message: &str) -> String {
-    let rest = message
-        .strip_prefix(CONFIG)
-        .and_then(|rest| rest.split_once(": "));
-    rest.map_or(message, |(_, rest)| rest).to_owned()
 }
 
 /// Returns `true` if this pod's address, or failing that the API server's, is an IPv6 address.

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Partition, serialization};
-use crate::intended::{AccessProfile, PathRule};
+use super::{NameScope, Partition, Rules, serialization};
+use crate::intended::{AccessProfile, PathRule, Regions};
 
 /// A command that changes the rules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +48,28 @@ impl RuleChange {
         }
     }
 
+    /// Returns the names of nodes, regions and services that must exist for this change.
+    fn required_names(&self) -> Vec<String> {
+        match self {
+            Self::Set(rule) => rule.0.names().concat(),
+            Self::Profile { nodes, peers, .. }
+            | Self::Partition(Partition {
+                a: nodes, b: peers, ..
+            }) => nodes
+                .iter()
+                .chain(peers.iter().flatten())
+                .cloned()
+                .collect(),
+            Self::Several { changes, .. } => {
+                changes.iter().flat_map(Self::required_names).collect()
+            }
+            Self::Tagged(_, change) => change.required_names(),
+            Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => {
+                Vec::new()
+            }
+        }
+    }
+
     /// Returns `true` if the change needs no applied network.
     pub const fn is_standalone(&self) -> bool {
         matches!(
@@ -57,6 +79,22 @@ impl RuleChange {
                 ..
             }
         )
+    }
+}
+
+impl Rules {
+    /// Returns the first name in `change` that refers to nothing.
+    #[doc(hidden)]
+    pub fn unknown_name(
+        &self,
+        change: &RuleChange,
+        scope: &NameScope,
+        regions: &Regions,
+    ) -> Option<String> {
+        change.required_names().into_iter().find(|name| {
+            let names = std::slice::from_ref(name);
+            scope.resolve(names, regions, &self.regions).is_err()
+        })
     }
 }
 

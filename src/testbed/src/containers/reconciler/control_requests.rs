@@ -10,7 +10,7 @@ use crate::containers::control::{ChangeRequest, ControlReply, ControlRequest, Pr
 use crate::containers::project_nodes::ProjectNodes;
 use crate::port::{MonitorEvent, RuleEdit, RuleEditOutcome, change_rules, mismatch};
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{ImpairmentFileErrorKind, LookupNode, Regions, RuleChange, Rules};
+use longhaul_network::intended::{LookupNode, Regions, RuleChange, Rules};
 
 /// The lateness at which a job ends a temporary change itself. A timer dies with its container.
 const TIMER_GRACE: Duration = Duration::from_secs(1);
@@ -206,7 +206,7 @@ impl Reconciler {
             ..RuleEdit::new(&call.change, &regions, scope)
         };
         let mut outcome = change_rules(testbed, &identity(&self.project), &edit)
-            .map_err(|error| explain_sidecar(error, &connections.project_nodes))?;
+            .map_err(|error| explain_sidecar(error, &edit, &connections.project_nodes))?;
         if call.change.cuts() {
             outcome.notes.extend(self.admission.left_out(&self.project));
         }
@@ -219,15 +219,22 @@ impl Reconciler {
 }
 
 /// Replaces the error for an unknown name if that is the name of a container without a network.
-fn explain_sidecar(error: TestbedError, project_nodes: &ProjectNodes) -> TestbedError {
-    let message = error.to_string();
+fn explain_sidecar(
+    error: TestbedError,
+    edit: &RuleEdit<'_>,
+    project_nodes: &ProjectNodes,
+) -> TestbedError {
+    if error.kind() != ErrorKind::Mismatch {
+        return error;
+    }
+    let unknown = edit
+        .known
+        .unknown_name(edit.change, &edit.scope, edit.regions);
     project_nodes
         .unconnected
         .iter()
         .map(|node| &node.node.name)
-        .find(|name| {
-            message.contains(&ImpairmentFileErrorKind::UnknownNode(name.to_string()).to_string())
-        })
+        .find(|name| unknown.as_deref() == Some(name.as_str()))
         .map_or(error, |name| {
             mismatch(format!(
                 "`{name}` has no network of its own; specify the node whose network it shares"
