@@ -14,7 +14,7 @@ use longhaul_measure::{Tolerance, Verdict};
 use longhaul_report::impairment_table::beyond_lines;
 use longhaul_report::measurement_rounds::MeasurementRound;
 use longhaul_report::traffic_counts::NodeTraffic;
-use longhaul_report::verdict_text::cause_lines;
+use longhaul_report::verdict_text::undecided_cause_lines;
 use longhaul_testbed::judgement::link_lines;
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::verification::{
@@ -264,8 +264,7 @@ impl MeasurementLoop {
         if result.has_changed {
             notes.push("note: the delays were changed during this measurement round".to_owned());
         }
-        let causes = cause_lines(&result.comparison).into_iter();
-        notes.extend(causes.filter(|line| line.starts_with("not ")));
+        notes.extend(undecided_cause_lines(&result.comparison));
         notes.extend(result.expected.crowding());
         // Report only failures. A few probes are too few to verify loss; `measure` says so,
         // but a warning in every round would be noise.

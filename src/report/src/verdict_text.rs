@@ -217,6 +217,19 @@ fn remedy(comparison: &DelayComparison, needed: u64) -> String {
 
 /// Returns one line for each reason why paths do not pass, with the number of paths.
 pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
+    lines_for_causes(comparison, |_| true)
+}
+
+/// Returns those [`cause_lines`] whose paths were not measured or not judged.
+#[doc(hidden)]
+pub fn undecided_cause_lines(comparison: &DelayComparison) -> Vec<String> {
+    lines_for_causes(comparison, |reason| reason.verdict() != Verdict::Fail)
+}
+
+fn lines_for_causes(
+    comparison: &DelayComparison,
+    is_shown: fn(&VerdictReason) -> bool,
+) -> Vec<String> {
     let causes = [
         VerdictReason::Delay,
         VerdictReason::NotHeld,
@@ -229,6 +242,7 @@ pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
     ];
     causes
         .into_iter()
+        .filter(is_shown)
         .filter_map(|verdict_reason| {
             let count = count_with_cause(comparison, verdict_reason);
             let verdict = match (verdict_reason, verdict_reason.verdict()) {

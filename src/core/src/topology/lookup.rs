@@ -92,6 +92,12 @@ pub fn suggest<'a>(wanted: &str, known: impl IntoIterator<Item = &'a str>) -> Op
 
 /// Like [`suggest`], but lists the first names if none resembles `wanted`.
 pub fn suggest_or_list(wanted: &str, known: &[&str]) -> String {
+    suggest_or_list_as("names", wanted, known)
+}
+
+/// Like [`suggest_or_list`], with another plural noun for the names.
+#[doc(hidden)]
+pub fn suggest_or_list_as(noun: &str, wanted: &str, known: &[&str]) -> String {
     suggest(wanted, known.iter().copied()).unwrap_or_else(|| {
         let first = known.iter().take(MAX_LISTED);
         let first: Vec<String> = first.map(|name| excerpt(name)).collect();
@@ -100,7 +106,7 @@ pub fn suggest_or_list(wanted: &str, known: &[&str]) -> String {
         } else {
             ""
         };
-        format!("known names: {}{more}", first.join(", "))
+        format!("known {noun}: {}{more}", first.join(", "))
     })
 }
 

@@ -1,6 +1,7 @@
 //! Notes on settings that have another effect than they suggest.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use super::IntendedNetwork;
 use super::unused_burst_length::is_lossy;
@@ -11,6 +12,10 @@ use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
 /// Paths grouped by effect name (such as loss) and by configured probability and correlation.
 type PathsByCorrelation =
     BTreeMap<(&'static str, CorrelatedProbability), Vec<(NodeIndex, NodeIndex)>>;
+
+pub(super) fn as_note(remark: impl Display) -> String {
+    format!("note: {remark}")
+}
 
 impl super::rule_fields::Rule {
     /// Returns a note if a rule of a file selects paths, but sets nothing.
@@ -28,12 +33,16 @@ impl super::rule_fields::Rule {
 impl IntendedNetwork {
     /// Returns a note for each setting that has no effect, or another one than it suggests.
     pub fn notes(&self) -> Vec<String> {
+        self.setting_remarks().into_iter().map(as_note).collect()
+    }
+
+    fn setting_remarks(&self) -> Vec<String> {
         let mut notes = self.correlation_notes();
         notes.extend(self.service_rate_notes());
         notes.extend(self.protocol_number_notes());
         notes.extend(self.unused_queue_note());
         notes.extend(self.unused_burst_length_note());
-        notes.extend(self.unshared_note());
+        notes.extend(self.unshared_remark());
         notes.extend(self.notes_on_links());
         notes
     }
@@ -44,7 +53,7 @@ impl IntendedNetwork {
             .values()
             .flat_map(|intent| intent.ports.iter().map(|(ports, _)| ports).chain(&intent.except))
             .filter(|service| matches!(service, ProtocolPorts::Protocol(Protocol::Number(_))))
-            .map(|number| format!("note: `{number}` selects the IP protocol with that number; for a port, write `tcp:{number}`"))
+            .map(|number| format!("`{number}` selects the IP protocol with that number; for a port, write `tcp:{number}`"))
             .collect()
     }
 
@@ -70,7 +79,7 @@ impl IntendedNetwork {
         }
         limited.into_iter().map(|((service, rate), paths)| {
             format!(
-                "note: {service} has `rate: {}`, but the lower rate of a broader rule still \
+                "{service} has `rate: {}`, but the lower rate of a broader rule still \
                  limits it on {}; raise that rate, or list the service under `except`",
                 rate.map_or("none".to_owned(), |rate| rate.to_string()),
                 describe_paths(self.matrix.names(), &paths)
@@ -90,7 +99,7 @@ impl IntendedNetwork {
             .map(|hop| hop.impairment.expected_loss() > 0.0);
         let is_used = on_paths.chain(on_links).reduce(|a, b| a || b)?;
         (!is_used).then(|| {
-            "note: `burstLength` has no effect unless a trace sets a loss, because its paths and \
+            "`burstLength` has no effect unless a trace sets a loss, because its paths and \
              links lose nothing; add `loss`"
                 .to_owned()
         })
@@ -110,7 +119,7 @@ impl IntendedNetwork {
             .as_ref()
             .is_some_and(|topology| topology.is_imported && topology.has_rates());
         (!has_rate && !is_imported).then(|| {
-            "note: `queue` under `defaults` has no effect unless a trace sets a rate, because no \
+            "`queue` under `defaults` has no effect unless a trace sets a rate, because no \
              path in this file has a rate limit; for a node's uplink or downlink, set `queue` \
              under `nodes`"
                 .to_owned()
@@ -131,7 +140,7 @@ impl IntendedNetwork {
                 ""
             };
             notes.push(format!(
-                "note: {what} of {} with a correlation of {} is effectively {effective} on {}; \
+                "{what} of {} with a correlation of {} is effectively {effective} on {}; \
                  remove the correlation{or_bursts}",
                 probability.probability,
                 probability.correlation,
@@ -145,11 +154,7 @@ impl IntendedNetwork {
     #[doc(hidden)]
     pub fn input_notes(&self) -> Vec<String> {
         let mut all = self.matrix.remarks().to_vec();
-        all.extend(
-            self.notes()
-                .iter()
-                .map(|note| note.trim_start_matches("note: ").to_owned()),
-        );
+        all.extend(self.setting_remarks());
         all
     }
 

@@ -18,7 +18,7 @@ pub(super) fn name_exceptions<'a>(
     };
     let mut names: Vec<String> = points
         .filter(is_exception)
-        .filter(|point| !result.seen.contains(&format!("at {}: ", point.at)))
+        .filter(|point| !result.named_points.contains(&point.at))
         .map(|point| match point.verdict {
             Verdict::Unclear if point.reversed => {
                 format!(
@@ -65,6 +65,7 @@ pub(super) fn at_best_point(judged: &[(String, VerdictWithEvidence)]) -> Verdict
         _ => format!("at {point}: {}", verdict.seen),
     };
     VerdictWithEvidence::new(verdict.verdict, seen)
+        .naming((judged.len() > 1).then(|| point.clone()))
 }
 
 /// Combines the findings at several sweep points into one.
@@ -140,7 +141,8 @@ pub(super) fn over_points(
             _ if all && count > 1 => format!("at {first_point}: {}", first.seen),
             _ => first.seen,
         };
-        return VerdictWithEvidence::new(first.verdict, seen);
+        return VerdictWithEvidence::new(first.verdict, seen)
+            .naming((all && count > 1).then_some(first_point));
     };
     let word = match (first.is_above, result.is_above) {
         (Some(true), Some(false)) => "below the claimed range",
@@ -154,6 +156,8 @@ pub(super) fn over_points(
     };
     let seen = format!("{prefix}{}; {word} at {point}: {}", first.seen, result.seen);
     VerdictWithEvidence::new(verdict, seen)
+        .naming(all.then_some(first_point))
+        .naming([point.clone()])
 }
 
 #[cfg(test)]
@@ -236,7 +240,8 @@ mod tests {
             reversed,
             ..JudgedPoint::default()
         });
-        let mut verdict = VerdictWithEvidence::new(Depends, "so; not held at b: so");
+        let mut verdict =
+            VerdictWithEvidence::new(Depends, "so; not held at b: so").naming(["b".to_owned()]);
         name_exceptions(&mut verdict, points.iter());
         assert_eq!(
             verdict.seen,

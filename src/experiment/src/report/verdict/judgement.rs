@@ -83,6 +83,8 @@ pub(super) struct VerdictWithEvidence {
     pub(super) interval: Option<(f64, f64)>,
     pub(super) is_reversed: bool,
     pub(super) points: Vec<JudgedPoint>,
+    /// The sweep points whose findings `seen` quotes.
+    pub(super) named_points: Vec<String>,
 }
 
 impl VerdictWithEvidence {
@@ -93,6 +95,11 @@ impl VerdictWithEvidence {
             seen,
             ..Self::default()
         }
+    }
+
+    pub(super) fn naming(mut self, points: impl IntoIterator<Item = String>) -> Self {
+        self.named_points.extend(points);
+        self
     }
 
     pub(super) fn assuming(

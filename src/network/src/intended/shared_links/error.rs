@@ -85,10 +85,9 @@ pub(crate) enum SharedLinkError {
 
 impl SharedLinkError {
     pub(super) fn unknown_link(topology: &Topology, name: &str) -> Self {
-        let hint = lookup::suggest_or_list(name, &topology.link_names());
         Self::UnknownLink {
             name: excerpt(name),
-            hint: hint.replacen("known names", "known links", 1),
+            hint: lookup::suggest_or_list_as("links", name, &topology.link_names()),
         }
     }
 }

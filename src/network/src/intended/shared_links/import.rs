@@ -132,7 +132,7 @@ impl ImportedLinks {
         } else {
             "outside a lab, "
         };
-        Some(format!("note: {place}{}", self.remark.as_ref()?))
+        Some(format!("{place}{}", self.remark.as_ref()?))
     }
 
     pub(super) fn for_nodes(&self, nodes: Vec<(NodeName, NodeIndex)>) -> Self {

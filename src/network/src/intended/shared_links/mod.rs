@@ -21,11 +21,12 @@ pub(crate) use self::link_changes::{converge, with_default_queue};
 pub(crate) use self::link_set::LinkSet;
 pub use self::notes::link_notes;
 use super::resolved_rule::NodePair;
+use super::setting_warnings::as_note;
 use super::{ImpairmentFileErrorKind, IntendedNetwork};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Impairment, LossModel, PathImpairments, Topology};
 
-const UNSHARED_NOTE: &str = "note: each path gets the full rate of its slowest link; link rates are shared only in labs, \
+const UNSHARED_NOTE: &str = "each path gets the full rate of its slowest link; link rates are shared only in labs, \
      and not with --unshared";
 
 /// The settings of links that their impairments do not show.
@@ -99,6 +100,10 @@ impl IntendedNetwork {
     /// Returns a note if links have rates that their paths do not share.
     #[doc(hidden)]
     pub fn unshared_note(&self) -> Option<String> {
+        self.unshared_remark().map(as_note)
+    }
+
+    pub(super) fn unshared_remark(&self) -> Option<String> {
         if let Some(imported) = &self.imported {
             return imported.note();
         }

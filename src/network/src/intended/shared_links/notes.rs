@@ -3,7 +3,7 @@
 use super::import::ImportedLinks;
 use crate::intended::IntendedNetwork;
 use crate::intended::resolved_rule::NodePair;
-use crate::intended::setting_warnings::describe_paths;
+use crate::intended::setting_warnings::{as_note, describe_paths};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{Hop, Impairment, Route};
@@ -11,6 +11,16 @@ use longhaul_shaping::{Hop, Impairment, Route};
 /// Returns notes on those `paths` whose delay adds to that of their links, and on those whose rate
 /// a link undercuts.
 pub fn link_notes<'a>(
+    names: &[NodeName],
+    paths: impl IntoIterator<Item = (NodePair, &'a Impairment)>,
+) -> Vec<String> {
+    link_remarks(names, paths)
+        .into_iter()
+        .map(as_note)
+        .collect()
+}
+
+fn link_remarks<'a>(
     names: &[NodeName],
     paths: impl IntoIterator<Item = (NodePair, &'a Impairment)>,
 ) -> Vec<String> {
@@ -32,7 +42,7 @@ pub fn link_notes<'a>(
         let links = path.fixed_delay();
         let own = Delay::from_nanos(path.delay.as_nanos() - links.as_nanos());
         format!(
-            "note: a path's delay adds to that of its links on {}: {own} + {links} = {}",
+            "a path's delay adds to that of its links on {}: {own} + {links} = {}",
             describe_paths(names, &ends_of(&sums)),
             path.delay
         )
@@ -60,7 +70,7 @@ pub(super) fn slowest_link(route: &Route) -> Option<&Hop> {
 pub(super) fn limit_note(rate: &str, link: &Hop, names: &[NodeName], paths: &[NodePair]) -> String {
     let limit = link.impairment.rate.map(|limit| limit.to_string());
     format!(
-        "note: `rate: {rate}` is not reached on {}, as link `{}` has a rate of {}; change the link",
+        "`rate: {rate}` is not reached on {}, as link `{}` has a rate of {}; change the link",
         describe_paths(names, paths),
         link.link,
         limit.unwrap_or_default()
@@ -77,7 +87,7 @@ impl IntendedNetwork {
             return self.clone().for_lab().notes_on_links();
         }
         let paths = self.paths.iter().map(|(ends, path)| (*ends, &path.all));
-        let mut notes = link_notes(self.matrix.names(), paths);
+        let mut notes = link_remarks(self.matrix.names(), paths);
         notes.extend(self.link_provenance.lifted_rate.clone());
         notes.extend(self.equal_routes_note());
         notes
@@ -96,7 +106,7 @@ impl IntendedNetwork {
         }
         (!paths.is_empty()).then(|| {
             format!(
-                "note: several routes are equally good for {}; all packets take the first in the \
+                "several routes are equally good for {}; all packets take the first in the \
                  file, and the others carry them only after a failure",
                 describe_paths(self.matrix.names(), &paths)
             )
