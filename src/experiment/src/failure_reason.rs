@@ -4,6 +4,7 @@
 pub const UNDECIDED: &str = "is undecided";
 
 /// Returns `true` for the message of a trial that has not passed, but is no failure of the system.
+// Released text: `FailedTrial` and saved runs hold only the message of a failure.
 pub fn is_undecided(message: &str) -> bool {
     message
         .split_once(": ")
@@ -12,6 +13,7 @@ pub fn is_undecided(message: &str) -> bool {
 
 /// Reduces the message of a failure to what the failures with the same cause have in common: all
 /// words of its program, but no nodes, numbers, lists or advice.
+// Released text: see `is_undecided`.
 pub fn reason(message: &str) -> String {
     let mut line = message.lines().next().unwrap_or_default();
     if !line.contains(" has ended with ") {

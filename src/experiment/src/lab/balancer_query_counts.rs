@@ -43,6 +43,7 @@ pub fn asked(lab: &LabTrial) -> anyhow::Result<BalancerQueryCounts> {
             longhaul_core::json::from_value(lab.files.instances(node)?)?;
         for queries in services.into_iter().filter_map(|service| service.questions) {
             if let Some(failure) = queries.failure {
+                // Released text: proxies report a failure only as a message.
                 let is_missing = failure.contains("cannot be started") && !lab.files.are_local();
                 let hint = if is_missing { REMOTE_HINT } else { "" };
                 let failure = ProgramFailure {

@@ -19,6 +19,7 @@ const PLANNED: [LogEvent; 4] = [
 ];
 
 /// Suffix of the text that describes a leader change.
+// Released text: saved trials hold a decision only as its description.
 const LEADS: &str = " leads";
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

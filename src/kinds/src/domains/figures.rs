@@ -31,6 +31,7 @@ impl KindReportSections for DomainsReportParameters {
     }
 
     fn validity(&self, metric: &str) -> MetricValidity {
+        // Released text: saved runs hold an event only as its description.
         let has_restarts = self
             .events
             .iter()

@@ -411,6 +411,7 @@ fn has_left(before: &InterfaceInfo, response: &Response) -> bool {
             let mut addresses = before.addresses.iter();
             has_joined || addresses.any(|address| !place.addresses.contains(address))
         }
+        // Released text: agents send no code for this, and `FailureCode` cannot gain a variant.
         Response::Failed(why) => why.message.starts_with(NO_INTERFACE),
         _ => false,
     }

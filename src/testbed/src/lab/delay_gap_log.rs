@@ -49,6 +49,7 @@ impl DelayGapLog {
 /// Returns a difference in `status` that may let packets pass undelayed. An interface that a test
 /// has taken down passes none.
 fn leak(status: &Value) -> Option<&str> {
+    // Released text: a status lists its differences only as sentences.
     let link_down = format!("{} is down", super::NODE_INTERFACE);
     status["differences"]
         .as_array()?

@@ -76,6 +76,7 @@ pub fn first_error(run: &Path) -> Option<(PathBuf, String)> {
     logs.sort();
     logs.into_iter().find_map(|log| {
         let text = fs::read_to_string(&log).ok()?;
+        // Released text: the log is the output of whichever version ran the shard.
         let error = text
             .lines()
             .rev()

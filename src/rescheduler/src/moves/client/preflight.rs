@@ -95,6 +95,7 @@ fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) 
 }
 
 /// Returns `true` if a refusal's message names a state of the workload that a rollback accepts.
+// Released text: the status of a move holds its refusal only as a message.
 pub fn is_waived_by_rollback(refusal: &str) -> bool {
     [
         MoveBlocker::Unready,

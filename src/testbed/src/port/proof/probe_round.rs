@@ -133,6 +133,7 @@ impl ProbeRound {
         }
         if let Some(refusal) = &sender.first_refusal {
             // A report explains only its first refusal; the next round judges the other paths.
+            // Released text: a refusal is the address, followed by the operating system's error.
             let is_own = refusal.starts_with(&format!("{}: ", self.paths[&path].0))
                 || sender.refused as usize == sender.sent.len();
             if is_own && refusal.ends_with(NO_ROUTE) {
