@@ -16,6 +16,7 @@ use super::matrix::{MatrixSource, SplitRtt};
 use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
 use super::{measure, terminal};
+use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_matrix::DelayMatrix;
@@ -158,7 +159,12 @@ pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
 fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
     let file = args.lab.as_ref().or(args.matrix.as_ref());
     let file = file.context("no delay matrix was given; use --matrix or --lab")?;
-    ensure!(file.exists(), "{}: there is no such file", file.display());
+    ensure!(
+        file.exists(),
+        "{}: there is no such file{}",
+        file.display(),
+        remedy::missing_file_suffix(file)
+    );
     if let Some(warning) = lost_environment() {
         writeln!(terminal::errors(), "warning: {warning}")?;
         results.warnings.push(warning);

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{AccessFlags, access};
 
+use crate::remedy;
 use crate::sanitize::shown_path;
 
 pub use directory_removal::remove_all;
@@ -41,6 +42,11 @@ pub struct WriteError {
 
 impl WriteError {
     fn new(path: &Path, error: io::Error) -> Self {
+        let error = if remedy::is_kernel_file(path) {
+            error
+        } else {
+            remedy::writing(error)
+        };
         Self {
             path: path.to_path_buf(),
             error,
@@ -99,7 +105,7 @@ pub fn check(path: &Path) -> Result<(), WriteError> {
         None => (folder_of(&target), AccessFlags::W_OK | AccessFlags::X_OK),
     };
     access(checked, needed).map_err(|error| {
-        let error = io::Error::from(error);
+        let error = remedy::writing(error.into());
         WriteError::new(
             path,
             io::Error::new(

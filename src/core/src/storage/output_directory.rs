@@ -11,6 +11,7 @@ use nix::unistd::{AccessFlags, access};
 use serde_json::Value;
 
 use crate::formats;
+use crate::remedy;
 use crate::sanitize::shown_path;
 
 /// Parent directory for runs without an explicit output directory.
@@ -85,6 +86,10 @@ pub enum OutputDirectoryError {
     System(PathBuf, #[source] io::Error),
 }
 
+fn unwritable(folder: &Path, error: io::Error) -> OutputDirectoryError {
+    OutputDirectoryError::System(folder.to_path_buf(), remedy::writing(error))
+}
+
 /// Checks that the command `command` may use `folder` as its output directory and can write to it.
 /// The directory need not exist.
 pub fn check(folder: &Path, command: OutputCommand) -> Result<(), OutputDirectoryError> {
@@ -98,7 +103,7 @@ pub fn check(folder: &Path, command: OutputCommand) -> Result<(), OutputDirector
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
             return Err(OutputDirectoryError::File(folder.to_path_buf()));
         }
-        Err(error) => return Err(OutputDirectoryError::System(folder.to_path_buf(), error)),
+        Err(error) => return Err(unwritable(folder, error)),
     }
     check_permissions(folder)
 }
@@ -116,7 +121,7 @@ fn check_permissions(folder: &Path) -> Result<(), OutputDirectoryError> {
         .find(|part| part.exists())
         .unwrap_or(Path::new("."));
     access(existing, AccessFlags::W_OK | AccessFlags::X_OK)
-        .map_err(|error| OutputDirectoryError::System(folder.to_path_buf(), error.into()))
+        .map_err(|error| unwritable(folder, error.into()))
 }
 
 /// Like [`check`], but if no directory is given, checks that [`given_or_new`] could create one.
@@ -157,15 +162,14 @@ pub fn given_or_new(
         match fs::create_dir(&folder) {
             Ok(()) => return Ok(folder),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(OutputDirectoryError::System(folder, error)),
+            Err(error) => return Err(unwritable(&folder, error)),
         }
     }
 }
 
 /// Creates `folder` and its missing parents.
 pub fn make(folder: &Path) -> Result<(), OutputDirectoryError> {
-    fs::create_dir_all(folder)
-        .map_err(|error| OutputDirectoryError::System(folder.to_path_buf(), error))
+    fs::create_dir_all(folder).map_err(|error| unwritable(folder, error))
 }
 
 /// Prepares `folder` for new results. If it holds earlier results, moves them aside and returns
@@ -183,8 +187,7 @@ pub fn begin(
         Ok(moved) => moved,
         // The directory is a mount point, contains the working directory, or has a read-only
         // parent.
-        Err(_) => move_inside(folder, command)
-            .map_err(|error| OutputDirectoryError::System(folder.to_path_buf(), error))?,
+        Err(_) => move_inside(folder, command).map_err(|error| unwritable(folder, error))?,
     };
     Ok(Some(moved))
 }

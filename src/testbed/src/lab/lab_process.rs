@@ -39,6 +39,7 @@ use longhaul_agent::awake::{AwakeGuard, AwakePolicy};
 use longhaul_agent::central_line;
 use longhaul_agent::line_io::{read_only_line, write_json};
 use longhaul_agent::process_control::{ProcessHandle, ready};
+use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::SystemSettings;
 use longhaul_tc::tcp_sockets::TcpSockets;
@@ -108,6 +109,7 @@ fn hold(
     let entry = RegistryEntry::create(&config.info.name)?;
     entry
         .mark()
+        .map_err(remedy::writing)
         .map_err(system("cannot write lab.json in the lab's folder"))?;
     let socket = entry.folder().join("control");
     if socket.as_os_str().len() > MAX_SOCKET_PATH {
@@ -122,6 +124,7 @@ fn hold(
     let outside = config.options.outside.as_ref();
     let resolver = outside.and_then(|outside| outside.resolver.as_deref());
     let name_files = name_service::write_all(entry.folder(), &config.info.nodes, resolver)
+        .map_err(remedy::writing)
         .map_err(system(
             "cannot write the lab's hosts file and resolver settings",
         ))?;

@@ -13,6 +13,7 @@ use super::name_mounts::NameMounts;
 use super::namespaces::{explain, fork_child, isolate, mount_system, refused};
 use super::{name_service, network, system};
 use crate::TestbedError;
+use longhaul_core::remedy;
 use longhaul_tc::namespaces::{NamespaceSetupError, SetupStep, SystemSettings};
 
 /// Creates a small lab in child processes, tries its features, and discards it. Fails with the
@@ -67,6 +68,7 @@ fn build_in_child(
 ) -> Result<(), TestbedError> {
     let nodes = feature_checks::nodes();
     let name_files = name_service::write_all(folder, &nodes, None)
+        .map_err(remedy::writing)
         .map_err(system("cannot write a hosts file"))?;
     isolate().map_err(refused)?;
     NameMounts::watch(&name_files).map_err(system("cannot mount the lab's name files"))?;

@@ -27,6 +27,7 @@ use crate::lab::name_mounts::{NameMounts, bind};
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
 use crate::lab::system;
 use longhaul_agent::process_control::{ProcessHandle, ready};
+use longhaul_core::remedy;
 use longhaul_tc::namespaces::{Namespace, NamespaceSetupError, SystemSettings, diagnose};
 
 /// Interval between readiness probes of a port.
@@ -57,7 +58,9 @@ pub fn main(config: Option<&OsStr>) -> i32 {
 fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
     let signals = take_signals().map_err(system("cannot block signals"))?;
     let log = config.log.display();
-    let log = ProgramLog::open(&config.log).map_err(system(format_args!("cannot write {log}")))?;
+    let log = ProgramLog::open(&config.log)
+        .map_err(remedy::writing)
+        .map_err(system(format_args!("cannot write {log}")))?;
     let (read, write) =
         pipe2(OFlag::O_CLOEXEC).map_err(|errno| system("cannot create a pipe")(errno.into()))?;
     let group =
