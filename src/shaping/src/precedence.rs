@@ -86,6 +86,24 @@ mod tests {
     }
 
     #[test]
+    fn new_service_inherits_from_the_narrower_of_two_overlapping_ranges() {
+        let mut path = crate::PathImpairments::default();
+        for (service, millis) in [("tcp:1-85", 1), ("tcp:75-95", 2)] {
+            let delay = longhaul_core::units::Delay::from_millis(millis);
+            path.ports.push((
+                service.parse().unwrap(),
+                crate::Impairment {
+                    delay,
+                    ..Default::default()
+                },
+            ));
+        }
+        let expected = ("tcp:80".parse().unwrap(), path.ports[1].1.clone());
+        path.set_apart(expected.0);
+        assert!(path.ports.contains(&expected), "{path:?}");
+    }
+
+    #[test]
     fn filter_rules_follow_precedence() {
         let selectors: [PacketSelector; 10] =
             ORDER.map(|(service, _)| format!("10.0.0.1 {service}").parse().unwrap());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use super::PortSide;
 use super::stream_ids::{self, with_own_stream};
 use super::{
     AccessLink, CustomQuantileTable, Downlink, Impairment, IncomingPath, PacketSelector, Protocol,
@@ -303,13 +304,17 @@ impl PathImpairments {
         if new == ProtocolPorts::All || self.ports.iter().any(|(service, _)| *service == new) {
             return;
         }
-        let mut wider = (ProtocolPorts::All, self.all.clone());
-        for (ports, impairment) in &self.ports {
-            if ports.covers(&new) && wider.0.covers(ports) {
-                wider = (*ports, impairment.clone());
-            }
-        }
-        self.ports.push((new, wider.1));
+        let side = match new.precedence(PortSide::Destination) {
+            Some(_) => PortSide::Destination,
+            None => PortSide::Source,
+        };
+        let wider = self
+            .ports
+            .iter()
+            .filter(|(ports, _)| ports.covers(&new))
+            .min_by_key(|(ports, _)| ports.precedence(side));
+        let impairment = wider.map_or(&self.all, |(_, impairment)| impairment);
+        self.ports.push((new, impairment.clone()));
         self.ports.sort_unstable_by_key(|(service, _)| *service);
     }
 
