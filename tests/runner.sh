@@ -5,7 +5,7 @@ logs=$(realpath -m "${CARGO_TARGET_DIR:-target}")/test-logs
 mkdir -p "$logs" || exit 2
 # Steps in the background are other processes, so results are collected in files.
 state=$(mktemp -d) || exit 2
-touch "$state"/{counts,failed,skips}
+touch "$state"/{counts,durations,failed,skips}
 background=()
 trap 'kill "${background[@]}" 2> /dev/null; remove_service_policy; rm -rf "$state"' EXIT
 trap 'exit 130' INT
@@ -107,11 +107,13 @@ step() { # NAME COMMAND...
 # Runs tests of Rust's test runner, and counts them by its closing lines.
 tests() { # NAME COMMAND...
   local started=$SECONDS code=0 passed failed ignored
+  rm -f "$logs/$1.times"
   logged "$@" || code=$?
   read -r passed failed ignored < <(awk '/^test result:/ {p += $4; f += $6; i += $8} END {print p + 0, f + 0, i + 0}' "$logs/$1.log")
   # A suite that crashed, or whose filter selected nothing, has failed.
   if [ "$failed" = 0 ] && { [ $code != 0 ] || [ "$passed" = 0 ]; }; then failed=1; fi
   [ "$ignored" = 0 ] || skip "$1: $ignored ignored tests"
+  [ ! -e "$logs/$1.times" ] || sed "s/ / $1 /" "$logs/$1.times" >> "$state/durations"
   record "$1" $started "$passed" "$failed"
 }
 
@@ -151,7 +153,8 @@ executable() { suite_field "$1" 3; }
 suite() { # SUITE ARGUMENT...
   local folder
   folder=$(suite_field "$1" 2)
-  tests "${label:-$1}" env --chdir="$folder" CARGO_MANIFEST_DIR="$folder" "$(executable "$1")" "${@:2}"
+  tests "${label:-$1}" env --chdir="$folder" CARGO_MANIFEST_DIR="$folder" \
+    "$PWD/tests/watchdog" "$logs/${label:-$1}.times" -- "$(executable "$1")" "${@:2}"
 }
 
 # Runs a function twice at once. Both calls share their work with `claim`.
@@ -195,9 +198,12 @@ join() {
   background=()
 }
 
-# Prints the failures, the skips, the tiers that did not run, and the counts. Sets the exit code.
+# Prints the slowest tests, the failures, the skips, the tiers that did not run, and the counts. Sets
+# the exit code.
 summarise() { # LEFT_OUT...
   local name passed failed others
+  LC_ALL=C sort -r -n "$state/durations" |
+    awk 'NR == 1 {print "\nslowest tests:"} NR <= 10 {time = $1; $1 = ""; printf "%7s s %s\n", time, $0}'
   while read -r name; do
     printf '\n== %s failed (%s)\n' "$name" "$logs/$name.log"
     if grep -q -a '^failures:' "$logs/$name.log"; then

@@ -14,11 +14,14 @@ permissions:
 jobs:
   tier:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ matrix.tier == 'release' && 300 || 120 }}
     strategy:
       fail-fast: false
       matrix:
-        tier: [default, lint, system, release]
+        # The release tier takes hours, so it runs only at night and for tags.
+        tier: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.ref_type == 'tag')
+          && '["default", "lint", "system", "release"]' || '["default", "lint", "system"]') }}
     env:
       # The nightly run tries new cases in the property tests.
       PROPTEST_RNG_SEED: ${{ github.event_name == 'schedule' && github.run_number || 1 }}

@@ -38,5 +38,6 @@ mod security_docs;
 mod shipped_matrices;
 mod table_options;
 mod verdicts;
+mod watchdog;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]
 mod workbooks;

@@ -5,13 +5,12 @@ use std::process::{Command, Output};
 
 /// Runs the `own_policies` example from the repository root.
 fn example(args: &[&str]) -> Output {
-    // `tests/run` has built it with the features of all default members, which Cargo would not
-    // reuse.
+    // `tests/run` has built it, and Cargo would wait for any build in the background.
     let mut command = if let Some(folder) = std::env::var_os("LONGHAUL_BUILT_EXAMPLES") {
         Command::new(std::path::Path::new(&folder).join("own_policies"))
     } else {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["run", "--quiet", "--profile", "test"]);
+        cargo.args(["run", "--quiet"]);
         cargo.args(["--example", "own_policies", "--"]);
         cargo
     };

@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 /// Runs `longhaul` with `args` in `folder`.
 pub(crate) fn longhaul(folder: &Path, args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_longhaul"))
+        .envs(longhaul_harness::ENVIRONMENT)
         .args(args)
         .current_dir(folder)
         .output()

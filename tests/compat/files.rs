@@ -19,6 +19,7 @@ pub(crate) fn fixtures() -> PathBuf {
 
 fn longhaul(folder: &Path, line: &str) -> Output {
     Command::new(env!("CARGO_BIN_EXE_longhaul"))
+        .envs(longhaul_harness::ENVIRONMENT)
         .args(line.split(' '))
         .current_dir(folder)
         .output()

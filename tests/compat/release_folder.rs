@@ -53,6 +53,7 @@ impl Folder {
             std::env::var("PATH").unwrap()
         );
         Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .envs(longhaul_harness::ENVIRONMENT)
             .args(line.split(' '))
             .current_dir(&self.directory)
             .env("PATH", path)

@@ -88,7 +88,7 @@ impl Sandbox {
             .env("LONGHAUL_RUNTIME_DIR", self.root.path().join("run"))
             .env("XDG_CACHE_HOME", self.root.path().join("cache"))
             .env("CALLS", self.work().join("calls"))
-            .env("LONGHAUL_KEEP_AWAKE", "no")
+            .envs(longhaul_harness::ENVIRONMENT)
             .env_remove("LONGHAUL_LAB")
             .env_remove("LONGHAUL_KERNEL")
             .stdin(Stdio::null())

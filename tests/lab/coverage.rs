@@ -63,24 +63,6 @@ fn valid_links_pass_and_the_rest_is_named() {
 }
 
 #[test]
-fn replay_passes_an_outage_and_names_it() {
-    let user = User::all().pop().unwrap();
-    user.write("trace.csv", "time,from,to,delay,rate\n0s,b,a,20ms,10mbit\n0s,a,b,20ms,10mbit\n1s,a,b,20ms,0bit\n2s,a,b,20ms,10mbit\n");
-    let (printed, result) = measure(
-        &user,
-        &["replay", "--lab", "--measure", "trace.csv"],
-        "replay.json",
-    );
-    assert!(
-        printed.contains(
-            "not judged: delay while probes queue on 1 path, rate on 2 paths, outages on 1 path"
-        ),
-        "{printed}"
-    );
-    assert_eq!(result["summary"]["not_judged"][2]["what"], "outages");
-}
-
-#[test]
 fn notes_of_a_reader_reach_results_and_reports() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", "from,to,delay,colour\na,b,20,red\nb,a,20,blue\n");

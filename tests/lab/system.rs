@@ -15,6 +15,7 @@ mod lab_file;
 mod links;
 mod managers;
 mod migrations;
+mod outage;
 mod outside;
 mod own_policies;
 mod program_settings;

@@ -105,6 +105,7 @@ impl User {
         let mut command = Command::new(program);
         command
             .current_dir(self.folder())
+            .envs(longhaul_harness::ENVIRONMENT)
             .env_remove("XDG_RUNTIME_DIR")
             .env("PATH", programs::search_path())
             .env("HOME", self.folder());

@@ -20,6 +20,10 @@ pub use holder::Holder;
 pub use skip::{root_or_skip, skip};
 pub use wait::{uninterrupted, wait_until, wait_within};
 
+/// Variables for every command that measures. Keeping the CPUs awake would keep all of them busy,
+/// and some hypervisors then pause the guest.
+pub const ENVIRONMENT: [(&str, &str); 1] = [("LONGHAUL_KEEP_AWAKE", "no")];
+
 /// Returns `true` if the test runs as root, possibly of a user namespace.
 pub fn is_root() -> bool {
     nix::unistd::geteuid().is_root()

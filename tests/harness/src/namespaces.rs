@@ -105,6 +105,7 @@ fn assert_passes(command: &mut Command, test: &str, variant: &str) {
     let output = command
         .args(["--exact", test, "--nocapture", "--test-threads=1"])
         .env(INSIDE, variant)
+        .envs(crate::ENVIRONMENT)
         .output()
         .unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
     let stdout = String::from_utf8_lossy(&output.stdout);
