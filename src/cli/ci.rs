@@ -16,6 +16,7 @@ use super::matrix::{MatrixSource, SplitRtt};
 use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
 use super::{measure, terminal};
+use longhaul_core::child::unblocked;
 use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
@@ -29,7 +30,7 @@ use longhaul_testbed::ci::{
 use longhaul_testbed::containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_testbed::lab::temporary_name;
 use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
-use longhaul_testbed::supervision::{SignalQueue, process_tree, unblocked};
+use longhaul_testbed::supervision::{SignalQueue, process_tree};
 use longhaul_testbed::verification::LiveMeasurement;
 
 /// The options that have no meaning for a lab.

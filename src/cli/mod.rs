@@ -76,6 +76,7 @@ use nix::sys::signal::{SigHandler, Signal, signal};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points as agent;
 use longhaul_agent::process_control::keep_freed_memory;
+use longhaul_core::log::{self, Verbosity};
 use longhaul_core::program;
 use longhaul_core::program::finish;
 use longhaul_core::sanitize::is_terminal_control;
@@ -114,6 +115,9 @@ during a measurement, a replay or a load, and 1 during `run`.")]
 pub struct Cli {
     #[command(subcommand)]
     command: CliCommand,
+    /// Log what longhaul does to standard error; -vv logs more
+    #[arg(short, long, global = true, action = clap::ArgAction::Count, display_order = 998)]
+    verbose: u8,
 }
 
 #[derive(Debug, Subcommand)]
@@ -169,7 +173,10 @@ pub fn main() -> ExitCode {
     let arguments: Vec<std::ffi::OsString> = std::env::args_os().collect();
     let command = arguments.get(1).and_then(|argument| argument.to_str());
     // Servers should return memory to the system after a burst of connections.
-    if !matches!(command, Some("proxy" | "service")) {
+    if !arguments_from_command()
+        .next()
+        .is_some_and(|name| name == "proxy" || name == "service")
+    {
         keep_freed_memory();
     }
     // Internal subcommands with which the program re-executes itself; they are hidden from users.
@@ -221,6 +228,10 @@ pub fn main() -> ExitCode {
         .map_err(|error| help::with_hint(error, &arguments));
     match parsed {
         Ok((cli, matches)) => finish(|out| {
+            if let Some(verbosity) = Verbosity::from_count(cli.verbose) {
+                log::set_verbosity(verbosity);
+            }
+            tracing::debug!(version = program::version(), kernel = longhaul_core::host_info::kernel(), uid = %nix::unistd::geteuid(), "longhaul {}", matches.subcommand_name().unwrap_or_default());
             overwrite_protection::check(&matches)?;
             unused_inputs::warn_about_options(&Cli::command(), &matches);
             dispatch(cli.command, out)
@@ -233,6 +244,13 @@ pub fn main() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+/// Returns this process's arguments from the name of the command on, which `-v` may precede.
+fn arguments_from_command() -> impl Iterator<Item = std::ffi::OsString> {
+    std::env::args_os()
+        .skip(1)
+        .skip_while(|argument| argument.as_encoded_bytes().starts_with(b"-"))
 }
 
 /// Returns a command that re-executes this program as `longhaul`, whatever its file is called.

@@ -164,9 +164,13 @@ impl TestbedSelectionArgs {
 pub(super) fn select_local(name: Option<String>) -> anyhow::Result<Box<dyn TestbedSelection>> {
     if name.is_none() && (is_in_compose_job() || living().is_empty()) {
         if let Some(job) = MountedJob::find() {
+            tracing::debug!("using the job whose socket is mounted into this container");
             return Ok(Box::new(job));
         }
         if let Some(project) = current_project()? {
+            tracing::debug!(
+                "using project `{project}`, as this is its job, or its folder and no lab runs"
+            );
             return Ok(Box::new(
                 ComposeSelector::new(project, None).with_files(ComposeFiles::default()),
             ));

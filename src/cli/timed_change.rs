@@ -11,6 +11,8 @@ use clap::Args;
 
 use super::hold::parse_stay;
 use super::testbed_selection::TestbedSelectionArgs;
+use longhaul_core::child::{Child, Start};
+use longhaul_core::log::OrLog;
 use longhaul_network::intended::{Expiry, Regions, RuleChange, Rules};
 use longhaul_testbed::lab::{LAB_VARIABLE, Lab, own_program};
 use longhaul_testbed::port::{ChangeRequest, ConnectedTestbed, RuleEditOutcome, STANDALONE_LEASE};
@@ -70,7 +72,7 @@ impl ChangeDurationArgs {
         });
         if let (Err(_), Some(timer)) = (&result, &mut timer) {
             // It may have ended with its lab.
-            let _ = timer.kill().and_then(|()| timer.wait());
+            timer.stop();
         }
         let (outcome, is_standalone) = result?;
         Ok((
@@ -90,7 +92,7 @@ impl ChangeDurationArgs {
     ) -> Option<anyhow::Result<ExitCode>> {
         let until = Expiry(self.expire_at?);
         // Leave the terminal's session, whose signals are meant for other commands.
-        let _ = nix::unistd::setsid();
+        nix::unistd::setsid().or_log("cannot leave the terminal's session");
         if let Some(mut lab) = std::env::var(LAB_VARIABLE)
             .ok()
             .and_then(|name| Lab::connect(&name).ok())
@@ -117,8 +119,8 @@ impl ChangeDurationArgs {
 }
 
 /// Runs this command line again as a timer.
-fn start_timer(testbed: &ConnectedTestbed, until: Expiry) -> io::Result<std::process::Child> {
-    let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+fn start_timer(testbed: &ConnectedTestbed, until: Expiry) -> io::Result<Child> {
+    let mut arguments: Vec<OsString> = super::arguments_from_command().collect();
     arguments.insert(1, format!("--expire-at={}", until.0).into());
     let mut command = own_program();
     command
@@ -131,7 +133,7 @@ fn start_timer(testbed: &ConnectedTestbed, until: Expiry) -> io::Result<std::pro
     } else {
         command.env_remove(LAB_VARIABLE);
     }
-    command.spawn()
+    command.start()
 }
 
 fn expire(selection: &TestbedSelectionArgs, until: Expiry) -> anyhow::Result<()> {

@@ -17,6 +17,18 @@ use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities};
 
 use super::shaping::RowChange;
 
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RequestLine<T> {
+    pub id: u64,
+    pub request: T,
+}
+
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ResponseLine<T> {
+    pub id: u64,
+    pub response: T,
+}
+
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub enum Request: engine::Request {

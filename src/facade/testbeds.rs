@@ -61,13 +61,13 @@ pub mod agent {
 
     pub mod protocol {
         pub use crate::compat::protocol::{
-            Compared, NodeStatus, ReplayOrder, ReplayStep, Request, Response, TakeUp, Traffic,
+            Compared, NodeStatus, ReplayOrder, ReplayStep, Request, RequestLine, Response,
+            ResponseLine, TakeUp, Traffic,
         };
         pub use longhaul_agent::protocol::{
             ALIVE, ALL_INTERFACES, ApplyOutcome as Applied, CancelMessage as CancelLine,
             DestinationChanges as Destinations, HeartbeatMessage as BeatLine,
-            InterfaceInfo as Place, ReplayPhase, ReplayProgress, ReplayState,
-            RequestMessage as RequestLine, ResponseMessage as ResponseLine, is_alive,
+            InterfaceInfo as Place, ReplayPhase, ReplayProgress, ReplayState, is_alive,
         };
     }
 

@@ -19,7 +19,7 @@ hosts:
     longhaul
         .args(["status", "--hosts", "edge.yaml"])
         .current_dir(&folder)
-        .env("RUST_LOG", "debug");
+        .env("RUST_LOG", "trace");
     let output = longhaul.output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
     for part in ["paris", "tokyo", "handshake"] {

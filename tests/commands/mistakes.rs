@@ -104,7 +104,7 @@ fn wrong_options_and_values() {
         ("replay x.yaml --loop", "use --repeat"),
         ("status --host a", "similar … '--hosts'"),
         ("wrap --port 80 -- true", "options are … --rtt"),
-        ("verify net.csv --verbose", "RUST_LOG"),
+        ("verify net.csv --debug", "use -v"),
         ("verify net.csv --example", "remove one"),
         ("verify net.csv --probes many", "whole number"),
         ("verify net.csv --probes 0", "from 1 to 100000"),

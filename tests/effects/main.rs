@@ -47,9 +47,17 @@ fn commands() -> BTreeMap<String, Vec<Input>> {
         if command.has_subcommands() {
             continue;
         }
+        assert!(
+            command
+                .get_arguments()
+                .any(|argument| argument.get_id() == "verbose"),
+            "{path}"
+        );
         let arguments = command.get_arguments();
         let inputs = arguments
             .filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
+            // `-v` is read once for all commands, and tests/lab/verbose.rs shows its effect.
+            .filter(|argument| argument.get_id() != "verbose")
             .map(|argument| {
                 let name = argument.get_long().map_or_else(
                     || argument.get_id().as_str().to_uppercase(),

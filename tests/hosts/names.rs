@@ -35,6 +35,24 @@ fn run(fixture: &Fixture, line: &str, code: i32) -> String {
 }
 
 #[test]
+fn verbose_shows_ssh_the_interface_and_the_lines_of_agents() {
+    in_own_namespaces(|| {
+        let fixture = named_hosts();
+        let set = "set --hosts web1,db1 web1 db1 --delay 50ms";
+        assert!(!run(&fixture, set, 0).contains("netlink"));
+        // The keepers were started without the option.
+        let printed = run(&fixture, "-v clear --hosts web1,db1", 0);
+        for expected in [
+            "(exit status: 0): ssh -F ssh_config -T -- web1 ",
+            "[db1] using interface eth0, as ",
+            "[web1] netlink: ",
+        ] {
+            assert!(printed.contains(expected), "{expected} in {printed}");
+        }
+    });
+}
+
+#[test]
 fn set_and_partition_need_no_matrix() {
     in_own_namespaces(|| {
         let fixture = named_hosts();

@@ -29,5 +29,6 @@ mod tcp;
 mod until_eof;
 #[allow(dead_code)] // `system.rs` uses the rest.
 mod user;
+mod verbose;
 mod verify;
 mod wrap;

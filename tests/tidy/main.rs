@@ -1,5 +1,6 @@
 //! Checks the sources against the project's coding rules, and tests each rule on sample sources.
 
+mod builds;
 mod layers;
 mod released;
 mod rules;
@@ -23,10 +24,11 @@ const RULES: [Rule; 4] = [
     rules::skips,
     rules::unfinished,
 ];
-const PRODUCT_RULES: [Rule; 5] = [
+const PRODUCT_RULES: [Rule; 6] = [
     layers::experiment_layers,
     released::compat_imports,
     released::named_exports,
+    rules::child_processes,
     rules::file_length,
     rules::purity,
 ];
@@ -225,4 +227,31 @@ fn experiment_imports_only_earlier_layers() {
     let path = "src/experiment/src/tea.rs";
     let expected = format!("{path}:1: add `tea` to the list in tests/tidy/layers.rs");
     assert_findings(rule, path, "", &[&expected]);
+}
+
+#[test]
+fn only_one_module_starts_processes() {
+    let rule = rules::child_processes;
+    for call in [
+        "c.spawn()",
+        "c.output()",
+        "Command::new(a).arg(b).status()",
+        "command.status()",
+        "set_pdeathsig(s)",
+    ] {
+        let text = format!("fn f() {{ {call}; }}");
+        assert_findings(
+            rule,
+            "src/a.rs",
+            &text,
+            &["src/a.rs:1: use `longhaul_core::child`"],
+        );
+        assert_findings(rule, "src/core/src/child/a.rs", &text, &[]);
+    }
+    assert_findings(
+        rule,
+        "src/a.rs",
+        "fn f() { scope.spawn(g); lab.status(); }",
+        &[],
+    );
 }

@@ -260,6 +260,38 @@ pub(crate) fn unfinished(source: &Source) -> Vec<Finding> {
     findings
 }
 
+/// Requires child processes to be started by the module that logs them.
+pub(crate) fn child_processes(source: &Source) -> Vec<Finding> {
+    // The proxy's supervisor awaits its child in tokio.
+    let exempt = [
+        "src/core/src/child/",
+        "src/kubernetes/src/cluster/proxy_supervisor.rs",
+    ];
+    if exempt.iter().any(|path| source.path.starts_with(path))
+        || (source.path.starts_with("agents/") && !source.path.contains("/src/"))
+        || source.path.contains("/tests/")
+    {
+        return vec![];
+    }
+    let mut findings = vec![];
+    let mut has_command = false;
+    for words in source.words().windows(4) {
+        let is_start = match [0, 1, 2, 3].map(|index| words[index].text.as_str()) {
+            [".", "spawn" | "output", "(", ")"]
+            | ["set_pdeathsig", ..]
+            | ["SignalFd", "::", ..] => true,
+            [".", "status", "(", ")"] => has_command,
+            [word, ..] => {
+                has_command = word.eq_ignore_ascii_case("command") || (has_command && word != ";");
+                false
+            }
+        };
+        findings
+            .extend(is_start.then(|| finding(source, words[0].line, "use `longhaul_core::child`")));
+    }
+    findings
+}
+
 /// Forbids vague file and folder names.
 pub(crate) fn names(source: &Source) -> Vec<Finding> {
     source

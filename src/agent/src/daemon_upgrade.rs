@@ -177,7 +177,14 @@ impl BlockingSession {
     }
 
     fn ask(&mut self, request: Value) -> Result<Value, UpgradeError> {
-        write_json(self.0.get_mut(), &RequestMessage { id: 1, request })?;
+        write_json(
+            self.0.get_mut(),
+            &RequestMessage {
+                id: 1,
+                request,
+                log: None,
+            },
+        )?;
         let mut answer = String::new();
         self.0.read_line(&mut answer)?;
         let answer: ResponseMessage<Value> =

@@ -16,6 +16,7 @@ use crate::lab_link::LabLink;
 use crate::prober::{MAY_BATCH, NodeProber, interrupt};
 use crate::session::serve;
 use crate::{interface_lock, multicast_routes, privilege};
+use longhaul_core::log::OrLog;
 use longhaul_measure::StopSignal;
 use longhaul_shaping::{CapabilityStatus, KernelCapabilities};
 use longhaul_tc as tc;
@@ -79,8 +80,7 @@ fn run(interface: String, abilities: KernelCapabilities, link: Option<LabLink>) 
 
 /// Removes the delays of the lab node whose network namespace the calling thread is in.
 pub fn rescue() {
-    // There is nowhere to report an error, and stopping the lab removes everything anyway.
-    let _ = tc::sweep(NODE_INTERFACE);
+    tc::sweep(NODE_INTERFACE).or_log("cannot clear the node");
 }
 
 /// Environment variable that passes the detected kernel features to a lab's agents. They are the

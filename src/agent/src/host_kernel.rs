@@ -10,6 +10,7 @@ use crate::privilege;
 use crate::prober::{NodeProber, interrupt};
 use crate::protocol::ALL_INTERFACES;
 use crate::session::serve;
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Delay;
 use longhaul_measure::StopSignal;
 use longhaul_shaping::{KernelCapabilities, Row};
@@ -71,7 +72,8 @@ impl HostKernel for LinuxHostKernel {
 
     fn work(&mut self, stream: UnixStream) -> i32 {
         // Remove any state left by an earlier keeper before serving the first request.
-        let _ = self.sweep();
+        self.sweep()
+            .or_log("cannot remove an earlier keeper's state");
         let (Ok(stop), Ok(input)) = (StopSignal::new(), stream.try_clone()) else {
             return 2;
         };
@@ -91,7 +93,11 @@ impl HostKernel for LinuxHostKernel {
 
     fn sweep(&mut self) -> Result<(), CleanupError> {
         // Try a regular clear first, which lets a delay line send the packets that it holds.
-        let _ = KernelTc::open(&self.interface).map(|mut kernel| tc::clear(&mut kernel));
+        if let Some(mut kernel) =
+            KernelTc::open(&self.interface).or_log("cannot open the interface")
+        {
+            tc::clear(&mut kernel).or_log("cannot clear the interface");
+        }
         // Then remove the rest: partial state, rules mixed with those of other programs, and rules
         // under another interface name would redirect packets to a deleted device.
         let only = (!self.is_several()).then_some(self.interface.as_str());

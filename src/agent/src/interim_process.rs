@@ -9,6 +9,7 @@ use super::keeper::HostKernel;
 use super::process_control::{
     ProcessHandle, close_all_but, fork_off, leave_starter, outlast_signals, set_name,
 };
+use longhaul_core::log::OrLog;
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
 
@@ -89,7 +90,7 @@ fn interim_main(
 ) -> i32 {
     set_name("lh-interim");
     outlast_signals();
-    let _ = leave_starter();
+    leave_starter().or_log("cannot detach the interim line");
     let outcome = host.stand_in(row, &mut |longest| {
         let _ = writeln!(status, "{}", longest.as_nanos());
         let _ = until.read_to_end(&mut Vec::new());

@@ -7,7 +7,7 @@
 //! ```
 //! use longhaul_agent::protocol::{Request, RequestMessage};
 //!
-//! let message = RequestMessage { id: 1, request: Request::Clear };
+//! let message = RequestMessage { id: 1, request: Request::Clear, log: None };
 //! assert_eq!(serde_json::to_string(&message)?, r#"{"id":1,"request":"clear"}"#);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

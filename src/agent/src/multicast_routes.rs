@@ -14,6 +14,7 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::poll::{PollFd, PollFlags};
 
 use crate::process_control::ready;
+use longhaul_core::log::OrLog;
 use longhaul_tc::netlink::link_monitor::LinkMonitor;
 use longhaul_tc::netlink::{Connection, NetlinkError, Request, link};
 
@@ -45,9 +46,10 @@ pub(crate) fn keep(interface: &str) -> anyhow::Result<()> {
                 {
                     // This fails if the interface went down again, in which case another change
                     // follows.
-                    let _ = add(&interface);
+                    add(&interface).or_log("cannot add the multicast routes");
                     // A failure shows as a difference in the status.
-                    let _ = longhaul_tc::follow_hardware_address(&interface);
+                    longhaul_tc::follow_hardware_address(&interface)
+                        .or_log("cannot follow the hardware address");
                 }
             }
         })?;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::protocol_range::ProtocolRange;
 use super::request_failure::RequestFailure;
 use super::row_protocol::row_protocol;
+use longhaul_core::log::{LogLine, Verbosity};
 use longhaul_core::units::Span;
 use longhaul_measure::{
     LargePacketReport, LargePacketRequest, ProbeReport, ProbeRequest, SinkPorts,
@@ -26,12 +27,27 @@ pub struct RequestMessage<T> {
     /// The request ID, chosen by the client and echoed in the response.
     pub id: u64,
     pub request: T,
+    /// Asks for the lines that the request logs. Agents before 0.6.0 ignore this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Verbosity>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ResponseMessage<T> {
     pub id: u64,
     pub response: T,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<LogLine>,
+}
+
+impl<T> ResponseMessage<T> {
+    pub(crate) const fn new(id: u64, response: T) -> Self {
+        Self {
+            id,
+            response,
+            log: Vec::new(),
+        }
+    }
 }
 
 /// Parses `line` only if it starts with `prefix`. This avoids parsing long requests twice.

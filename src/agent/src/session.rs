@@ -14,6 +14,7 @@ use super::protocol::{
 };
 use super::replay::{lock, now_ns};
 use super::request_failure::RequestFailure;
+use longhaul_core::log::{OrLog, capture};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
@@ -95,7 +96,7 @@ pub fn serve(
     drop(measurements);
     // A panic has already been reported.
     let _ = prober.join();
-    let _ = node.clear();
+    node.clear().or_log("cannot clear the node");
     served
 }
 
@@ -119,7 +120,10 @@ type MeasurementTask = (u64, Option<ProbeRequest>);
 
 impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'static> Session<W, I> {
     fn answer(&self, id: u64, response: Response) -> io::Result<()> {
-        write_json(&mut *lock(&self.output), &ResponseMessage { id, response })
+        write_json(
+            &mut *lock(&self.output),
+            &ResponseMessage::new(id, response),
+        )
     }
 
     /// Reads the input, handles cancellations and pings, and queues all other requests.
@@ -156,9 +160,9 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
         let mut sink = None;
         for line in requests {
             let _span = tracing::debug_span!("request", line = %excerpt(&line)).entered();
-            let (id, request) =
+            let (id, request, verbosity) =
                 match longhaul_core::json::from_str::<RequestMessage<Request>>(&line) {
-                    Ok(line) => (line.id, line.request),
+                    Ok(line) => (line.id, line.request, line.log),
                     Err(error) => {
                         let failure = RequestFailure::unknown_request(error);
                         tracing::warn!(%failure, "request failed");
@@ -166,6 +170,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                         continue;
                     }
                 };
+            let mut log = Vec::new();
             let response = match request {
                 Request::Probe(order) => {
                     match self.spot_checker.filter(|_| order.is_spot_check()) {
@@ -205,14 +210,21 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     sink = opened.ok();
                     response
                 }
-                request => answer(request, node).unwrap_or_else(Response::Failed),
+                request => {
+                    let (answered, lines) = capture(verbosity, || answer(request, node));
+                    log = lines;
+                    answered.unwrap_or_else(Response::Failed)
+                }
             };
             if let Response::Failed(failure) = &response {
                 tracing::warn!(id, %failure, "request failed");
             } else {
                 tracing::debug!(id, "request answered");
             }
-            self.answer(id, response)?;
+            write_json(
+                &mut *lock(&self.output),
+                &ResponseMessage { id, response, log },
+            )?;
         }
         drop(sink);
         Ok(())
@@ -432,7 +444,15 @@ mod tests {
     }
 
     fn ask(output: &mut impl Write, id: u64, request: Request) {
-        write_json(output, &RequestMessage { id, request }).unwrap();
+        write_json(
+            output,
+            &RequestMessage {
+                id,
+                request,
+                log: None,
+            },
+        )
+        .unwrap();
     }
 
     type End = std::thread::JoinHandle<()>;

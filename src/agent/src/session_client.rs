@@ -254,7 +254,7 @@ fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
 
 fn fail(id: u64, why: &str, output: &mut dyn Write) -> io::Result<()> {
     let response = Response::Failed(why.into());
-    write_json(output, &ResponseMessage { id, response })
+    write_json(output, &ResponseMessage::new(id, response))
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
             "name the nodes without an option, as in `paris tokyo`"
         }
         (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",
-        (_, "--verbose" | "--debug") => "for a detailed log, set RUST_LOG=debug",
+        (_, "--debug") => "for a detailed log, use -v or -vv",
         (["heal", ..], "--all") => "without arguments, `longhaul heal` ends all partitions",
         (["lab", "up"], "-d") => "use --detach",
         (_, "--lab") => "to choose one of several running labs, use --name",
@@ -151,6 +151,7 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
         .iter()
         .skip(1)
         .map_while(|word| word.to_str())
+        .skip_while(|word| ["-v", "-vv", "--verbose"].contains(word))
         .collect();
     let command = &words[..words.len().min(2)];
     let subject = error

@@ -251,7 +251,7 @@ pub(super) const COMMON: [(&str, &[&str]); 14] = [
 ];
 
 /// Options without a heading that `-h` leaves out.
-pub(super) const RARE: [&str; 20] = [
+pub(super) const RARE: [&str; 21] = [
     "assume",
     "backend",
     "context",
@@ -272,4 +272,5 @@ pub(super) const RARE: [&str; 20] = [
     "unshared",
     "until_eof",
     "user",
+    "verbose",
 ];

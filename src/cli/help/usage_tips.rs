@@ -171,7 +171,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 }
 
 /// Keeps the suggestions that `typed` misspells, shortens or extends, and returns `true` if there
-/// are any. clap alone would offer `--probes` for `--verbose`.
+/// are any. clap alone would offer options that only look alike.
 fn keep_similar(error: &mut clap::Error, kind: ContextKind, typed: &str) -> bool {
     let mut names = match error.remove(kind) {
         Some(ContextValue::String(name)) => vec![name],

@@ -90,7 +90,9 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         ipv6: args.ipv6,
     };
     let dumb = std::env::var("TERM").is_ok_and(|terminal| terminal == "dumb");
-    if io::stdout().is_terminal() && !args.json.is_wanted() && !dumb {
+    // Lines of the log would break the full-screen view.
+    let is_logging = tracing::enabled!(tracing::Level::DEBUG) && io::stderr().is_terminal();
+    if io::stdout().is_terminal() && !args.json.is_wanted() && !dumb && !is_logging {
         // Block signals before any thread starts, so that only the thread that restores the
         // terminal receives them.
         let signals = [SIGTERM, SIGINT, SIGHUP, SIGQUIT];

@@ -12,6 +12,15 @@ use longhaul_core::sanitize::OneLine;
 /// Redraw interval.
 const TICK: Duration = Duration::from_millis(100);
 
+/// Returns where to draw. Lines of the log would break a progress line.
+fn draw_target() -> ProgressDrawTarget {
+    if tracing::enabled!(tracing::Level::DEBUG) {
+        ProgressDrawTarget::hidden()
+    } else {
+        ProgressDrawTarget::stderr()
+    }
+}
+
 /// Progress line on standard error, if that is a terminal.
 pub struct Progress {
     bar: ProgressBar,
@@ -26,12 +35,13 @@ impl Default for Progress {
 impl Progress {
     /// Creates a progress line that shows nothing yet.
     pub fn new() -> Self {
-        let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
+        let bar = ProgressBar::with_draw_target(None, draw_target());
         Self { bar }
     }
 
     /// Shows `step` as the current activity, whose duration is unknown.
     pub fn set_step(&self, step: &str) {
+        tracing::debug!("{step}");
         self.bar.set_style(ProgressStyle::default_spinner());
         self.bar.set_message(format!("{} …", OneLine(step)));
         self.bar.enable_steady_tick(TICK);
@@ -39,6 +49,7 @@ impl Progress {
 
     /// Shows `step` as the current activity, which is expected to take `duration`.
     pub fn run(&self, step: &str, duration: Duration) {
+        tracing::debug!("{step}, for about {duration:.1?}");
         let total = u64::try_from(duration.as_millis())
             .unwrap_or(u64::MAX)
             .max(1);
@@ -137,7 +148,7 @@ impl TrialProgress {
     }
 
     fn with_template(length: u64, each: Option<u64>, template: &str) -> Self {
-        let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
+        let bar = ProgressBar::with_draw_target(Some(length), draw_target());
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style.progress_chars("=> "));
         }

@@ -5,6 +5,7 @@
 //! - [`random::RandomStreams`] derives independent random streams from one seed.
 //! - [`yaml`] parses with source positions, and [`sanitize`] makes untrusted text fit for messages.
 //! - [`limited_reader`] reads users' files up to a size limit, and [`storage`] writes atomically.
+//! - `child` starts, supervises and logs child processes, and [`log`] has the rules of the log.
 //!
 //! One-way delays and round-trip times are different types, so they cannot be confused:
 //!
@@ -16,6 +17,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+#[doc(hidden)]
+pub mod child;
 pub mod csv_escape;
 #[doc(hidden)]
 pub mod decode;

@@ -32,6 +32,7 @@ pub struct LimitedReader<R> {
 impl LimitedReader<File> {
     /// Opens `path` for reading. Fails if it is a directory.
     pub fn open(path: &Path) -> io::Result<Self> {
+        tracing::debug!("reading {}", path.display());
         let file = File::open(path).map_err(|error| remedy::reading(path, error))?;
         let kind = file.metadata()?.file_type();
         if kind.is_dir() {

@@ -12,12 +12,13 @@ use std::io::{ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use longhaul_core::child::{Child, Start, die_with_parent, unblocked};
+use longhaul_core::log::OrLog;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::prctl;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
 use self::kill_descendants::ProcessTag;
@@ -117,7 +118,7 @@ impl PolicyProcess {
         let tag = ProcessTag::new();
         let mut child = build_command(&path, &folder, &tag)
             .args(arguments)
-            .spawn()
+            .start_private()
             .map_err(|error| match error.kind() {
                 ErrorKind::NotFound if folder.join(program).exists() => SpawnError::NotInPath {
                     program: program.clone(),
@@ -187,9 +188,9 @@ impl PolicyProcess {
         self.input = None;
         let deadline = Instant::now() + EXIT_TIMEOUT;
         let has_output = self.drain(EXIT_TIMEOUT);
-        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        self.child
+            .wait_timeout(deadline.saturating_duration_since(Instant::now()))
+            .or_log("cannot wait for the policy's program");
         if has_output {
             return Err(ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned()));
         }
@@ -298,12 +299,8 @@ impl PolicyProcess {
     /// Builds the error for a program that closed its standard output. It includes the exit status
     /// if the program exits shortly afterwards.
     fn closed(&mut self) -> ReplyError {
-        let deadline = Instant::now() + DRAIN_TIMEOUT;
-        while Instant::now() < deadline {
-            if let Ok(Some(status)) = self.child.try_wait() {
-                return ReplyError::Ended(describe_exit(status));
-            }
-            std::thread::sleep(Duration::from_millis(1));
+        if let Ok(Some(status)) = self.child.wait_timeout(DRAIN_TIMEOUT) {
+            return ReplyError::Ended(describe_exit(status));
         }
         ReplyError::Ended("closed its standard output".to_owned())
     }
@@ -366,7 +363,7 @@ impl PolicyConnection for PolicyProcess {
 impl Drop for PolicyProcess {
     fn drop(&mut self) {
         self.tag.end_all(&self.child);
-        let _ = self.child.wait();
+        self.child.reap();
     }
 }
 
@@ -395,12 +392,10 @@ fn build_command(path: &OsStr, folder: &Path, tag: &ProcessTag) -> Command {
             for signal in [Signal::SIGINT, Signal::SIGTERM] {
                 sigaction(signal, &sigaction(signal, &ignore)?)?;
             }
-            // The caller may block signals in order to wait for them. The program's children would
-            // inherit that mask and ignore them.
-            SigSet::empty().thread_set_mask()?;
-            Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)
+            Ok(())
         });
     }
+    die_with_parent(unblocked(&mut command), Signal::SIGKILL);
     command
 }
 

@@ -19,9 +19,9 @@ pub use self::error::KubectlError;
 pub(crate) use self::error::{RejectionReason, default_if};
 use super::node_delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
 use super::node_latencies::{GROUP, LatenciesObject, PLURAL, read_row};
+use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
-use longhaul_testbed::bounded_command::{self, StdinSource};
 
 /// Default namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";

@@ -13,7 +13,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -24,6 +24,7 @@ use nix::unistd::Pid;
 use socket2::{Domain, Socket, Type};
 
 use longhaul_agent::process_control::{ProcessHandle, close_all_but, receive_files, send_files};
+use longhaul_core::child::{Child, Start};
 use longhaul_core::processes;
 
 pub(crate) const COMMAND: &str = "broker";
@@ -57,7 +58,7 @@ impl Broker {
             .current_dir("/")
             // The broker must survive a signal sent to the test's process group.
             .process_group(0)
-            .spawn()?;
+            .start()?;
         let mut broker = Self { stream, child };
         if let Some(user) = user {
             broker.request(ENTER_USER, user)?;
@@ -104,7 +105,7 @@ impl Drop for Broker {
     fn drop(&mut self) {
         // Closing is not enough: a child that another thread is starting may hold a copy.
         let _ = self.stream.shutdown(Shutdown::Both);
-        let _ = self.child.wait();
+        self.child.reap();
     }
 }
 

@@ -15,6 +15,7 @@ use crate::{Error, broker};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points::{lab_environment, rescue, serve_lab_node};
 use longhaul_agent::process_control::keep_freed_memory;
+use longhaul_core::child::Start;
 use longhaul_testbed::lab::{self, AGENT_COMMAND, HOLDER_COMMAND};
 
 /// The `argv[0]` that identifies a lab's helper processes.
@@ -90,7 +91,8 @@ pub(crate) fn agent_environment(nodes: usize) -> Result<AgentEnvironment, Error>
     }
     let output = command(PROBE_COMMAND)
         .args(is_large.then_some("large"))
-        .output()
+        .stdin(Stdio::null())
+        .collect_output()
         .map_err(|error| {
             Error::System(format!(
                 "cannot re-run this executable as a lab process: {error}"

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::prctl;
 
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
@@ -160,7 +161,7 @@ impl TimerSlackGuard {
             .ok()
             .and_then(|ns| u64::try_from(ns).ok());
         // On failure probes are merely later, which the report shows.
-        let _ = prctl::set_timerslack(1);
+        prctl::set_timerslack(1).or_log("cannot make the timer precise");
         Self(before)
     }
 }

@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use longhaul_core::log::OrLog;
 use nix::cmsg_space;
 use nix::errno::Errno;
 use nix::sys::socket::{
@@ -233,10 +234,12 @@ fn request_stamps(fd: &OwnedFd) -> nix::Result<()> {
 /// Enlarges the socket buffers as far as permitted. Failure is tolerated, because small buffers
 /// lose probes only if very many are in flight.
 fn enlarge_buffers(fd: &OwnedFd) {
-    let _ = setsockopt(fd, sockopt::RcvBufForce, &BUFFER)
-        .or_else(|_| setsockopt(fd, sockopt::RcvBuf, &BUFFER));
-    let _ = setsockopt(fd, sockopt::SndBufForce, &BUFFER)
-        .or_else(|_| setsockopt(fd, sockopt::SndBuf, &BUFFER));
+    setsockopt(fd, sockopt::RcvBufForce, &BUFFER)
+        .or_else(|_| setsockopt(fd, sockopt::RcvBuf, &BUFFER))
+        .or_log("cannot enlarge the receive buffer");
+    setsockopt(fd, sockopt::SndBufForce, &BUFFER)
+        .or_else(|_| setsockopt(fd, sockopt::SndBuf, &BUFFER))
+        .or_log("cannot enlarge the send buffer");
 }
 
 /// Installs a filter that only passes echo requests and replies. A set bit blocks its type.

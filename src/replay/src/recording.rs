@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use longhaul_core::csv_escape::escape_formula;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{ComparisonBasis, DelayComparison, Verdict};
 
@@ -168,7 +169,7 @@ impl TraceRecorder {
             .and_then(|()| file.write_all(text.as_bytes()));
         if let Err(error) = written.and_then(|()| file.sync_data()) {
             // The next run removes a partial line if this fails too.
-            let _ = file.set_len(kept);
+            file.set_len(kept).or_log("cannot remove a partial line");
             return Err(failed(error));
         }
         Ok(is_cut.then(|| {

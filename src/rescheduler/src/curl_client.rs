@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use hyper::Uri;
+use longhaul_core::child::Start;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use crate::credentials::Credentials;
@@ -38,7 +39,7 @@ pub(crate) fn get(
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
-        .spawn()
+        .start()
         .map_err(HttpError::NoCurl)?;
     if let Some(mut input) = child.stdin.take() {
         // If the write fails, curl has exited, and its error output gives the reason.

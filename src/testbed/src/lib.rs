@@ -21,8 +21,6 @@
 
 mod apply;
 #[doc(hidden)]
-pub mod bounded_command;
-#[doc(hidden)]
 pub mod ci;
 pub mod containers;
 mod error;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::node_operations::failure_of;
 use super::{OperationError, Testbed, TestbedError, nanos};
 use longhaul_agent::protocol::{ReplayRequest, ReplayState, ReplayStep, Request, Response};
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::NodeClocks;
 use longhaul_network::intended::{NameScope, Rules};
@@ -178,7 +179,8 @@ impl dyn Testbed + '_ {
     /// Stops the replay on all nodes if `outcome` reports that some nodes failed.
     fn all_or_none<T>(&mut self, outcome: Result<T, OperationError>) -> Result<T, OperationError> {
         if matches!(outcome, Err(OperationError::Nodes(_))) {
-            let _ = self.ask_everyone(&Request::StopReplay);
+            self.ask_everyone(&Request::StopReplay)
+                .or_log("cannot stop the replay");
         }
         outcome
     }

@@ -11,6 +11,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use longhaul_core::child::Start;
+use longhaul_core::log::OrLog;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::unistd::{Whence, lseek, syncfs};
@@ -47,7 +49,7 @@ impl DiskImage {
             .args(["-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1"])
             .arg(file.path())
             .stdin(Stdio::null())
-            .output()
+            .collect_output()
             .map_err(system(
                 "simulating power loss needs mkfs.ext4 (package e2fsprogs)",
             ))?;
@@ -154,6 +156,6 @@ impl GuestDisk {
 impl Drop for GuestDisk {
     fn drop(&mut self) {
         // The files are not needed any more, and end with the guest at the latest.
-        let _ = self.shut_down();
+        self.shut_down().or_log("cannot shut a disk down");
     }
 }

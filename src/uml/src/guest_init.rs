@@ -18,6 +18,7 @@ use nix::unistd::{Pid, pivot_root, sethostname};
 
 use crate::job::{INSIDE_VARIABLE, JobConfig, JobExit, shared};
 use crate::{OUT, WORK, copy_tree};
+use longhaul_core::child::Start;
 use longhaul_core::units::Span;
 use longhaul_tc::netlink::{Connection, link};
 
@@ -211,7 +212,7 @@ fn run_command(config: &JobConfig) -> anyhow::Result<Option<u8>> {
         .stdin(File::open("/dev/null")?)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
-        .spawn()
+        .start()
         .with_context(|| {
             format!(
                 "cannot run {} in {} (neither path may be under /run or /dev)",

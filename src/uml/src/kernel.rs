@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::error::{UmlError, at, system};
+use longhaul_core::child::Start;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
 
@@ -86,7 +87,7 @@ impl Kernel {
                 .args(source)
                 .stdin(Stdio::null())
                 .stdout(io::stderr());
-            let status = command.status().map_err(system("cannot run bash"))?;
+            let status = command.run_to_end().map_err(system("cannot run bash"))?;
             if !status.success() {
                 return Err(UmlError::Build(status));
             }
@@ -99,7 +100,7 @@ impl Kernel {
         let answer = Command::new(&path)
             .arg("--version")
             .stdin(Stdio::null())
-            .output();
+            .collect_output();
         let found = match answer {
             Ok(output) => {
                 let release = String::from_utf8_lossy(&output.stdout).trim().to_owned();

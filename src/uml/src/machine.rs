@@ -8,15 +8,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
-use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::Signal;
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, Pid, access};
 use tempfile::TempDir;
@@ -25,6 +24,7 @@ use crate::clock_watchdog::ClockWatchdog;
 use crate::error::{UmlError, at, system};
 use crate::job::{JobConfig, JobExit, shared};
 use crate::{GuestJob, GuestSettings, Kernel, copy_tree, guest_init};
+use longhaul_core::child::{Child, Start, die_with_parent, unblocked};
 use longhaul_core::remedy;
 use longhaul_core::units::Span;
 
@@ -284,8 +284,7 @@ struct KernelProcess(Child);
 
 impl Drop for KernelProcess {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.0.stop();
     }
 }
 
@@ -308,11 +307,10 @@ fn supervise(
     let mut only = CpuSet::new();
     only.set(cpu)
         .map_err(system("cannot select a CPU for the virtual-time kernel"))?;
+    die_with_parent(unblocked(&mut command), Signal::SIGKILL);
     // SAFETY: only system calls are made, on values that live in the closure.
     unsafe {
         command.pre_exec(move || {
-            prctl::set_pdeathsig(Signal::SIGKILL)?;
-            SigSet::empty().thread_set_mask()?;
             // Disable core dumps: a panic aborts the kernel, and the dump would be as large as its
             // memory.
             setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
@@ -321,7 +319,7 @@ fn supervise(
     }
     let mut kernel = KernelProcess(
         command
-            .spawn()
+            .start()
             .map_err(system("cannot start the virtual-time kernel"))?,
     );
     let mut watchdog = ClockWatchdog::new(Pid::from_raw(kernel.0.id().cast_signed()));

@@ -25,11 +25,20 @@ pub fn setting() -> Result<Option<bool>, InvalidKeepAwakeValue> {
 
 /// Returns `true` if measurements on this machine should keep its CPUs awake.
 pub fn is_wanted() -> Result<bool, InvalidKeepAwakeValue> {
-    let is_enabled = setting()?.unwrap_or_else(|| {
+    let setting = setting()?;
+    let is_enabled = setting.unwrap_or_else(|| {
         is_guest(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default())
             && quota() != CpuQuotaStatus::Unknown
     });
-    Ok(is_enabled && !has_quota())
+    let is_wanted = is_enabled && !has_quota();
+    let reason = match (setting, is_enabled) {
+        (_, true) if !is_wanted => "a cgroup limits the CPU time",
+        (Some(_), _) => "LONGHAUL_KEEP_AWAKE is set",
+        (None, true) => "this is a virtual machine",
+        (None, false) => "this is no virtual machine, or its CPU quota is unknown",
+    };
+    tracing::debug!("keeping the CPUs awake: {is_wanted}, as {reason}");
+    Ok(is_wanted)
 }
 
 /// Returns `true` if `cpuinfo` describes a virtual machine. User-Mode Linux is excluded: it reports

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_core::log::{LogLine, OrLog, Verbosity};
 use serde_json::Value;
 
 use super::saved_replay::continues_replay;
@@ -146,9 +147,10 @@ impl AgentDaemon<'_> {
             return self.answer(session, id, response);
         }
         let kind = RequestKind::classify(&line.request);
-        self.send(
+        self.send_logged(
             PendingRequest::Forwarded { session, id, kind },
             line.request,
+            line.log,
         );
     }
 
@@ -168,13 +170,18 @@ impl AgentDaemon<'_> {
     }
 
     pub(super) fn send(&mut self, pending: PendingRequest, request: Value) {
+        self.send_logged(pending, request, None);
+    }
+
+    fn send_logged(&mut self, pending: PendingRequest, request: Value, log: Option<Verbosity>) {
         if self.worker.is_none() {
-            let _ = self.start_worker();
+            self.start_worker().or_log("cannot start the worker");
         }
         self.next_request += 1;
         let line = RequestMessage {
             id: self.next_request,
             request,
+            log,
         };
         if let Some(worker) = &mut self.worker {
             // A write failure shows up as the worker's exit in the next iteration.
@@ -189,7 +196,7 @@ impl AgentDaemon<'_> {
     /// Completes a request that no worker will answer.
     pub(super) fn fail(&mut self, pending: PendingRequest, why: &str) {
         let response = serde_json::json!(Response::Failed(why.into()));
-        self.complete(pending, response, self.now());
+        self.complete(pending, response, Vec::new(), self.now());
     }
 
     pub(super) fn handle_response(&mut self, line: &[u8], now: LeaseTime) {
@@ -197,11 +204,17 @@ impl AgentDaemon<'_> {
             return;
         };
         if let Some(pending) = self.pending.remove(&line.id) {
-            self.complete(pending, line.response, now);
+            self.complete(pending, line.response, line.log, now);
         }
     }
 
-    fn complete(&mut self, pending: PendingRequest, mut response: Value, now: LeaseTime) {
+    fn complete(
+        &mut self,
+        pending: PendingRequest,
+        mut response: Value,
+        log: Vec<LogLine>,
+        now: LeaseTime,
+    ) {
         match pending {
             PendingRequest::Reapply => self
                 .reconciler
@@ -215,7 +228,7 @@ impl AgentDaemon<'_> {
             }
             PendingRequest::Forwarded { session, id, kind } => {
                 self.track_response(kind, &mut response);
-                self.send_line(session, &ResponseMessage { id, response });
+                self.send_line(session, &ResponseMessage { id, response, log });
                 self.close_if_answered(session);
             }
         }

@@ -274,7 +274,7 @@ impl AgentDaemon<'_> {
 
     /// Sends a response that comes from the keeper itself rather than from the worker.
     pub(super) fn answer(&mut self, number: u64, id: u64, response: Response) {
-        self.send_line(number, &ResponseMessage { id, response });
+        self.send_line(number, &ResponseMessage::new(id, response));
     }
 
     pub(super) fn send_line(&mut self, number: u64, line: &impl Serialize) {

@@ -6,6 +6,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
+use longhaul_core::log::OrLog;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags};
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockType, socketpair};
@@ -114,7 +115,7 @@ impl WatchdogProcess {
 /// Sends a message, ignoring errors. The peer's death is detected through its pidfd.
 fn send(socket: &OwnedFd, bytes: &[u8], files: &[RawFd]) {
     let flags = MsgFlags::MSG_NOSIGNAL | MsgFlags::MSG_DONTWAIT;
-    let _ = send_files(socket.as_fd(), bytes, files, flags);
+    send_files(socket.as_fd(), bytes, files, flags).or_log("cannot reach the watchdog");
 }
 
 /// Main loop of the watchdog. Returns when the keeper exits normally, or after clearing the node.
@@ -161,8 +162,7 @@ fn guard(socket: &OwnedFd, keeper: &ProcessHandle, limit: Duration, host: &mut d
             worker.ends_within(WORKER_EXIT_TIMEOUT);
         }
     }
-    // There is nowhere to report an error, and the next keeper clears the node again.
-    let _ = host.sweep();
+    host.sweep().or_log("cannot clear the node");
 }
 
 enum WatchdogMessage {

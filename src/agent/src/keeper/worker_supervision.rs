@@ -5,6 +5,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
+use longhaul_core::log::OrLog;
+
 use super::request_forwarding::PendingRequest;
 use super::{AgentDaemon, LeaseTime, SLOW_STEP_TIMEOUT};
 use crate::process_control::{ProcessHandle, close_all_but, fork_off, outlast_signals, set_name};
@@ -73,8 +75,7 @@ impl AgentDaemon<'_> {
             let _ = worker.process.end(Duration::ZERO);
         }
         self.notify_watchdog(self.hang_timeout.max(SLOW_STEP_TIMEOUT));
-        // There is nowhere to report an error, and the next keeper clears the node again.
-        let _ = self.host.sweep();
+        self.host.sweep().or_log("cannot clear the node");
         for request in std::mem::take(&mut self.pending).into_values() {
             self.fail(
                 request,

@@ -15,6 +15,7 @@ use crate::protocol::{
     ApplyOutcome, BackendCounters, NodeStatus, ReplayRequest, ReplayResumption, Request, RowDiff,
 };
 use crate::replay::now_ns;
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 use longhaul_network::intended::ReplayRules;
 use longhaul_shaping::timeline::RepeatCount;
@@ -164,15 +165,22 @@ impl ShapedInterface {
                 .as_ref()
                 .map(|last| (&last.row, &last.mode.decision)),
         };
-        let decision = choose(&chooser)?;
+        let mut decision = choose(&chooser)?;
         if decision.is_automatic
             && decision.backend == Backend::Userspace
             && abilities.lacks(Backend::Netem).is_empty()
             && tc::examine_for_line(&self.name).is_err()
         {
             chooser.choice = BackendChoice::Netem;
-            return Ok(choose(&chooser)?);
+            tracing::debug!("the user-space line cannot serve {}", self.name);
+            decision = choose(&chooser)?;
         }
+        tracing::debug!(
+            "backend {} on {}: {}",
+            decision.backend,
+            self.name,
+            decision.reason
+        );
         Ok(decision)
     }
 
@@ -375,7 +383,7 @@ impl ShapedInterface {
     /// are reported in the status.
     pub(super) fn end_replay(&mut self) {
         if self.applied.is_none() {
-            let _ = self.clear();
+            self.clear().or_log("cannot remove the device of a replay");
         }
     }
 

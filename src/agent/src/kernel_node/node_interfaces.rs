@@ -11,6 +11,7 @@ use crate::protocol::{
     Response, RowDiff,
 };
 use crate::replay::ImpairmentSwitcher;
+use longhaul_core::log::OrLog;
 use longhaul_network::intended::ReplayRules;
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc::KernelTc;
@@ -151,7 +152,7 @@ impl NodeInterfaces {
         }
         if let Some(step) = self.next_step.take() {
             // A step that cannot be prepared is recorded as failed when it is due.
-            let _ = self.prepare(&step);
+            self.prepare(&step).or_log("cannot prepare a step");
         }
         applied
     }

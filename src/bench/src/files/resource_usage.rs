@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use longhaul_core::child::{Child, Start};
 use nix::sys::resource::{Resource, UsageWho, getrusage, setrlimit};
 use nix::sys::time::TimeValLike;
 use serde::{Deserialize, Serialize};
@@ -50,7 +51,9 @@ pub(crate) fn run(args: &MeasuredCommandArgs, out: &mut dyn Write) -> anyhow::Re
             .args(&args.command)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .output()
+            .stderr(Stdio::piped())
+            .start()
+            .and_then(Child::wait_with_output)
             .context("cannot start a longhaul child process")?;
     let errors = String::from_utf8_lossy(&finished.stderr);
     ensure!(

@@ -1,6 +1,6 @@
 //! Duration and precision of `longhaul verify` as labs grow, with each kind of delay line.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::Context;
@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::results::{ResultRow, ResultUnit};
 use crate::setup::{BenchContext, PERCENTILES, varied};
+use longhaul_core::child::Start;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 
 const NAME: &str = "scale";
@@ -67,7 +68,8 @@ fn verify(nodes: usize, line: &str) -> anyhow::Result<(f64, Value)> {
             line,
         ])
         .current_dir(&folder)
-        .output()?;
+        .stdin(Stdio::null())
+        .collect_output()?;
     let seconds = clock.elapsed().as_secs_f64();
     let result = longhaul_core::json::from_slice(&output.stdout).with_context(|| {
         format!(

@@ -3,10 +3,11 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use longhaul_core::child::{Child, Start};
 
 use crate::setup::process_stats::{busy_nanos, cpu_time, memory};
 
@@ -74,7 +75,7 @@ impl ServerProcess {
     fn spawn(mut command: Command, address: SocketAddr) -> anyhow::Result<Self> {
         let child = command
             .stdin(Stdio::null())
-            .spawn()
+            .start()
             .with_context(|| format!("cannot start {command:?}"))?;
         Ok(Self { child, address })
     }
@@ -113,8 +114,7 @@ impl ServerProcess {
 
 impl Drop for ServerProcess {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.stop();
     }
 }
 

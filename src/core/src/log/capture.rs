@@ -26,11 +26,10 @@ pub struct LogLine {
     pub text: String,
 }
 
-impl LogLine {
-    /// Logs the line in this process, after the name of its origin.
-    pub fn show(&self, origin: &str) {
-        let text = &self.text;
-        match self.level {
+/// Logs the lines of another process, after the name of their origin.
+pub fn show(origin: &str, lines: &[LogLine]) {
+    for LogLine { level, text } in lines {
+        match level {
             Verbosity::Debug => tracing::debug!(target: TARGET, "[{origin}] {text}"),
             Verbosity::Trace => tracing::trace!(target: TARGET, "[{origin}] {text}"),
         }

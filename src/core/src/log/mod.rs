@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tracing::{Level, Metadata};
 
 #[doc(hidden)]
-pub use capture::{LogLine, capture, inherit};
+pub use capture::{LogLine, capture, inherit, show};
 #[cfg(feature = "program")]
 pub use subscriber::{set_verbosity, start};
 

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{AccessFlags, access};
 
+use crate::log::OrLog;
 use crate::remedy;
 use crate::sanitize::shown_path;
 
@@ -65,6 +66,7 @@ pub fn write_with(
     path: &Path,
     content: impl Fn(&mut dyn Write) -> io::Result<()>,
 ) -> Result<(), WriteError> {
+    tracing::debug!("writing {}", path.display());
     let written = match destination(path) {
         Ok(WriteTarget::Stdout) => content(&mut io::stdout()).and_then(|()| io::stdout().flush()),
         Ok(WriteTarget::Stderr) => content(&mut io::stderr()),
@@ -86,7 +88,7 @@ pub fn append(path: &Path, bytes: &[u8]) -> Result<(), WriteError> {
             let length = file.metadata()?.len();
             file.write_all(bytes).inspect_err(|_| {
                 // This fails for pipes, which cannot be truncated.
-                let _ = file.set_len(length);
+                file.set_len(length).or_log("cannot remove a partial line");
             })
         });
     written.map_err(|error| WriteError::new(path, error))
@@ -246,7 +248,8 @@ fn replace(target: &Path, existing: Option<&Metadata>, content: WriteFn<'_>) -> 
     };
     if let Some(old) = existing {
         // Only root can change the owner; otherwise the file now belongs to this user.
-        let _ = std::os::unix::fs::fchown(temp.as_file(), Some(old.uid()), Some(old.gid()));
+        std::os::unix::fs::fchown(temp.as_file(), Some(old.uid()), Some(old.gid()))
+            .or_log("cannot keep the file's owner");
         temp.as_file().set_permissions(old.permissions())?;
     }
     // Hold the lock until the rename, because `sweep` removes unlocked files.
@@ -278,7 +281,7 @@ fn create_temp(folder: &Path) -> io::Result<tempfile::NamedTempFile> {
     loop {
         let temp = options.tempfile_in(folder)?;
         // Some network file systems have no locks; on those, `sweep` removes nothing.
-        let _ = temp.as_file().lock();
+        temp.as_file().lock().or_log("cannot lock a temporary file");
         // Retry if `sweep` removed the file before it was locked.
         if temp.as_file().metadata()?.nlink() > 0 {
             return Ok(temp);
@@ -301,7 +304,7 @@ pub fn sweep(folder: &Path) {
             // The file may have been renamed since it was opened, and its name used again.
             && std::fs::metadata(entry.path()).is_ok_and(|named| is_same_file(&file, &named))
         {
-            let _ = std::fs::remove_file(entry.path());
+            discard_file(entry.path());
         }
     }
 }
@@ -316,10 +319,16 @@ fn overwrite(target: &Path, content: WriteFn<'_>) -> io::Result<()> {
     let mut file = BufWriter::new(OpenOptions::new().write(true).truncate(true).open(target)?);
     content(&mut file)
         .and_then(|()| file.flush())
-        .inspect_err(|_| {
+        .map_err(|error| {
             // Discard the buffer, which would otherwise be flushed after the restored contents.
             drop(file.into_parts());
-            let _ = std::fs::write(target, &old);
+            match std::fs::write(target, &old) {
+                Ok(()) => error,
+                Err(_) => io::Error::new(
+                    error.kind(),
+                    format!("{error}, and its old content is lost"),
+                ),
+            }
         })
 }
 

@@ -11,6 +11,7 @@ use nix::unistd::{AccessFlags, access};
 use serde_json::Value;
 
 use crate::formats;
+use crate::log::OrLog;
 use crate::remedy;
 use crate::sanitize::shown_path;
 
@@ -206,7 +207,7 @@ fn move_beside(folder: &Path) -> io::Result<PathBuf> {
     fs::create_dir(&real)
         .and_then(|()| fs::set_permissions(&real, permissions))
         .inspect_err(|_| {
-            let _ = fs::rename(&moved, &real);
+            fs::rename(&moved, &real).or_log("cannot move the earlier results back");
         })?;
     let is_plain = folder.file_name() == Some(name) && !folder.is_symlink();
     Ok(if is_plain {

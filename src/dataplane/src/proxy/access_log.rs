@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Once;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hyper::header::HeaderValue;
@@ -11,6 +12,7 @@ use hyper::{Method, StatusCode, Uri};
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use longhaul_core::terminal;
 use longhaul_core::units::Span;
 
 /// Maximum number of bytes of a request target that are logged.
@@ -18,7 +20,10 @@ const MAX_TARGET_LEN: usize = 1_024;
 
 /// A buffered, append-only log file.
 #[derive(Debug)]
-pub(super) struct AccessLog(Mutex<BufWriter<File>>);
+pub(super) struct AccessLog {
+    file: Mutex<BufWriter<File>>,
+    warning: Once,
+}
 
 /// A request and its response, as passed to the log.
 pub(super) struct AccessLogEntry<'a> {
@@ -45,10 +50,13 @@ struct AccessLogJsonLine<'a> {
 impl AccessLog {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().create(true).append(true).open(path)?;
-        Ok(Self(Mutex::new(BufWriter::with_capacity(32 * 1024, file))))
+        Ok(Self {
+            file: Mutex::new(BufWriter::with_capacity(32 * 1024, file)),
+            warning: Once::new(),
+        })
     }
 
-    /// Appends a line. Write errors are ignored, so that a full disk does not fail requests.
+    /// Appends a line.
     pub(super) fn write(&self, entry: &AccessLogEntry<'_>) {
         let target = entry.uri.path_and_query().map_or("", |path| path.as_str());
         let now = SystemTime::now()
@@ -67,11 +75,23 @@ impl AccessLog {
             return;
         };
         text.push(b'\n');
-        let _ = self.0.lock().write_all(&text);
+        self.warn_once(self.file.lock().write_all(&text));
     }
 
     /// Flushes buffered lines to the operating system.
     pub(super) fn flush(&self) {
-        let _ = self.0.lock().flush();
+        self.warn_once(self.file.lock().flush());
+    }
+
+    /// Reports the first write error. A full disk must not fail requests.
+    fn warn_once(&self, written: io::Result<()>) {
+        if let Err(error) = written {
+            self.warning.call_once(|| {
+                let _ = writeln!(
+                    terminal::errors(),
+                    "warning: the access log loses lines: {error}"
+                );
+            });
+        }
     }
 }

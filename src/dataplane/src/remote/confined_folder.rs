@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
+use longhaul_core::storage;
 use serde::{Deserialize, Serialize};
 
 /// The owner's execute permission bit.
@@ -34,7 +35,7 @@ impl AtomicFile {
             return Err(refused(name, "is a folder"));
         }
         let temporary = path.with_file_name(format!(".{}.new", file_name(&path)));
-        let _ = fs::remove_file(&temporary);
+        storage::discard_file(&temporary);
         let file = File::create_new(&temporary)?;
         let mode = if executable { 0o755 } else { 0o644 };
         // Ignore the umask, since programs may run as other users.
@@ -55,7 +56,7 @@ impl AtomicFile {
 impl Drop for AtomicFile {
     fn drop(&mut self) {
         // The temporary file no longer exists after `finish`.
-        let _ = fs::remove_file(&self.temporary);
+        storage::discard_file(&self.temporary);
     }
 }
 

@@ -15,6 +15,7 @@ use super::{chunked_transfer, confined_folder};
 use crate::proxy::{ask_instances, ask_traffic};
 use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::remedy;
+use longhaul_core::storage;
 use longhaul_core::storage::remove_all;
 
 /// A request, sent as one line on standard input. The response is one line of JSON.
@@ -64,7 +65,7 @@ pub(super) fn serve(folder: &Path) -> anyhow::Result<ExitCode> {
     let served = serve_all(folder, &mut input, &mut output);
     // A later trial may have created a new folder at the same path.
     if fs::metadata(folder).is_ok_and(|found| found.ino() == inode) {
-        let _ = remove_all(folder);
+        storage::discard_all(folder);
     }
     drop(own);
     served.map(|()| ExitCode::SUCCESS)

@@ -10,6 +10,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
+use longhaul_core::child::Start;
 use longhaul_core::program::{finish, version};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -117,7 +118,7 @@ fn run_program(folder: &Path, mut command: Command) -> anyhow::Result<ExitCode> 
     let mut child = command
         .current_dir(folder)
         .stdin(Stdio::piped())
-        .spawn()
+        .start()
         .context("cannot start the program")?;
     let mut input = child.stdin.take();
     let pid = Pid::from_raw(child.id().cast_signed());

@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use super::stall_tracking::{StallTracker, StallTrackingBody};
 use super::validating_stream::{ConnectionActivity, ValidatingStream};
 use super::{Clock, ShutdownReceiver};
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 
 /// Length of the accept queue. The kernel may allow less (`net.core.somaxconn`).
@@ -152,11 +153,12 @@ impl HttpListener {
         drop(listener);
         let all_permits = u32::try_from(self.bounds.connections).unwrap_or(u32::MAX);
         // Remaining requests are cut off.
-        let _ = tokio::time::timeout(
+        tokio::time::timeout(
             self.bounds.drain.as_duration(),
             permits.acquire_many(all_permits),
         )
-        .await;
+        .await
+        .or_log("cannot finish all requests before the shutdown");
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::oneshot;
 
 use super::Clock;
+use longhaul_core::log::OrLog;
 use longhaul_core::units::{Moment, Span};
 
 /// Multiplexes many sleeping tasks onto one kernel timer.
@@ -106,7 +107,9 @@ impl PreciseTimers {
         let expiration = Expiration::OneShot(TimeSpec::from_duration(left.as_duration()));
         // Setting the timer fails only for invalid times, and a span is always valid.
         let timer = &self.timer.get_ref().0;
-        let _ = timer.set(expiration, TimerSetTimeFlags::empty());
+        timer
+            .set(expiration, TimerSetTimeFlags::empty())
+            .or_log("cannot set a timer");
     }
 }
 

@@ -1,7 +1,6 @@
 //! [`LabExecutor`]: runs trials with real processes, in a local lab or on remote nodes.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -121,6 +120,7 @@ impl LabExecutor {
         };
         let planned = self.backends.get(trial.id.point).copied();
         let backend = consistency_check.backend(trial.id, planned.unwrap_or_default());
+        tracing::debug!("preparing the testbed");
         let setup = self.prepare(&mut stage, trial, backend)?;
         let backends = Some(setup.initial_backends.clone());
         (self.progress)(&format!(
@@ -149,7 +149,9 @@ impl LabExecutor {
             tcp: lab.tcp(),
         };
         consistency_check.admit(trial.id, &network)?;
+        tracing::debug!("running the programs");
         let played = live.play(trial, lab);
+        tracing::debug!("collecting the results");
         recorder.map(TrialRecorder::finish).transpose()?;
         let mut outcome = match played {
             Ok(outcome) => outcome,

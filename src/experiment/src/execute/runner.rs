@@ -143,7 +143,19 @@ fn run_trial(
     directory: &RunDirectory,
     executor: &dyn TrialExecutor,
 ) -> Result<TrialOutcome, RunError> {
+    let _span = tracing::debug_span!("trial", id = %trial.id).entered();
+    tracing::debug!(
+        strategy = trial.strategy.name,
+        topology = trial.topology.name,
+        "starting"
+    );
+    let started = std::time::Instant::now();
     let executed = executor.execute(trial);
+    tracing::debug!(
+        succeeded = executed.is_ok(),
+        "ended after {:.1?}",
+        started.elapsed()
+    );
     if let Err(ExecuteError::Program(failure)) = &executed {
         directory.keep_failed_program(trial)?;
         directory.keep_failure(trial.id, failure)?;

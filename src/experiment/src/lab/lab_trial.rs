@@ -23,6 +23,7 @@ use crate::plan::Topology;
 use crate::result_table::ResultTable;
 use crate::time_scale::TimeScale;
 use longhaul_core::host_info::NoiseMeter;
+use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -215,6 +216,8 @@ impl<'a> LabTrial<'a> {
 
     /// Records the timing of a plan event that began at `begun` and has just finished.
     pub fn note(&mut self, what: String, planned: Moment, begun: Moment) {
+        // `what` may quote a user's command.
+        tracing::debug!("applied the event of {} s", planned.as_secs_f64());
         self.log(&what);
         self.events.push(EventTimingRow {
             what,
@@ -230,7 +233,8 @@ impl<'a> LabTrial<'a> {
             let path = self.kept.join(LOGS).join("timeline.log");
             let file = File::options().create(true).append(true).open(path);
             // As with the logs of programs, a full disk does not end the trial.
-            let _ = file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()));
+            file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()))
+                .or_log("cannot write timeline.log");
         }
     }
 

@@ -7,12 +7,13 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
+use longhaul_core::child::{Child, Start};
 use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::remedy;
 use longhaul_core::storage;
@@ -269,7 +270,7 @@ impl FileServerConnection {
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
         let mut child = command
-            .spawn()
+            .start()
             .context("cannot start the file server on a node")?;
         let input = child.stdin.take();
         let output = child
@@ -355,6 +356,6 @@ impl Drop for FileServerConnection {
         if let Some(mut input) = self.input.take() {
             let _ = writeln!(input, "{}", json!("clock"));
         }
-        let _ = self.child.wait();
+        self.child.reap();
     }
 }

@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -15,6 +15,8 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use longhaul_core::child::{Child, Start};
+use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::short;
 use longhaul_testbed::port::LaunchCommand;
@@ -65,6 +67,7 @@ impl TrialProcess {
         launch_command: LaunchCommand,
         folder: &Path,
     ) -> anyhow::Result<Self> {
+        let _span = tracing::debug_span!("program", name).entered();
         let errors = folder.join(format!("{name}.err"));
         let file = File::create(&errors)
             .map_err(remedy::writing)
@@ -82,7 +85,7 @@ impl TrialProcess {
         // the program down.
         command.process_group(0);
         let mut child = command
-            .spawn()
+            .start()
             .with_context(|| format!("cannot start {name}"))?;
         let input = child.stdin.take();
         let output = child
@@ -242,29 +245,25 @@ impl TrialProcess {
         }
         // The node kills the program at the end of its input, and the relay exits after it.
         self.input = None;
-        let deadline = Instant::now() + EVENT_TIMEOUT;
-        while self.child.try_wait()?.is_none() {
-            if Instant::now() > deadline {
-                bail!(
-                    "{} is still running {EVENT_TIMEOUT:?} after it was killed",
-                    self.name
-                );
-            }
-            std::thread::sleep(EVENT_TICK);
+        if self.child.wait_timeout(EVENT_TIMEOUT)?.is_none() {
+            bail!(
+                "{} is still running {EVENT_TIMEOUT:?} after it was killed",
+                self.name
+            );
         }
         Ok(())
     }
 
     /// Kills the program.
     pub fn kill(&mut self) {
-        let _ = self.child.kill();
+        self.child.kill().or_log("cannot kill a program");
     }
 }
 
 impl Drop for TrialProcess {
     fn drop(&mut self) {
         self.kill();
-        let _ = self.child.wait();
+        self.child.reap();
     }
 }
 

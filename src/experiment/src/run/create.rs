@@ -68,7 +68,7 @@ impl RunDirectory {
     /// can be retried.
     pub fn clear(&self) {
         for folder in ["matrices", "impairments", INPUTS] {
-            let _ = fs::remove_dir_all(self.path.join(folder));
+            storage::discard_all(self.path.join(folder));
         }
         storage::sweep(&self.path);
         for file in [
@@ -80,7 +80,7 @@ impl RunDirectory {
             "plan.json",
             STARTING,
         ] {
-            let _ = fs::remove_file(self.path.join(file));
+            storage::discard_file(self.path.join(file));
         }
     }
 }

@@ -31,6 +31,7 @@ use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
 use crate::trials::CampaignMetadata;
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::storage;
 use longhaul_core::yaml;
 
 /// A handle to the files of a run.
@@ -186,7 +187,7 @@ impl RunDirectory {
         }
         self.keep_in(TRIALS, trial, outcome)?;
         self.keep_earlier_failure(trial.id, &self.failure_folder(trial.id))?;
-        let _ = fs::remove_dir_all(self.failure_folder(trial.id));
+        storage::discard_all(self.failure_folder(trial.id));
         Ok(())
     }
 
@@ -342,7 +343,7 @@ fn move_all(from: &Path, folder: &Path) -> Result<(), DirectoryError> {
     for entry in entries.flatten() {
         let to = folder.join(entry.file_name());
         // A killed run may have left a folder at the destination.
-        let _ = fs::remove_dir_all(&to);
+        storage::discard_all(&to);
         fs::rename(entry.path(), &to).map_err(file_error("move", &entry.path()))?;
     }
     Ok(())

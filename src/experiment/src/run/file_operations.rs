@@ -7,6 +7,7 @@ use std::path::Path;
 
 use super::error::DirectoryError;
 use longhaul_core::limited_reader::LimitedReader;
+use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::storage::{self, remove_all};
 
@@ -61,9 +62,9 @@ pub(super) fn write_like(
     io::copy(&mut content, file.as_file_mut())?;
     let mode = original.permissions().mode() & 0o777;
     // Some file systems have no modes. The copy then stays as it was created.
-    let _ = file
-        .as_file()
-        .set_permissions(fs::Permissions::from_mode(mode));
+    file.as_file()
+        .set_permissions(fs::Permissions::from_mode(mode))
+        .or_log("cannot set the mode of a copy");
     file.persist(path)?;
     Ok(())
 }

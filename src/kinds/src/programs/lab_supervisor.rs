@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LabPrograms;
 use longhaul_agent::process_control::leave_starter;
+use longhaul_core::child::Start;
 use longhaul_core::storage::output_directory::{self, OutputDirectoryError};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_experiment::plan::PlanError;
@@ -151,7 +152,7 @@ impl ProgramsSection {
             .arg(COMMAND)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        let mut child = command.spawn().map_err(LabProgramsError::Spawn)?;
+        let mut child = command.start().map_err(LabProgramsError::Spawn)?;
         if let Some(mut input) = child.stdin.take() {
             // Ignore write errors: if the child has closed its input, its output explains why.
             let _ = input.write_all(&serde_json::to_vec(&request)?);

@@ -1,6 +1,8 @@
 //! Removes leftover delays from this node or from its pods, at start-up and at shutdown.
 
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
+
+use longhaul_core::child::Start;
 
 const AGENT: &str = "longhaul-agent";
 
@@ -17,7 +19,11 @@ pub(super) fn sweep_pods() {
 /// Runs a cleanup subcommand of the agent. If it fails, logs its stdout or stderr, whichever
 /// `leftovers` returns.
 fn sweep(subcommand: &str, leftovers: fn(&Output) -> &[u8]) {
-    match Command::new(AGENT).arg(subcommand).output() {
+    match Command::new(AGENT)
+        .arg(subcommand)
+        .stdin(Stdio::null())
+        .collect_output()
+    {
         Ok(output) if output.status.success() => {}
         Ok(output) => {
             let leftovers = String::from_utf8_lossy(leftovers(&output));

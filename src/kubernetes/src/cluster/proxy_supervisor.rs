@@ -268,6 +268,7 @@ async fn start(config: &Path) -> anyhow::Result<Child> {
         .arg(config)
         .kill_on_drop(true);
     let mut proxy = command.spawn().context("cannot start the proxy")?;
+    tracing::debug!(pid = proxy.id(), "started: longhaul-proxy");
     while proxy
         .try_wait()
         .context("cannot start the proxy")?

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use longhaul_core::log::OrLog;
 use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::{
     ApiClient, ApiError, POD_MOVES, RESCHEDULERS, WEBHOOKS, find, list,
@@ -409,6 +410,7 @@ fn reads_prometheus(kubectl: &Kubectl) -> Result<bool, KubectlError> {
 impl Drop for TrialNamespace<'_> {
     fn drop(&mut self) {
         // If this fails, the next trial deletes the leftovers.
-        let _ = self.request_deletion();
+        self.request_deletion()
+            .or_log("cannot delete the trial's namespace");
     }
 }

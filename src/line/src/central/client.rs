@@ -15,6 +15,7 @@ use crate::capture::CaptureSockets;
 use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour};
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 use longhaul_shaping::{Hop, Impairment, PacketSelector};
 
@@ -125,7 +126,8 @@ impl Drop for Client {
     fn drop(&mut self) {
         if self.emit.is_some() {
             // A line that has ended holds no packets.
-            let _ = self.ask(&Request::Detach);
+            self.ask(&Request::Detach)
+                .or_log("cannot detach from the central line");
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use longhaul_core::log::OrLog;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use super::{Request, Response, from_row};
@@ -48,7 +49,9 @@ pub fn serve(listener: &UnixListener) -> Result<(), LineError> {
         };
         // If there is no thread, or the connection fails, the node sees it close.
         let builder = thread::Builder::new().stack_size(STACK_SIZE);
-        drop(builder.spawn(move || serve_connection(&stream, commands)));
+        builder
+            .spawn(move || serve_connection(&stream, commands))
+            .or_log("cannot start a thread for a node");
     }
     Ok(())
 }

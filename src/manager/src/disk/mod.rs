@@ -16,6 +16,7 @@ use anyhow::{Context, bail};
 
 use longhaul_consensus::raft::{PersistentState, StateRecord};
 use longhaul_consensus::{DomainModel, NamedMigration};
+use longhaul_core::storage;
 
 use self::line_format::{Checksum, FileHeader, StateFileReader};
 
@@ -77,7 +78,7 @@ impl StateFile {
         let canonical = std::fs::canonicalize(path).with_context(|| cannot_open(path))?;
         // Remove the temporary file left by a manager that was killed during a snapshot. The lock
         // ensures that it is not in use.
-        let _ = std::fs::remove_file(temp_path(&canonical));
+        storage::discard_file(temp_path(&canonical));
         let state_file = Self {
             path: canonical,
             file,
@@ -162,7 +163,7 @@ impl StateFile {
             std::fs::rename(&temp, &self.path)
         })();
         if let Err(error) = replaced {
-            let _ = std::fs::remove_file(&temp);
+            storage::discard_file(&temp);
             return Err(error);
         }
         self.file = file;

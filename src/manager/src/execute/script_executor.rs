@@ -12,7 +12,9 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 
 use longhaul_consensus::migration_ledger::MigrationStep;
+use longhaul_core::child::Start;
 use longhaul_core::remedy;
+use longhaul_core::storage;
 
 use super::MigrationExecutor;
 
@@ -100,7 +102,7 @@ impl MigrationExecutor for ScriptExecutor {
             .stdin(Stdio::piped())
             // Standard output carries the manager's events.
             .stdout(io::stderr())
-            .spawn()
+            .start()
             .context("cannot start /bin/sh")?;
         let pid = child.id().cast_signed();
         let gate = child.stdin.take();
@@ -116,7 +118,7 @@ impl MigrationExecutor for ScriptExecutor {
             });
         let status = child.wait()?;
         // A stale record is harmless, because it matches no running process.
-        let _ = std::fs::remove_file(&self.record);
+        storage::discard_file(&self.record);
         if !started? {
             bail!(
                 "{} was killed after {} s",

@@ -13,6 +13,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 
 use super::protocol::{COUNTED, QUERY, ReceiverStats, SEGMENTED, SINGLE, STREAM_QUERY};
 use super::{STREAM_BYTES, SinkPorts};
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 
 /// Poll timeout, which bounds how long the receiver thread keeps running after the sink is dropped.
@@ -36,7 +37,7 @@ impl PacketSink {
         tcp.set_nonblocking(true)?;
         udp.set_nonblocking(true)?;
         // Best effort: the default buffer only fits one sender's datagrams.
-        let _ = setsockopt(&udp, sockopt::RcvBuf, &BUFFER);
+        setsockopt(&udp, sockopt::RcvBuf, &BUFFER).or_log("cannot enlarge the receive buffer");
         let ports = SinkPorts {
             tcp: tcp.local_addr()?.port(),
             udp: udp.local_addr()?.port(),

@@ -72,7 +72,7 @@ impl LeaderLease {
             }
             // Another process may have been faster.
             Err(ApiError::Conflict(_)) => *self.renewed.lock() = None,
-            Err(_) => {}
+            Err(ref error) => tracing::debug!("cannot renew the lease: {error}"),
         }
         result
     }

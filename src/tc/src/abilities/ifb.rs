@@ -9,6 +9,8 @@ use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{InfoKind, LinkAttribute, LinkInfo, LinkMessage};
 
 use crate::netlink::{Connection, NetlinkError};
+use longhaul_core::child::Start;
+use longhaul_core::log::OrLog;
 use longhaul_shaping::CapabilityStatus;
 
 /// Sysctl with the path of the kernel's module loader.
@@ -19,7 +21,7 @@ const MODPROBE_SYSCTL: &str = "/proc/sys/kernel/modprobe";
 pub(super) fn load(connection: &mut Connection) -> CapabilityStatus {
     if !is_loaded(connection).unwrap_or(true) {
         // The result is ignored: another program may have loaded the driver meanwhile.
-        let _ = run_modprobe();
+        run_modprobe().or_log("cannot load the ifb driver");
     }
     if is_loaded(connection).unwrap_or(true) {
         return CapabilityStatus::Present;
@@ -49,5 +51,5 @@ fn run_modprobe() -> std::io::Result<ExitStatus> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        .status()
+        .run_to_end()
 }

@@ -31,6 +31,7 @@ const SYSCTLS: [&str; 3] = [
 /// they run in a child process with its own user and network namespace, and the results apply to an
 /// unprivileged lab.
 pub fn probe() -> KernelCapabilities {
+    tracing::debug!("trying the kernel's features in a new network namespace");
     let tried = std::thread::spawn(|| Namespace::Network.create().map(|()| run_probes())).join();
     let mut abilities = match tried {
         Ok(Ok(abilities)) => abilities,
@@ -68,6 +69,7 @@ fn run_probes() -> KernelCapabilities {
 /// Runs the probes in a child process, which can create a user namespace because it is
 /// single-threaded.
 fn in_user_namespace() -> KernelCapabilities {
+    tracing::debug!("using a user namespace, as this user may not create a network namespace");
     let settings = SystemSettings::read();
     let Ok((read, write)) = pipe() else {
         return not_probed("cannot create a pipe for the kernel feature check");
@@ -82,6 +84,8 @@ fn in_user_namespace() -> KernelCapabilities {
         )),
         Ok(ForkResult::Child) => {
             drop(read);
+            // Logging would take the lock of standard error.
+            let _muted = tracing::dispatcher::set_default(&tracing::Dispatch::none());
             let created = [Namespace::User, Namespace::Network]
                 .into_iter()
                 .try_for_each(Namespace::create);

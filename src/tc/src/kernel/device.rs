@@ -8,6 +8,7 @@ use netlink_packet_route::link::{
 use crate::TcError;
 use crate::netlink::Connection;
 use crate::netlink::link::{self, Link, VethEnd};
+use longhaul_core::log::OrLog;
 use longhaul_shaping::DeviceKind;
 
 /// Name of the device; for a veth pair, of the end that packets are redirected to.
@@ -207,10 +208,11 @@ pub(super) fn make(
 pub(super) fn hide_from_ip(device: &str) {
     for (family, setting) in [("ipv6", "disable_ipv6"), ("ipv4", "rp_filter")] {
         // `/proc/sys` is read-only in many containers, where multicast is not impaired anyway.
-        let _ = std::fs::write(
+        std::fs::write(
             format!("/proc/sys/net/{family}/conf/{device}/{setting}"),
             "1",
-        );
+        )
+        .or_log("cannot change a setting of the device");
     }
 }
 

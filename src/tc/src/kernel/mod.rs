@@ -44,6 +44,7 @@ use super::bpf::CaptureProgram;
 use super::codec::{Handle, TcObject, htb};
 use super::{TcError, TrafficControl};
 use crate::netlink::{Connection, NetlinkError, Request, link};
+use longhaul_core::log::OrLog;
 use longhaul_line::Neighbour;
 use longhaul_shaping::{
     CustomQuantileTable, DeviceKind, Distribution, FilterKey, IpFamily, KernelObjectConfig,
@@ -372,8 +373,8 @@ impl Drop for KernelTc {
     /// the captured packets once it has stopped.
     fn drop(&mut self) {
         if self.line.is_some() || self.downlink.is_some() {
-            // Errors cannot be reported here; the supervisor of this process cleans up again.
-            let _ = super::clear(self);
+            // The supervisor of this process cleans up again.
+            super::clear(self).or_log("cannot clear the interface");
         }
     }
 }

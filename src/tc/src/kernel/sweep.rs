@@ -9,6 +9,7 @@ use super::{KernelTc, device, downlink_filters, hook_object};
 use crate::codec::{Handle, TcObject, u32_filter};
 use crate::netlink::{Connection, Request, link};
 use crate::{TcError, bpf, clear};
+use longhaul_core::log::OrLog;
 use longhaul_shaping::IpFamily;
 
 /// Removes all longhaul state from `interface`, in the calling thread's network namespace.
@@ -58,7 +59,7 @@ fn detach_programs(interface: &str) {
         Connection::open().and_then(|mut connection| link::find(&mut connection, interface));
     if let Ok(Some(link)) = index {
         // Without the permission, either there is no program or it stays until its process exits.
-        let _ = bpf::sweep(link.index);
+        bpf::sweep(link.index).or_log("cannot detach the capture program");
     }
 }
 

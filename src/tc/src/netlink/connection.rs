@@ -1,6 +1,7 @@
 //! A netlink socket that sends requests in batches and reports each rejected one.
 
 use std::os::fd::{AsFd, AsRawFd};
+use std::time::Instant;
 
 use netlink_packet_core::{
     Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_ECHO, NLM_F_EXCL,
@@ -77,6 +78,14 @@ pub struct Connection {
     buffer: Vec<u8>,
 }
 
+fn log_batch(batch: &[Request], refused: usize, started: Instant) {
+    let [first, others @ ..] = batch else { return };
+    tracing::debug!(requests = batch.len(), refused, took = ?started.elapsed(), "netlink: {}{}", first.what, if others.is_empty() { "" } else { ", …" });
+    for request in others {
+        tracing::trace!("netlink: {}", request.what);
+    }
+}
+
 fn io_error(operation: &'static str) -> impl Fn(std::io::Error) -> NetlinkError {
     move |source| NetlinkError::Io { operation, source }
 }
@@ -112,8 +121,15 @@ impl Connection {
         let mut rejections = Vec::new();
         let mut done = 0;
         while done < requests.len() {
+            let started = Instant::now();
+            let earlier = rejections.len();
             let count = self.send_batch(&requests[done..])?;
             self.await_answers(&requests[done..done + count], done, &mut rejections)?;
+            log_batch(
+                &requests[done..done + count],
+                rejections.len() - earlier,
+                started,
+            );
             done += count;
         }
         if rejections.is_empty() {

@@ -109,7 +109,14 @@ impl Table {
         let mut batch = raw_socket::message(BATCH_BEGIN, 0, &subsystem);
         batch.extend(edits.iter().flat_map(|edit| self.encode(edit)));
         batch.extend(raw_socket::message(BATCH_END, 0, &subsystem));
-        self.socket.exchange(&batch).map(drop)
+        let result = self.socket.exchange(&batch).map(drop);
+        tracing::debug!(
+            requests = edits.len(),
+            ?result,
+            "netlink: edit nftables table {}",
+            self.name
+        );
+        result
     }
 
     /// Returns the number of packets of each counter.

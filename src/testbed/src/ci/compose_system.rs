@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::process::Command;
 
+use longhaul_core::child::Start;
+
 use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::TestbedError;
 use crate::containers::compose::NO_REGION;
@@ -98,7 +100,7 @@ impl ComposeUnderTest {
     fn down(&self, frontend: &dyn JobFrontend) -> Result<(), TestbedError> {
         let mut command = self.compose.command(&["down"]);
         frontend.prepare_tool(command.args(self.options.volumes.then_some("--volumes")));
-        let failure = match command.status() {
+        let failure = match command.run_to_end() {
             Ok(status) if status.success() => return Ok(()),
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),

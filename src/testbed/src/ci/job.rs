@@ -6,7 +6,7 @@ mod judgement;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -19,6 +19,7 @@ use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::containers::ProjectReadiness;
 use crate::port::{MonitorEvent, UnresolvedDelays, mismatch};
 use crate::verification::{LiveSettings, MeasurementListener, measure_in_force};
+use longhaul_core::child::{Child, Start};
 use longhaul_measure::{Tolerance, Verdict};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::{TableTimeline, write_moment};
@@ -202,7 +203,7 @@ impl<'a> Job<'a> {
         mut on_tick: impl FnMut(&mut Self, &Child) -> Result<(), CiError>,
     ) -> Result<ExitStatus, EarlyExit> {
         let mut child = command
-            .spawn()
+            .start()
             .map_err(|cause| CiError::run(command, cause))?;
         let mut stop = None;
         loop {

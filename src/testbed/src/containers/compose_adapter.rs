@@ -23,6 +23,7 @@ use crate::port::{
     keep_for, mismatch, missing_entry, regions_of, wait_for_hold,
 };
 use crate::{ErrorKind, Testbed, TestbedError};
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{
     IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, find_region,
@@ -203,9 +204,12 @@ impl ComposeAdapter {
             self.is_nested = true;
             // Clear again, as this command may have applied rows after the other command cleared
             // them.
-            let _ = testbed
-                .present()
-                .map(|mut present| present.testbed().clear());
+            if let Some(mut present) = testbed.present().or_log("cannot reach the containers") {
+                present
+                    .testbed()
+                    .clear()
+                    .or_log("cannot clear the containers");
+            }
             let name = self.selector.name.parse().map_err(mismatch)?;
             return Ok(vec![MonitorEvent::Gap(DelayGap::now(
                 name,

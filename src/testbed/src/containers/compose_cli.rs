@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use self::config::{ComposeConfig, services};
 use super::compose;
-use crate::bounded_command::{self, StdinSource};
 use crate::{ErrorKind, TestbedError};
+use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::remedy;
 use longhaul_core::yaml;
 use longhaul_network::intended::LookupNode;
@@ -244,6 +244,14 @@ impl ComposeCli {
             }
             match config.and_then(|config| check(&compose).map(|()| config)) {
                 Ok(config) => {
+                    tracing::debug!(
+                        "using `{}`, the first Compose that reads the project",
+                        if chosen.is_some() {
+                            PROGRAM_VARIABLE
+                        } else {
+                            program
+                        }
+                    );
                     compose.starting = config
                         .services
                         .iter()

@@ -18,6 +18,8 @@ use crate::inventory::{HostAccess, Inventory};
 use crate::port::{BackendChoices, MonitorEvent, UnresolvedDelays, mismatch};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::process_control::{leave_starter, set_name};
+use longhaul_core::child::Start;
+use longhaul_core::log::OrLog;
 use longhaul_core::program::version;
 use longhaul_network::intended::EncodedTable;
 use longhaul_shaping::BackendChoice;
@@ -70,7 +72,7 @@ fn spawn(target: WatchTarget, stay: Duration) -> io::Result<()> {
         .arg(COMMAND)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .spawn()?;
+        .start()?;
     if let Some(stdin) = child.stdin.take() {
         serde_json::to_writer(io::BufWriter::new(stdin), &(target, stay))?;
     }
@@ -173,14 +175,17 @@ impl ContainerWatcher {
                 Some(reconciler) => {
                     for event in reconciler
                         .step(&mut self.testbed, false)
+                        .or_log("cannot follow the project")
                         .unwrap_or_default()
                     {
                         if let MonitorEvent::Gap(gap) = event {
-                            let _ = self.record.save_gap(&gap);
+                            self.record.save_gap(&gap).or_log("cannot record a gap");
                         }
                     }
                 }
-                None => _ = self.testbed.follow(),
+                None => {
+                    self.testbed.follow().or_log("cannot follow the containers");
+                }
             }
             self.testbed.newly_lost();
             if Instant::now() >= next_check {

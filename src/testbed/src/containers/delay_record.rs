@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 use crate::TestbedError;
 use crate::lab::registry::{check_root, make_root, remove_root, root};
 use crate::port::DelayGap;
+use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
+use longhaul_core::storage;
 
 const FORMAT: &str = "longhaul/containers/v1";
 
@@ -69,7 +71,7 @@ fn gaps_beside(record: &Path) -> PathBuf {
 
 fn remove(path: &Path) -> io::Result<()> {
     // Records of earlier versions have no such file.
-    let _ = fs::remove_file(gaps_beside(path));
+    storage::discard_file(gaps_beside(path));
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -188,7 +190,7 @@ impl LockedRecord {
     pub fn expire(&self) {
         if self.is_current() {
             // A failure is harmless, as readers ignore an expired record.
-            let _ = remove(&self.path);
+            remove(&self.path).or_log("cannot remove the record of the delays");
         }
     }
 }

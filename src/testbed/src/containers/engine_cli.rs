@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use super::error::{self, EngineError};
 use super::inspect::{self, Container, ContainerDetails};
-use crate::bounded_command::{self, StdinSource};
 use crate::inventory::{ContainerName, Engine};
 use crate::parallel;
+use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::OneLine;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -249,7 +249,13 @@ fn choose(
         }
     }
     match found.as_slice() {
-        [(_, only)] => Ok((*only).clone()),
+        [(engine, only)] => {
+            tracing::debug!(
+                "using {}, the only engine that has `{name}`",
+                engine.program()
+            );
+            Ok((*only).clone())
+        }
         [] if reasons.is_empty() && results.iter().all(|(_, answer)| answer.is_err()) => {
             Err(format!(
                 "there is no container `{name}`; install Docker, Podman or nerdctl, as none is in PATH"

@@ -2,18 +2,17 @@
 //!
 //! Events announce containers before they start, and reveal those that exit before any listing
 //! could show them.
-#![allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use nix::sys::prctl;
+use longhaul_core::child::{Child, Start, die_with_parent};
 use nix::sys::signal::{SigSet, Signal};
 use serde_json::Value;
 
@@ -42,6 +41,19 @@ pub(super) enum ContainerAction {
         code: i64,
     },
     NetworksChanged,
+}
+
+impl ContainerAction {
+    /// Returns a word for the log. Labels may hold secrets.
+    const fn name(&self) -> &'static str {
+        match self {
+            Self::Created { .. } => "created",
+            Self::Started { .. } => "started",
+            Self::Stopped => "stopped",
+            Self::Exited { .. } => "exited",
+            Self::NetworksChanged => "networks changed",
+        }
+    }
 }
 
 /// The running event streams. Dropping this value stops them.
@@ -88,6 +100,12 @@ impl EventStreams {
                         since = timestamp(&line).unwrap_or(since);
                         if let Some(notice) = parse(&line) {
                             on_event(&notice);
+                            tracing::debug!(
+                                container = notice.id,
+                                "{} reports: {}",
+                                engine.program(),
+                                notice.action.name()
+                            );
                             let _ = sender.send((engine, notice));
                         }
                     }
@@ -138,8 +156,7 @@ impl Drop for EventStreams {
 }
 
 fn stop((_, mut child): (Engine, Child)) {
-    let _ = child.kill();
-    let _ = child.wait();
+    child.stop();
 }
 
 /// Starts an engine's stream in place of its previous one, unless the streams have been stopped.
@@ -149,7 +166,7 @@ fn start(engine: Engine, since: &str, children: &EventProcesses) -> Option<Child
     children
         .extract_if(.., |(own, _)| *own == engine)
         .for_each(stop);
-    let mut child = command(engine, since).spawn().ok()?;
+    let mut child = command(engine, since).start().ok()?;
     let stdout = child.stdout.take();
     children.push((engine, child));
     stdout
@@ -173,8 +190,7 @@ fn command(engine: Engine, since: &str) -> Command {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
-    // SAFETY: only `prctl` is called, which is allowed between fork and exec.
-    unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+    die_with_parent(&mut command, Signal::SIGKILL);
     command
 }
 

@@ -21,6 +21,7 @@ use super::{Adoption, Container, procfs};
 use crate::TestbedError;
 use crate::inventory::Engine;
 use crate::port::{MonitorEvent, UnresolvedDelays, missing_entry};
+use longhaul_core::log::OrLog;
 use longhaul_shaping::{PathImpairments, Row};
 
 /// Pause between the lookups for held packets, whose container the engine may not list yet.
@@ -287,7 +288,7 @@ impl NetworkAdmission {
         self.gate.release_all();
         if let Ok(monitor) = &mut self.bridge_monitor {
             // The caller reports the earlier error.
-            let _ = monitor.open_all();
+            monitor.open_all().or_log("cannot open the networks again");
         }
     }
 

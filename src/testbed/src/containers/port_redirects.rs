@@ -13,6 +13,7 @@ use super::compose::ProjectNode;
 use super::project_nodes::ProjectNodes;
 use super::published_ports::{PublishedPortRoute, counting, redirecting};
 use crate::port::{DelayGap, MonitorEvent};
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_tc::nftables::{Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::TcpSockets;
@@ -210,6 +211,8 @@ impl RedirectTable {
 impl Drop for RedirectTable {
     fn drop(&mut self) {
         // A table that remains only counts.
-        let _ = self.table.commit(&[TableEdit::DeleteTable]);
+        self.table
+            .commit(&[TableEdit::DeleteTable])
+            .or_log("cannot remove the table of redirects");
     }
 }

@@ -10,6 +10,7 @@ use super::ssh_scripts::{by_sh, printed, pushed_file};
 use crate::file_digest::sha256;
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::{TestbedError, parallel};
+use longhaul_core::child::Start;
 use longhaul_core::shell_quoting::always_quoted;
 
 #[derive(Debug, thiserror::Error)]
@@ -92,7 +93,7 @@ fn run(
     let output = ssh
         .command(host, &by_sh(script))
         .stdin(stdin)
-        .output()
+        .collect_output()
         .map_err(|error| PushError::Run {
             program: ssh.name.clone(),
             error,

@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{HostTestbed, RESPONSE_TIMEOUT, TimedResponse};
+use crate::inventory::InterfaceChoice;
 use crate::{NodeResponses, TestbedError, request_timeouts};
 use longhaul_agent::peer_version::{PeerVersion, ProtocolRange};
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
@@ -52,8 +53,34 @@ impl HostTestbed {
         }
         Ok(answers
             .into_iter()
-            .map(|answer| read(answer?.value))
+            .zip(nodes)
+            .map(|(answer, node)| {
+                read(answer?.value).inspect(|hello| self.log_handshake(*node, hello))
+            })
             .collect())
+    }
+
+    fn log_handshake(&self, node: NodeIndex, hello: &Handshake) {
+        let hosts = &self.starter.inventory.hosts;
+        let host = &hosts[node];
+        let has_peer_addresses = hosts
+            .iter()
+            .any(|peer| peer.name != host.name && !peer.addresses.is_empty());
+        let reason = match host.interface {
+            _ if hello.place.interface == ALL_INTERFACES => "the container may use any network",
+            InterfaceChoice::Named(_) => "it was named",
+            InterfaceChoice::Auto if host.pod.is_some() => "it has the pod's address",
+            InterfaceChoice::Auto if has_peer_addresses => "it leads to the peers' addresses",
+            InterfaceChoice::Auto => {
+                "no peer has a given address, and it leads to the ssh client or is the only one"
+            }
+        };
+        tracing::debug!(
+            agent = hello.program.version,
+            "[{}] using interface {}, as {reason}",
+            host.name,
+            hello.place.interface
+        );
     }
 
     /// Sends each request that its agent supports, and fails the others without sending them.

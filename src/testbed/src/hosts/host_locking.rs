@@ -16,6 +16,7 @@ use crate::port::held_error;
 use longhaul_agent::hold_request::{self, DelayHolder, HoldRequest};
 use longhaul_agent::interface_lock::user_name;
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
 
@@ -150,7 +151,8 @@ impl HostTestbed {
     /// releases them too.
     pub(super) fn unlock(&mut self, nodes: &[NodeIndex]) {
         for node in nodes {
-            let _ = self.send(*node, "release".into());
+            self.send(*node, "release".into())
+                .or_log("cannot release a host");
         }
     }
 }

@@ -62,6 +62,7 @@ use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::{
     CancelMessage, InterfaceInfo, Request, RequestMessage, Response, ResponseMessage,
 };
+use longhaul_core::log::{self, Verbosity};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
@@ -237,6 +238,7 @@ impl HostTestbed {
             HostConnection::Lost(loss) => loss,
         };
         self.connections[node] = HostConnection::Lost(loss.clone());
+        tracing::debug!("[{}] no session: {}", self.nodes[node].name, loss.message);
         loss.message
     }
 
@@ -244,10 +246,11 @@ impl HostTestbed {
     fn send(&mut self, node: NodeIndex, request: Value) -> Result<(u64, u64), TestbedError> {
         self.last_id += 1;
         let id = self.last_id;
-        let line = serde_json::to_string(&RequestMessage { id, request })?;
+        let log = Verbosity::current();
+        let line = serde_json::to_string(&RequestMessage { id, request, log })?;
         let asked_ns = self.clock.now_ns();
         if let HostConnection::Up(session) = &self.connections[node] {
-            tracing::debug!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
+            tracing::trace!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
             session.send(line);
         }
         Ok((id, asked_ns))
@@ -281,13 +284,14 @@ impl HostTestbed {
                     else {
                         continue;
                     };
+                    log::show(self.nodes[node].name.as_str(), &line.log);
                     let asked = waiting.get(&line.id).filter(|(_, asked, _)| *asked == node);
                     let Some((index, _, asked_ns)) = asked.copied() else {
                         continue;
                     };
                     waiting.remove(&line.id);
                     let ms = at_ns.saturating_sub(asked_ns) as f64 / 1e6;
-                    tracing::debug!(host = %self.nodes[node].name, id = line.id, ms, "answer");
+                    tracing::trace!(host = %self.nodes[node].name, id = line.id, ms, "answer");
                     let response = TimedResponse {
                         value: line.response,
                         asked_ns,

@@ -11,9 +11,9 @@ use super::local_namespaces::LocalNamespaces;
 use super::ssh::{RemoteShell, SshCommandBuilder};
 use super::ssh_scripts::{AgentChoice, panic_args, printed};
 use super::{agent_push, ssh_diagnosis};
-use crate::bounded_command::{self, StdinSource};
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::{TestbedError, parallel};
+use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::OneLine;
 
 /// Timeout for cleaning one host, which includes connecting, stopping a hung agent daemon and

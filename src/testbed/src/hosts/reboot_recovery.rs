@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use super::{HostConnection, HostTestbed, node_list};
@@ -15,6 +15,7 @@ use crate::node_operations::failure_of;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::child::{Child, Start};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{LookupNode, NameScope, Rules};
 use longhaul_shaping::{BackendChoice, Row};
@@ -46,8 +47,7 @@ struct LostHost {
 impl Drop for LostHost {
     fn drop(&mut self) {
         if let Some(poll) = &mut self.poll {
-            let _ = poll.kill();
-            let _ = poll.wait();
+            poll.stop();
         }
     }
 }
@@ -122,7 +122,7 @@ impl HostTestbed {
                     .stdin(Stdio::null())
                     .stdout(Stdio::piped())
                     .stderr(Stdio::null());
-                lost_hosts.poll = command.process_group(0).spawn().ok();
+                lost_hosts.poll = command.process_group(0).start().ok();
             }
             return false;
         };

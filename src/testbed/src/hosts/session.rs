@@ -3,7 +3,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -13,9 +13,9 @@ use nix::sys::signal::SigSet;
 
 use super::clock::MonotonicClock;
 use super::ssh_diagnosis;
-use crate::bounded_command::wait_or_kill;
 use crate::node_loss::NodeLoss;
 use longhaul_agent::protocol::ALIVE;
+use longhaul_core::child::{Child, Start};
 use longhaul_core::topology::NodeIndex;
 
 const MAX_LINE: u64 = 64 * 1024 * 1024;
@@ -67,7 +67,7 @@ impl Session {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            .spawn()?;
+            .start()?;
         let (outgoing, received) = channel();
         let (stderr_open, stderr_closed) = channel();
         let stderr_tail = Arc::new(Mutex::new(Vec::new()));
@@ -121,7 +121,7 @@ impl Session {
     /// Waits for the process to exit, and kills it at `deadline`.
     pub(super) fn wait_until(&mut self, deadline: Instant) -> Option<ExitStatus> {
         let left = deadline.saturating_duration_since(Instant::now());
-        wait_or_kill(&mut self.child, left)
+        self.child.wait_or_kill(left)
     }
 }
 

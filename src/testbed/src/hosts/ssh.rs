@@ -6,9 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use longhaul_core::child::Start;
+
 use super::ssh_scripts::{AgentChoice, agent_script, arguments};
 use crate::TestbedError;
-use crate::bounded_command::wait_or_kill;
 use crate::inventory::{Host, HostAccess};
 
 /// Path of this executable; valid even if its file has been replaced since the start.
@@ -142,11 +143,11 @@ fn version(program: &[String]) -> String {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
-    let Ok(mut child) = command.spawn() else {
+    let Ok(mut child) = command.start() else {
         return String::new();
     };
     // The version line fits into the pipe, so it can be read after the process has exited.
-    let ended = wait_or_kill(&mut child, VERSION_TIMEOUT).is_some();
+    let ended = child.wait_or_kill(VERSION_TIMEOUT).is_some();
     let mut buffer = [0; 512];
     let stderr = child.stderr.take().filter(|_| ended);
     let length = stderr.and_then(|mut stderr| stderr.read(&mut buffer).ok());

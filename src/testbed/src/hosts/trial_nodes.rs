@@ -70,6 +70,11 @@ fn choose_hosts(hosts: &[Host], names: &[NodeName]) -> Result<Vec<Host>, Testbed
         .iter()
         .map(|name| hosts.iter().find(|host| host.name == *name).cloned())
         .collect();
+    if matching.is_none() {
+        tracing::debug!(
+            "using the first hosts, as some nodes of the plan have no host of their name"
+        );
+    }
     matching
         .or_else(|| hosts.get(..names.len()).map(<[Host]>::to_vec))
         .ok_or_else(|| {

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::MsgFlags;
@@ -26,6 +26,8 @@ use longhaul_agent::line_io::write_json;
 use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::process_control::receive_files;
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::child::{Child, Start};
+use longhaul_core::log::{self, OrLog, Verbosity};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{Node, NodeIndex, NodeName, lookup};
 use longhaul_core::units::Span;
@@ -116,12 +118,19 @@ impl Lab {
             },
             environment,
             lease_ms: lease()?,
+            log: Verbosity::current(),
             options,
         };
+        tracing::debug!(nodes = names.len(), "starting lab `{name}`");
         let (stream, mut child) = spawn_holder(&config).map_err(lost)?;
         let mut reader = BufReader::new(stream);
         let mut line = String::new();
         reader.read_line(&mut line).map_err(lost)?;
+        if let Ok(StartResult::Log(lines)) = longhaul_core::json::from_str(&line) {
+            log::show("lab", &lines);
+            line.clear();
+            reader.read_line(&mut line).map_err(lost)?;
+        }
         reader.get_ref().set_read_timeout(None).map_err(lost)?;
         match longhaul_core::json::from_str(&line) {
             Ok(StartResult::Ready(info)) => {
@@ -141,7 +150,7 @@ impl Lab {
             Ok(StartResult::Refused { message }) => {
                 Err(TestbedError::new(ErrorKind::NoUserNamespaces, message))
             }
-            Err(_) => {
+            Ok(StartResult::Log(_)) | Err(_) => {
                 let status = child.wait().map_err(lost)?;
                 if status.signal() == Some(libc::SIGSYS) {
                     return Err(killed_by_seccomp());
@@ -275,7 +284,8 @@ impl Lab {
     fn send(&mut self, ask: LabRequest) -> Result<u64, TestbedError> {
         self.next_id += 1;
         let id = self.next_id;
-        write_json(self.reader.get_mut(), &ClientMessage { id, ask }).map_err(lost)?;
+        let log = Verbosity::current();
+        write_json(self.reader.get_mut(), &ClientMessage { id, ask, log }).map_err(lost)?;
         Ok(id)
     }
 
@@ -356,7 +366,7 @@ impl Testbed for Lab {
                 continue;
             }
             let request = serde_json::to_value(request).map_err(|error| lost(error.into()))?;
-            tracing::debug!(node = %self.info.nodes[*node].name, request = %excerpt(&request.to_string()), "ask");
+            tracing::trace!(node = %self.info.nodes[*node].name, request = %excerpt(&request.to_string()), "ask");
             pending.insert(
                 self.send(LabRequest::Relay {
                     node: *node,
@@ -370,6 +380,9 @@ impl Testbed for Lab {
             let Some(index) = pending.remove(&line.id) else {
                 continue;
             };
+            if let Some(node) = self.info.nodes.get(requests[index].0) {
+                log::show(node.name.as_str(), &line.log);
+            }
             answers[index] = Some(match line.tell {
                 LabResponse::Relayed { response } => self.read(response),
                 LabResponse::Failed { message } => Err(message),
@@ -392,7 +405,8 @@ impl Testbed for Lab {
 
     fn release(&mut self) {
         // A holder that is gone has nothing to release.
-        let _ = self.exchange(LabRequest::Release);
+        self.exchange(LabRequest::Release)
+            .or_log("cannot release the lab");
     }
 
     fn keeps_delays(&self) -> bool {
@@ -416,7 +430,7 @@ impl Drop for Lab {
             // Closing the socket makes the holder exit. Wait for it, so that nothing is left
             // behind.
             let _ = self.reader.get_ref().shutdown(std::net::Shutdown::Both);
-            let _ = holder.wait();
+            holder.reap();
         }
     }
 }
@@ -438,7 +452,7 @@ fn spawn_holder(config: &LabConfig) -> io::Result<(UnixStream, Child)> {
         .stdin(Stdio::from(OwnedFd::from(remote)))
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    let child = command.spawn()?;
+    let child = command.start()?;
     local.set_read_timeout(Some(START_TIMEOUT))?;
     write_json(&mut &local, config)?;
     Ok((local, child))

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use longhaul_agent::central_line::DelayLineMode;
 use longhaul_agent::peer_version::PeerVersion;
+use longhaul_core::log::{LogLine, Verbosity};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{IntendedNetwork, Mtu, TcpSettings};
 
@@ -13,6 +14,9 @@ pub(super) struct ClientMessage {
     /// The request ID, chosen by the client and echoed in the response.
     pub id: u64,
     pub ask: LabRequest,
+    /// Asks for the lines that an agent logs for a relayed request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Verbosity>,
 }
 
 /// Only the ID of a request, used to respond to a request that cannot be fully parsed.
@@ -54,6 +58,8 @@ pub(super) enum LabRequest {
 pub(super) struct LabResponseMessage {
     pub id: u64,
     pub tell: LabResponse,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<LogLine>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -92,6 +98,8 @@ pub struct LabInfo {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum StartResult {
+    /// Precedes the result.
+    Log(Vec<LogLine>),
     Ready(LabInfo),
     Failed {
         message: String,
@@ -112,6 +120,9 @@ pub(super) struct LabConfig {
     pub environment: Vec<(String, String)>,
     /// How long an agent, or a client that holds the lab's lock, may be silent, in milliseconds.
     pub lease_ms: u64,
+    /// Asks for the lines that building the network logs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Verbosity>,
     #[serde(flatten)]
     pub options: LabOptions,
 }

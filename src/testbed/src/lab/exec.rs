@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 
 use nix::errno::Errno;
 use nix::sys::prctl;
@@ -16,6 +16,7 @@ use super::{
     LAB_VARIABLE, Lab, NodeNamespaces, enter, name_host, proxy_exceptions, registry, system,
 };
 use crate::{Testbed, TestbedError};
+use longhaul_core::child::{Child, Start, die_with_parent, queue_signals, unblocked};
 use longhaul_core::terminal;
 
 /// Signals that a terminal sends to the whole process group, and thus to the program too. They are
@@ -99,11 +100,10 @@ impl SignalForwarder {
         // These stop a background job that uses the terminal.
         awaited.remove(Signal::SIGTTIN);
         awaited.remove(Signal::SIGTTOU);
-        awaited.thread_block()?;
         // SAFETY: no handler is installed. The kernel does not send this signal if the parent
         // process has left it ignored.
         unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }?;
-        Ok(Self(SignalFd::with_flags(&awaited, SfdFlags::SFD_CLOEXEC)?))
+        Ok(Self(queue_signals(&awaited, SfdFlags::empty())?))
     }
 
     /// Starts a child that dies with the calling thread. `prepare` runs in the child, and must take
@@ -118,16 +118,14 @@ impl SignalForwarder {
         // `fork` leaves usable.
         unsafe {
             command.pre_exec(move || {
-                // This comes first, as a change of the user resets the parent-death signal.
                 prepare()?;
-                prctl::set_pdeathsig(Signal::SIGKILL)?;
                 for terminal in FROM_TERMINAL {
                     signal(terminal, SigHandler::SigDfl)?;
                 }
-                Ok(SigSet::empty().thread_set_mask()?)
+                Ok(())
             });
         }
-        command.spawn()
+        die_with_parent(unblocked(&mut command), Signal::SIGKILL).start_private()
     }
 
     pub fn wait(&self, mut child: Child) -> io::Result<ExitStatus> {

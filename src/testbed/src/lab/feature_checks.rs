@@ -12,6 +12,7 @@ use super::addressing;
 use super::namespaces::enter_network;
 use crate::TestbedError;
 use crate::containers::try_bridge_table;
+use longhaul_core::child::Start;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_tc::tcp_sockets::TcpSockets;
 
@@ -93,7 +94,7 @@ fn first_address(name: &str) -> Option<IpAddr> {
     let getent = Command::new("getent")
         .args(["ahosts", name])
         .stdin(Stdio::null())
-        .output();
+        .collect_output();
     match getent {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Some((name, 0).to_socket_addrs().ok()?.next()?.ip())

@@ -12,14 +12,21 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     let default = std::env::var(LAB_VARIABLE)
         .ok()
         .filter(|name| !name.is_empty());
-    if let Some(name) = name.or(default.as_deref()).or(enclosing_lab()) {
-        return Lab::connect(name);
+    for (name, reason) in [
+        (name, "it was named"),
+        (default.as_deref(), "LONGHAUL_LAB names it"),
+        (enclosing_lab(), "this command runs on its node"),
+    ] {
+        if let Some(name) = name {
+            return connect(name, reason);
+        }
     }
+    tracing::debug!("looking for labs in {}", registry::root().display());
     let (temporary, labs): (Vec<_>, Vec<_>) = registry::living()
         .into_iter()
         .partition(|name| is_temporary(name));
     match labs.as_slice() {
-        [only] => Lab::connect(only),
+        [only] => connect(only, "it is the only one"),
         [] => Err(TestbedError::new(
             ErrorKind::NoSuchLab,
             no_default(&temporary),
@@ -30,6 +37,11 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
         )
         .into()),
     }
+}
+
+fn connect(name: &str, reason: &str) -> Result<Lab, TestbedError> {
+    tracing::debug!("using lab `{name}`, as {reason}");
+    Lab::connect(name)
 }
 
 /// Checks whether a lab may start here. On a node of another lab, that is an error if either

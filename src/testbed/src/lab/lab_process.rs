@@ -17,7 +17,6 @@ use std::time::Duration;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags};
 use nix::sched::{CloneFlags, setns};
-use nix::sys::prctl;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
@@ -39,6 +38,8 @@ use longhaul_agent::awake::{AwakeGuard, AwakePolicy};
 use longhaul_agent::central_line;
 use longhaul_agent::line_io::{read_only_line, write_json};
 use longhaul_agent::process_control::{ProcessHandle, ready};
+use longhaul_core::child::{Start, die_with_parent, queue_signals, set_death_signal};
+use longhaul_core::log::{self, OrLog};
 use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::SystemSettings;
@@ -103,7 +104,7 @@ fn hold(
     cleanup: &NodeCleanupFn,
     settings: &SystemSettings,
 ) -> Result<i32, TestbedError> {
-    let _ = setsid();
+    setsid().or_log("cannot leave the terminal's session");
     raise_file_limit();
     let config = read_config(client)?;
     let entry = RegistryEntry::create(&config.info.name)?;
@@ -212,15 +213,15 @@ fn exit_code(status: nix::Result<WaitStatus>) -> i32 {
 fn block_signals() -> io::Result<SignalFd> {
     use Signal::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
     let signals = SigSet::from_iter([SIGCHLD, SIGTERM, SIGINT, SIGHUP]);
-    signals.thread_block()?;
-    Ok(SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC)?)
+    Ok(queue_signals(&signals, SfdFlags::empty())?)
 }
 
 /// Raises the limit on open files. Each node needs two, so the usual soft limit of 1,024 allows
 /// only 500 nodes.
 pub(super) fn raise_file_limit() {
     if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        let _ = setrlimit(Resource::RLIMIT_NOFILE, hard, hard);
+        setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
+            .or_log("cannot raise the limit of open files");
     }
 }
 
@@ -242,7 +243,7 @@ fn redirect_errors(entry: &RegistryEntry) -> io::Result<()> {
 /// Makes the calling process receive `signal` when its parent dies. Fails if the parent is already
 /// dead.
 pub(super) fn die_with(parent: &ProcessHandle, signal: Signal) -> io::Result<()> {
-    prctl::set_pdeathsig(signal)?;
+    set_death_signal(parent.pid(), signal)?;
     if parent.ends_within(Duration::ZERO) {
         Err(io::Error::other("the parent process has already exited"))
     } else {
@@ -270,7 +271,13 @@ impl InnerLabProcess<'_> {
         let nodes = &self.config.info.nodes;
         // The command of `wrap` may start labs like any other.
         let marked = Some(self.folder).filter(|_| !self.config.options.is_wrapper);
-        let networks: Arc<[OwnedFd]> = network::build(nodes, &self.config.options, marked)?.into();
+        let (built, lines) = log::capture(self.config.log, || {
+            network::build(nodes, &self.config.options, marked)
+        });
+        if !lines.is_empty() {
+            announce(client, &StartResult::Log(lines));
+        }
+        let networks: Arc<[OwnedFd]> = built?.into();
         tcp_settings::configure(
             &networks[..nodes.len()],
             &self.config.options.tcp,
@@ -372,17 +379,14 @@ impl InnerLabProcess<'_> {
             .stdin(Stdio::from(remote.try_clone()?))
             .stdout(Stdio::from(remote));
         let namespace = network.try_clone_to_owned()?;
-        // SAFETY: between fork and exec only two system calls are made, on a descriptor that lives
-        // in the closure.
+        // SAFETY: between fork and exec only one system call is made, on a descriptor that lives in
+        // the closure.
         unsafe {
-            command.pre_exec(move || {
-                prctl::set_pdeathsig(Signal::SIGKILL)?;
-                setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?;
-                Ok(())
-            });
-        }
+            command.pre_exec(move || Ok(setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?))
+        };
+        die_with_parent(&mut command, Signal::SIGKILL);
         // Not waited for here: the relay reaps every child.
-        let child = command.spawn()?;
+        let child = command.start()?;
         let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
         Ok((local, ProcessHandle::open(Pid::from_raw(pid))?))
     }

@@ -8,10 +8,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
-use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::stat::{fstat, stat};
 use nix::sys::wait::{WaitStatus, waitpid};
@@ -20,7 +18,8 @@ use nix::unistd::{ForkResult, Pid, Uid, fork, sethostname};
 use super::program::{HOLD_COMMAND, PAUSE, RESUME, SHUT_DOWN};
 use super::system;
 use crate::{ErrorKind, TestbedError};
-use longhaul_core::log::OrLog;
+use longhaul_core::child::die_with_parent;
+use longhaul_core::log::{self, OrLog};
 use longhaul_core::terminal;
 use longhaul_tc::namespaces::{
     Namespace, NamespaceSetupError, SetupStep, SystemSettings, diagnose, enter_user_namespace,
@@ -128,12 +127,12 @@ pub(super) fn with_new_network<T: Send>(
     inside: impl FnOnce() -> T + Send,
 ) -> Result<(OwnedFd, T), TestbedError> {
     std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
+        let thread = scope.spawn(log::inherit(|| {
             Namespace::Network.create().map_err(refused)?;
             let namespace = File::open("/proc/thread-self/ns/net")
                 .map_err(system("cannot open a network namespace"))?;
             Ok((OwnedFd::from(namespace), inside()))
-        });
+        }));
         thread.join().unwrap_or_else(|_| {
             let panicked = io::Error::other("thread panicked");
             Err(system("cannot create a network namespace")(panicked))
@@ -210,7 +209,7 @@ pub fn settle_in(
 pub fn name_host(name: &str) {
     match Namespace::Uts.create() {
         Ok(()) => {
-            let _ = sethostname(name);
+            sethostname(name).or_log("cannot set the host name");
         }
         Err(error) => {
             let reason = diagnose(error, &SystemSettings::read()).one_line();
@@ -278,24 +277,16 @@ fn start_inside(
     death_signal: Signal,
     enter: impl Fn() -> nix::Result<()> + Send + Sync + 'static,
 ) {
-    let parent = Pid::this();
     let blocked = blocked_at_start(command);
     // SAFETY: between fork and exec only system calls are made, on descriptors that live in the
     // closure.
     unsafe {
         command.pre_exec(move || {
             blocked.thread_set_mask()?;
-            enter()?;
-            // Must come last, as changing the user namespace resets the parent-death signal.
-            prctl::set_pdeathsig(death_signal)?;
-            // A parent that died before this call sends no signal.
-            if Pid::parent() == parent {
-                Ok(())
-            } else {
-                Err(Errno::ESRCH.into())
-            }
+            Ok(enter()?)
         });
     }
+    die_with_parent(command, death_signal);
 }
 
 /// Returns the signals to block when `command` starts. Without this, a control signal could kill a
@@ -308,7 +299,7 @@ fn blocked_at_start(command: &Command) -> SigSet {
     }
 }
 
-/// Mounts a `/sys` that shows the node's interfaces, in a new mount namespace. Errors are ignored,
+/// Mounts a `/sys` that shows the node's interfaces, in a new mount namespace. Errors are logged,
 /// as programs that use netlink do not need it.
 pub(super) fn remount_sysfs() {
     let separated = Namespace::Mount
@@ -319,16 +310,17 @@ pub(super) fn remount_sysfs() {
     }
 }
 
-/// Mounts a kernel file system. Errors are ignored: containers with a masked `/proc` refuse the
+/// Mounts a kernel file system. Errors are logged: containers with a masked `/proc` refuse the
 /// mount, and labs work without it.
 pub(super) fn mount_system(kind: &str, folder: &str) {
-    let _ = mount(
+    mount(
         Some(kind),
         folder,
         Some(kind),
         MsFlags::empty(),
         None::<&str>,
-    );
+    )
+    .or_log("cannot mount a kernel file system");
 }
 
 #[cfg(test)]

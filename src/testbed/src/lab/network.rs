@@ -20,6 +20,7 @@ use super::interface_setup::{find, quiet_ipv6};
 use super::namespaces::{refused, with_new_network};
 use super::{gateway, name_service};
 use crate::TestbedError;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_tc::namespaces::{NamespaceSetupError, SetupStep};
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
@@ -129,9 +130,10 @@ fn make_node_namespace() -> Result<(OwnedFd, Connection), TestbedError> {
         quiet_ipv6()?;
         // Otherwise `ip link set eth0 down` removes the node's IPv6 address for good. A kernel
         // without IPv6 lacks the setting.
-        let _ = fs::write("/proc/sys/net/ipv6/conf/all/keep_addr_on_down", "1");
+        fs::write("/proc/sys/net/ipv6/conf/all/keep_addr_on_down", "1")
+            .or_log("cannot keep IPv6 addresses");
         // Allow unprivileged pings. This is optional, and fails on kernels without the setting.
-        let _ = fs::write("/proc/sys/net/ipv4/ping_group_range", "0 0");
+        fs::write("/proc/sys/net/ipv4/ping_group_range", "0 0").or_log("cannot allow ping sockets");
         Ok::<_, TestbedError>(Connection::open()?)
     })?;
     Ok((namespace, connection?))

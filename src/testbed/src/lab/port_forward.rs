@@ -15,6 +15,7 @@ use super::{Lab, NodeNamespaces, enter_network, enter_user, system};
 use crate::network_namespace::{own_addresses, run_in};
 use crate::port::{ConnectedTestbed, mismatch};
 use crate::{Reachability, Testbed, TestbedError};
+use longhaul_core::log::OrLog;
 use longhaul_tc::tcp_sockets::TcpSockets;
 
 /// Pause after a failed `accept`, which would fail again at once if no descriptor is free.
@@ -69,8 +70,9 @@ pub fn start(
     on_error: ErrorHandler,
 ) -> Result<Vec<PortForward>, TestbedError> {
     // Each connection takes two descriptors. If this fails, fewer connections fit.
-    let _ = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
+    getrlimit(Resource::RLIMIT_NOFILE)
+        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard))
+        .or_log("cannot raise the limit of open files");
     let tunnels = forwards
         .iter()
         .map(|forward| PortForwarder::bind(lab, forward, from))

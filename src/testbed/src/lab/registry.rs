@@ -20,6 +20,7 @@ use crate::TestbedError;
 use crate::port::lock_file_name;
 use longhaul_agent::peer_version::PeerVersion;
 use longhaul_core::log::OrLog;
+use longhaul_core::storage;
 
 /// Format version of a lab's directory. It also applies to directories without `lab.json`, which
 /// contain only `control`, `hosts`, `lock` and `log`.
@@ -180,10 +181,10 @@ impl RegistryEntry {
         if !is_same_file(&lock, folder) {
             return Ok(None);
         }
-        let _ = fs::remove_file(folder.join("control"));
-        let _ = fs::remove_file(folder.join(super::unix_connections::SOCKET));
-        let _ = fs::remove_file(folder.join(super::job_evidence::MARKER));
-        let _ = fs::remove_file(folder.join(super::connection_rejection::REJECTIONS));
+        storage::discard_file(folder.join("control"));
+        storage::discard_file(folder.join(super::unix_connections::SOCKET));
+        storage::discard_file(folder.join(super::job_evidence::MARKER));
+        storage::discard_file(folder.join(super::connection_rejection::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),
             lock: ManuallyDrop::new(lock),
@@ -323,11 +324,11 @@ fn remove(folder: &Path) {
             .file_name()
             .is_some_and(|name| name.to_string_lossy().starts_with(SCRATCH_PREFIX))
     {
-        let _ = longhaul_core::storage::remove_all(&scratch);
+        storage::discard_all(&scratch);
     }
     // A command that is killed while it holds the delays leaves its lock file.
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    let _ = fs::remove_file(folder.with_file_name(lock_file_name("lab", &name)));
+    storage::discard_file(folder.with_file_name(lock_file_name("lab", &name)));
     lab_folder::remove(folder).or_log("cannot remove the lab's folder");
     // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
     // namespace the user appears to be root.

@@ -24,6 +24,7 @@ use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::supervised_process::SupervisedProcess;
+use longhaul_core::log::Verbosity;
 use longhaul_core::topology::NodeIndex;
 
 const FIRST_CLIENT: u64 = 0;
@@ -243,7 +244,7 @@ impl<'a> RequestRelay<'a> {
                 LabResponse::LoopbackServers(self.host.loopback_servers())
             }
             LabRequest::Relay { node, request } => {
-                match self.relay(client, line.id, node, request) {
+                match self.relay(client, line.id, node, request, line.log) {
                     Ok(()) => return,
                     Err(message) => LabResponse::Failed { message },
                 }
@@ -285,6 +286,7 @@ impl<'a> RequestRelay<'a> {
         id: u64,
         node: NodeIndex,
         request: serde_json::Value,
+        log: Option<Verbosity>,
     ) -> Result<(), String> {
         if is_modifying(&request) && !self.lock_queue.permits(client) {
             return Err(
@@ -311,6 +313,7 @@ impl<'a> RequestRelay<'a> {
         let line = RequestMessage {
             id: self.next_request,
             request,
+            log,
         };
         self.pending
             .insert(self.next_request, PendingRequest { client, id, node });
@@ -327,6 +330,7 @@ impl<'a> RequestRelay<'a> {
         let mut line = serde_json::to_vec(&LabResponseMessage {
             id,
             tell: LabResponse::Namespaces,
+            log: Vec::new(),
         })?;
         line.push(b'\n');
         let files: Vec<RawFd> = namespaces.iter().map(AsRawFd::as_raw_fd).collect();
@@ -348,8 +352,9 @@ impl<'a> RequestRelay<'a> {
             self.gap_log
                 .observe(&self.info.nodes[node].name, &line.response);
             if let Some(PendingRequest { client, id, .. }) = self.pending.remove(&line.id) {
-                let response = line.response;
-                self.respond(client, id, LabResponse::Relayed { response });
+                let ResponseMessage { response, log, .. } = line;
+                let tell = LabResponse::Relayed { response };
+                self.send(client, &LabResponseMessage { id, tell, log });
             }
         }
         if has_ended {
@@ -432,10 +437,15 @@ impl<'a> RequestRelay<'a> {
     }
 
     fn respond(&mut self, client: u64, id: u64, tell: LabResponse) {
+        let log = Vec::new();
+        self.send(client, &LabResponseMessage { id, tell, log });
+    }
+
+    fn send(&mut self, client: u64, message: &LabResponseMessage) {
         let Some(lines) = self.clients.get_mut(&client) else {
             return;
         };
-        if lines.write_json(&LabResponseMessage { id, tell }).is_err() {
+        if lines.write_json(message).is_err() {
             self.drop_client(client);
         }
     }

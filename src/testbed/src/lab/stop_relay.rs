@@ -8,13 +8,15 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use std::{fs, thread};
 
+use nix::errno::Errno;
+use nix::sys::ptrace;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::sys::{prctl, ptrace};
 use nix::unistd::{Pid, setpgid};
 
 use super::namespaces::fork_child;
 use longhaul_agent::process_control::set_name;
+use longhaul_core::child::set_death_signal;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -58,9 +60,9 @@ impl Drop for StopRelay {
 fn relay(parent: Pid, mut socket: UnixStream) -> io::Result<()> {
     set_name("lh-signals");
     SigSet::all().thread_block()?;
-    prctl::set_pdeathsig(Signal::SIGKILL)?;
-    if Pid::parent() != parent {
-        return Ok(());
+    match set_death_signal(parent, Signal::SIGKILL) {
+        Err(Errno::ESRCH) => return Ok(()),
+        result => result?,
     }
     // A stop of the whole process group must not stop the tracer.
     setpgid(Pid::this(), Pid::this())?;

@@ -2,17 +2,14 @@
 //!
 //! For root, it uses a veth pair and a masquerading table that the kernel removes with this
 //! process. Other users need `pasta`, which forwards connections in user space.
-#![allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 
 use std::fs;
 use std::io::{self, Read, Seek, Write};
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pause};
 
@@ -25,6 +22,7 @@ use super::program::find as find_program;
 use super::system;
 use crate::TestbedError;
 use longhaul_agent::process_control::{ProcessHandle, leave_starter};
+use longhaul_core::child::{Child, Start, bounded_command, die_with_parent};
 use longhaul_core::sanitize::excerpt;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
@@ -91,9 +89,9 @@ pub fn firewall_warning() -> Option<String> {
         return None;
     }
     let mut iptables = Command::new("iptables");
-    let output = crate::bounded_command::output(
+    let output = bounded_command::output(
         iptables.arg("-S"),
-        crate::bounded_command::StdinSource::Null,
+        bounded_command::StdinSource::Null,
         CONNECT_TIMEOUT,
     )
     .ok()?;
@@ -113,7 +111,7 @@ pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     let mut uplink = command
-        .spawn()
+        .start()
         .map_err(system("cannot start the helper process for outside access"))?;
     let mut message = String::new();
     if let Some(mut output) = uplink.stdout.take() {
@@ -156,8 +154,7 @@ impl Uplink {
 impl Drop for Uplink {
     fn drop(&mut self) {
         if let Self::Pasta(pasta) = self {
-            let _ = pasta.kill();
-            let _ = pasta.wait();
+            pasta.stop();
         }
     }
 }
@@ -238,18 +235,15 @@ fn start_pasta(user: &OwnedFd, gateway: &OwnedFd) -> Result<Child, TestbedError>
                 .try_clone()
                 .map_err(system("cannot capture the error output of `pasta`"))?,
         );
-    // SAFETY: between fork and exec only one system call is made.
-    unsafe {
-        command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
-    }
-    let mut pasta = command.spawn().map_err(system("cannot start `pasta`"))?;
+    die_with_parent(&mut command, Signal::SIGKILL);
+    let mut pasta = command.start().map_err(system("cannot start `pasta`"))?;
     let deadline = Instant::now() + CONNECT_TIMEOUT;
     while !is_readable(&progress) {
         let has_ended = pasta
             .try_wait()
             .map_err(system("cannot check whether `pasta` is running"))?;
         if has_ended.is_some() || Instant::now() > deadline {
-            let _ = pasta.kill();
+            pasta.stop();
             let _ = errors.rewind();
             let errors = io::read_to_string(errors).unwrap_or_default();
             let message = errors.lines().rfind(|line| !line.contains("syslog"));

@@ -10,8 +10,6 @@ use super::process_tree::COMMAND;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisionError {
-    #[error("cannot block signals")]
-    BlockSignals(#[source] Errno),
     #[error("cannot create a signalfd")]
     SignalFd(#[source] Errno),
     #[error("{COMMAND} needs a process ID and a command")]

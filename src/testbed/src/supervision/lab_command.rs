@@ -7,13 +7,13 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::Pid;
 
-use super::{SignalQueue, SupervisionError, unblocked};
+use super::{SignalQueue, SupervisionError};
 use crate::lab::LAB_VARIABLE;
 use longhaul_agent::process_control::ProcessHandle;
+use longhaul_core::child::{Start, die_with_parent, unblocked};
 use longhaul_core::units::Span;
 
 /// Environment variable that tells the command where to write its results.
@@ -71,7 +71,7 @@ pub fn run_command(options: &LabCommandOptions<'_>) -> Result<CommandOutcome, Su
         .env(LAB_VARIABLE, options.lab)
         .env(RESULTS_VARIABLE, options.results);
     prepare(unblocked(&mut command));
-    let mut child = match command.spawn() {
+    let mut child = match command.start_private() {
         Ok(child) => child,
         Err(error) => return Ok(CommandOutcome::NotStarted(error)),
     };
@@ -88,7 +88,7 @@ pub fn run_command(options: &LabCommandOptions<'_>) -> Result<CommandOutcome, Su
         if let Some(timeout) = options.timeout
             && start.elapsed() >= limit
         {
-            process.end(Duration::ZERO);
+            child.stop();
             return Ok(CommandOutcome::TimedOut(timeout));
         }
         if let Some(signal) = signals.wait(Duration::ZERO) {
@@ -102,10 +102,10 @@ pub fn run_command(options: &LabCommandOptions<'_>) -> Result<CommandOutcome, Su
 /// since it would be unreachable afterwards.
 #[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 fn prepare(command: &mut Command) {
+    die_with_parent(command, Signal::SIGTERM);
     // SAFETY: the closure only makes system calls, which are allowed between fork and exec.
     unsafe {
         command.pre_exec(|| {
-            prctl::set_pdeathsig(Signal::SIGTERM)?;
             for terminal in [Signal::SIGINT, Signal::SIGQUIT] {
                 signal(terminal, SigHandler::SigDfl)?;
             }

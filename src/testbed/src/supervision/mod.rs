@@ -7,4 +7,4 @@ mod signal_queue;
 
 pub use error::SupervisionError;
 pub use lab_command::{CommandOutcome, LabCommandOptions, run_command};
-pub use signal_queue::{SignalQueue, unblocked};
+pub use signal_queue::SignalQueue;

@@ -15,8 +15,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid, getsid};
 
-use super::{SignalQueue, SupervisionError, unblocked};
+use super::{SignalQueue, SupervisionError};
 use longhaul_agent::process_control::set_name;
+use longhaul_core::child::{Start, unblocked};
 use longhaul_core::processes::descendants;
 
 /// Hidden subcommand that runs the intermediate process.
@@ -52,7 +53,7 @@ pub fn main(arguments: &[OsString]) -> Result<u8, SupervisionError> {
     let parent = Pid::from_raw(parent.to_string_lossy().parse()?);
     let signals = SignalQueue::take()?;
     prctl::set_child_subreaper(true).map_err(SupervisionError::Subreaper)?;
-    let started = unblocked(Command::new(program).args(args)).spawn();
+    let started = unblocked(Command::new(program).args(args)).start_private();
     let child = started.map_err(|source| SupervisionError::Spawn {
         program: program.clone(),
         source,

@@ -2,10 +2,9 @@
 
 use std::cell::Cell;
 use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
+use longhaul_core::child::queue_signals;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
@@ -23,14 +22,6 @@ pub struct SignalQueue {
     last: Cell<Option<Instant>>,
 }
 
-/// Clears the signal mask in the child, which would otherwise inherit the signals that this process
-/// blocks.
-#[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
-pub fn unblocked(command: &mut Command) -> &mut Command {
-    // SAFETY: only `sigprocmask` is called, which is allowed between fork and exec.
-    unsafe { command.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) }
-}
-
 impl SignalQueue {
     /// Blocks and queues `SIGTERM`, `SIGINT` and `SIGHUP` for this thread and those it spawns.
     /// `SIGHUP` is left alone if it is ignored, as under `nohup`.
@@ -43,9 +34,8 @@ impl SignalQueue {
     /// Like [`Self::take`], but only for `signals`. Others keep their default action.
     pub fn take_only(signals: &[Signal]) -> Result<Self, SupervisionError> {
         let set: SigSet = signals.iter().copied().collect();
-        set.thread_block().map_err(SupervisionError::BlockSignals)?;
-        let queue = SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-            .map_err(SupervisionError::SignalFd)?;
+        let queue =
+            queue_signals(&set, SfdFlags::SFD_NONBLOCK).map_err(SupervisionError::SignalFd)?;
         Ok(Self {
             queue,
             last: Cell::default(),

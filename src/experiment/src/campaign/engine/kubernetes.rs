@@ -15,6 +15,7 @@ use super::job::{
 use super::job_manifest::{self, CONTAINER, PodOptions};
 use super::pod_shard_runner::{self, END, PLAN_KEY, PROGRESS, RESULTS, WAITING};
 use crate::run::{file_error, remove, write_atomic};
+use longhaul_core::log::OrLog;
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
 use longhaul_rescheduler::api::ApiError;
 use longhaul_rescheduler::cluster::{self, Metadata, PartialObject, Pod};
@@ -64,16 +65,22 @@ impl JobEngine for KubernetesEngine {
             "data": {PLAN_KEY: plan},
         });
         let name = create(kubectl, &map)?.name;
-        let created = create(kubectl, &job_manifest::job(&name, request, &options))
-            .inspect_err(|_| drop(kubectl.run(&["delete", "configmap", &name], None)))?;
+        let created =
+            create(kubectl, &job_manifest::job(&name, request, &options)).inspect_err(|_| {
+                kubectl
+                    .run(&["delete", "configmap", &name], None)
+                    .or_log("cannot delete the plan");
+            })?;
         // Make the job own the `ConfigMap`, so that deleting the job manually deletes the plan too.
         let owner = json!({"metadata": {"ownerReferences": [
             {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": created.uid},
         ]}});
-        let _ = kubectl.run(
-            &["patch", "configmap", &name, "--patch", &owner.to_string()],
-            None,
-        );
+        kubectl
+            .run(
+                &["patch", "configmap", &name, "--patch", &owner.to_string()],
+                None,
+            )
+            .or_log("cannot make the job own its plan");
 
         let mut scoped = kubectl.clone();
         if option(kubectl, "--context=").is_none()
@@ -277,11 +284,12 @@ impl<'a> ShardPod<'a> {
         if last.trim() == WAITING {
             self.fetch_by_exec(&self.folder())?;
             // The pod may exit before `exec` returns.
-            let _ = self.run(
+            self.run(
                 "exec",
                 &["--", "longhaul", pod_shard_runner::COMMAND, "release"],
                 None,
-            );
+            )
+            .or_log("cannot signal a pod");
         } else if let Some(trials) = last.trim().strip_prefix(PROGRESS) {
             status.remote_trials += trials.parse().unwrap_or(0);
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{env, fs, thread};
 
 use anyhow::{Context, bail};
+use longhaul_core::child::Start;
 
 use super::folder_archive;
 use super::job::{DONE, count_trials};
@@ -90,7 +91,7 @@ fn run(
         .arg("--output")
         .arg(shard)
         .args(arguments)
-        .spawn()?;
+        .start()?;
     let mut printed = 0;
     loop {
         if let Some(status) = child.try_wait()? {

@@ -18,8 +18,8 @@ use super::job::{
     SHARDS, SubmittedJob,
 };
 use super::slurm_output::{self, ArrayTask, TASK_FORMAT, setting};
+use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::shell_quoting::quoted;
-use longhaul_testbed::bounded_command::{self, StdinSource};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 

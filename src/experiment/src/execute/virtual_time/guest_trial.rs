@@ -4,8 +4,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::thread;
-use std::time::Instant;
 
 use anyhow::Context;
 
@@ -13,9 +11,10 @@ use super::guest_messages::{ANSWER, GuestRequest, GuestResponse, RUN};
 use crate::execute::lab_executor::{self, LabExecutor};
 use crate::execute::runner::{ExecuteError, TrialExecutor};
 use crate::lab::KEPT;
-use crate::lab::trial_process::{EVENT_TICK, VERSION_TIMEOUT, version_in};
+use crate::lab::trial_process::{VERSION_TIMEOUT, version_in};
 use crate::plan::TrialId;
 use crate::run::{InputDigests, PlanFileCopies, RunDirectory};
+use longhaul_core::child::Start;
 use longhaul_uml::{OUT, WORK, copy_tree};
 
 /// The hidden subcommand that runs [`main`].
@@ -91,14 +90,9 @@ fn version_of(program: &Path) -> Option<String> {
         .stdin(Stdio::null())
         .stdout(output.as_file().try_clone().ok()?)
         .stderr(output.as_file().try_clone().ok()?)
-        .spawn()
+        .start_private()
         .ok()?;
-    let deadline = Instant::now() + VERSION_TIMEOUT;
-    while child.try_wait().ok()?.is_none() && Instant::now() < deadline {
-        thread::sleep(EVENT_TICK);
-    }
-    child.kill().ok()?;
+    let has_succeeded = child.wait_or_kill(VERSION_TIMEOUT)?.success();
     let text = fs::read(output.path()).ok()?;
-    let has_succeeded = child.wait().ok()?.success();
     has_succeeded.then(|| version_in(&String::from_utf8_lossy(&text)))
 }

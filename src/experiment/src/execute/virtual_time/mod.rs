@@ -26,7 +26,7 @@ use crate::time_scale::TimeScale;
 use crate::trial_outcome::TrialOutcome;
 use crate::trials::Plan;
 use longhaul_core::random::fnv1a;
-use longhaul_core::storage::remove_all;
+use longhaul_core::storage;
 use longhaul_core::units::Span;
 use longhaul_uml::{FinishedJob, GuestJob, UmlError, UmlMachine, WORK, copy_tree};
 
@@ -172,11 +172,11 @@ impl<'a> VirtualTimeExecutor<'a> {
             Path::new(if has_failed { "failed" } else { "trials" }).join(trial.id.to_string());
         if !has_failed && self.recording != RecordingMode::All {
             for name in packet_and_log_recorder::FILES {
-                let _ = fs::remove_file(from.join(&own).join(name));
+                storage::discard_file(from.join(&own).join(name));
             }
         }
         // An earlier attempt may have left files.
-        let _ = remove_all(&self.directory.path().join(&own));
+        storage::discard_all(self.directory.path().join(&own));
         copy_tree(&from.join(&own), &self.directory.path().join(&own))?;
 
         let _lock = self

@@ -22,6 +22,7 @@ use anyhow::Context;
 use super::super::ProgramsScenario;
 use super::super::command_template::{PlaceholderScope, PlaceholderValues};
 use super::super::node_command::{ALL_RESULTS, NodeCommand, START, seconds, values};
+use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::short;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
@@ -307,7 +308,9 @@ impl TrialEnvironment {
     fn followed(&self, lab: &LabTrial, node: NodeIndex, name: &str, copy: &Path) -> String {
         if self.remote.is_some() {
             // The file may not exist yet, and a lost node is detected through its programs.
-            let _ = lab.files.follow(node, name, copy);
+            lab.files
+                .follow(node, name, copy)
+                .or_log("cannot follow a program's file");
         }
         let text = fs::read(copy).unwrap_or_default();
         String::from_utf8_lossy(&text).into_owned()

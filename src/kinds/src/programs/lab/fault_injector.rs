@@ -132,6 +132,10 @@ impl FaultInjector {
     ) -> anyhow::Result<()> {
         let now = lab.now();
         let mut words = change.words(processes.plan);
+        // A command may hold a secret.
+        if !matches!(change, TimelineEvent::Run(..)) {
+            tracing::debug!("event: {words}");
+        }
         match change {
             TimelineEvent::Run(..) => processes.apply(lab, change)?,
             TimelineEvent::Link(link) => {

@@ -125,11 +125,14 @@ impl<'a> TrialRun<'a> {
         let events = self.events();
         program_versions::note(self.plan, lab, processes.environment)?;
         self.injector.prepare(processes, &events)?;
+        tracing::debug!("starting the servers");
         processes.start_all(lab)?;
+        tracing::debug!("warming up");
         processes.warm_up(lab)?;
         processes.confirm_started(lab)?;
         self.injector.sync_disks(processes)?;
         lab.reset_counters()?;
+        tracing::debug!("starting the load");
         processes.start_loads(lab)?;
         processes.advance(lab, Moment::START)?;
         lab.log(CLOCK_STARTS);
@@ -140,10 +143,12 @@ impl<'a> TrialRun<'a> {
         self.injector
             .advance(processes, lab, Moment::START + self.plan.duration)?;
         self.injector.abandon(processes, lab, None);
+        tracing::debug!("waiting for the load to end");
         processes.finish_loads(lab)?;
         let have_succeeded = processes.finish_commands()?;
         self.read_at_last(processes, lab)?;
         self.injector.check_disks(processes);
+        tracing::debug!("running the checks");
         self.failed_check = processes
             .run_checks(lab)
             .err()

@@ -3,18 +3,19 @@
 use std::fmt::Write;
 use std::fs::{self, File};
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use hyper::Uri;
 use hyper::header::{AUTHORIZATION, HOST, HeaderMap};
-use nix::sys::{prctl, signal::Signal};
+use nix::sys::signal::Signal;
 
+use longhaul_core::child::{Child, Start, die_with_parent};
 use longhaul_core::sanitize::short;
+use longhaul_core::storage;
 
 use crate::api::{ApiClient, ApiError, SERVICES, list, parse_name};
 use crate::cluster::Service;
@@ -219,7 +220,6 @@ struct KubectlProxy {
 }
 
 impl KubectlProxy {
-    #[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
     fn start(mut kubectl: Command, path: &str) -> Result<Self, ProbeError> {
         let template = std::env::temp_dir().join("longhaul-XXXXXX");
         let mut proxy = Self {
@@ -239,9 +239,8 @@ impl KubectlProxy {
             .arg(&socket)
             .stdout(Stdio::null())
             .stderr(File::create(&log)?);
-        // SAFETY: only `prctl` is called, which is allowed between fork and exec.
-        unsafe { kubectl.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
-        let child = proxy.child.insert(kubectl.spawn()?);
+        die_with_parent(&mut kubectl, Signal::SIGKILL);
+        let child = proxy.child.insert(kubectl.start()?);
         let start = Instant::now();
         while UnixStream::connect(&socket).is_err() {
             if child.try_wait()?.is_some() {
@@ -268,9 +267,8 @@ impl KubectlProxy {
 impl Drop for KubectlProxy {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
-            let _ = child.kill();
-            let _ = child.wait();
+            child.stop();
         }
-        let _ = fs::remove_dir_all(&self.folder);
+        storage::discard_all(&self.folder);
     }
 }

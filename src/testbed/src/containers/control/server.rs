@@ -15,6 +15,7 @@ use crate::hosts::{HostTestbed, RemoteShell};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::line_io::{InputLine, MAX_LINE, read_line, write_json};
 use longhaul_agent::protocol::Request;
+use longhaul_core::log::OrLog;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex};
 
@@ -69,13 +70,13 @@ impl Server {
         for listener in &self.listeners {
             for stream in listener.incoming().map_while(Result::ok).take(MAX_ACCEPTS) {
                 // The client reports a connection that ends without a reply.
-                let _ = self.start_session(stream);
+                self.start_session(stream).or_log("cannot serve a command");
             }
         }
         if let Some(job) = &self.job {
             let room = MAX_JOB_CLIENTS.saturating_sub(Arc::strong_count(&self.sessions));
             for stream in job.listener.incoming().map_while(Result::ok).take(room) {
-                let _ = self.spawn(stream, false);
+                self.spawn(stream, false).or_log("cannot serve a command");
             }
         }
         self.calls.try_iter().collect()

@@ -8,6 +8,7 @@ use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::process::{Command, Stdio};
 
+use longhaul_core::child::Start;
 use nix::unistd::{Gid, Uid, User};
 
 /// The exit code of `getent` for an unknown key.
@@ -37,7 +38,7 @@ fn query(database: &str, key: &str) -> io::Result<Option<String>> {
     let output = match Command::new("getent")
         .args([database, key])
         .stdin(Stdio::null())
-        .output()
+        .collect_output()
     {
         Ok(output) => output,
         // The second kind means that `PATH` also has a folder that is closed to this user.

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -21,7 +21,9 @@ use super::{NOT_FOUND, NOT_HELD, NOT_STARTED, PAUSE, ProgramConfig, RESUME, SHUT
 use super::{StateReport, process_tree, suspend};
 use crate::lab::namespaces::{mount_system, remount_sysfs};
 use crate::lab::proxy_exceptions::{is_proxy_variable, proxy_exceptions};
+use longhaul_core::child::{Child, Start};
 use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 
 /// Runs the program to completion and returns its exit code.
@@ -81,11 +83,12 @@ pub(super) fn report_failure(what: &str, error: &dyn Display) -> i32 {
 }
 
 /// Mounts a private `/dev/shm`, so that a killed program leaves no shared memory behind. Errors are
-/// ignored, as a minimal image may lack that folder.
+/// logged, as a minimal image may lack that folder.
 fn mount_private_shm() {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     let kind = Some("tmpfs");
-    let _ = mount(kind, "/dev/shm", kind, flags, Some("mode=1777"));
+    mount(kind, "/dev/shm", kind, flags, Some("mode=1777"))
+        .or_log("cannot mount a private /dev/shm");
 }
 
 /// Starts the program, after waiting for its scheduled start time if it has one.
@@ -139,7 +142,7 @@ fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
     if let Some(start_ns) = config.start_ns {
         wait_until(start_ns);
     }
-    let spawned = command.spawn();
+    let spawned = command.start_private();
     // Closes the last writer of the pipe.
     drop(command);
     spawned.map_err(|error| match io::read_to_string(reasons) {

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use longhaul_core::storage;
 use tempfile::TempDir;
 
 /// Parent directory of the mount points. It must be short, as socket paths are limited to 107
@@ -59,7 +60,7 @@ impl MountPoint {
     pub(in crate::lab) fn remove(path: &Path) {
         let name = path.file_name().unwrap_or_default();
         if name.to_string_lossy().starts_with(PREFIX) {
-            let _ = fs::remove_file(path.join(LOCK));
+            storage::discard_file(path.join(LOCK));
             let _ = fs::remove_dir(path);
         }
     }
@@ -82,7 +83,7 @@ fn remove_abandoned(base: &Path) {
         let is_abandoned = File::open(&path).is_ok_and(|lock| lock.try_lock().is_ok());
         if is_abandoned {
             // Another run may be removing it concurrently.
-            let _ = fs::remove_file(path);
+            storage::discard_file(path);
             let _ = fs::remove_dir(entry.path());
         }
     }

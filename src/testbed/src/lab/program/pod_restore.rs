@@ -42,13 +42,16 @@ impl PodRestoreGuard {
 impl Drop for PodRestoreGuard {
     fn drop(&mut self) {
         if let Ok(text) = fs::read_to_string(HOSTS) {
-            let _ = fs::write(HOSTS, strip_trial_names(&text));
+            fs::write(HOSTS, strip_trial_names(&text))
+                .or_log("cannot restore the pod's hosts file");
         }
         let folder = Path::new(SHARED_MEMORY);
         let now = entries(folder).or_log("cannot list the shared memory");
         for left in now.unwrap_or_default().difference(&self.before) {
             let path = folder.join(left);
-            let _ = fs::remove_file(&path).or_else(|_| remove_all(&path));
+            fs::remove_file(&path)
+                .or_else(|_| remove_all(&path))
+                .or_log("cannot remove shared memory");
         }
     }
 }

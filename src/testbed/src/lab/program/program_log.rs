@@ -23,6 +23,7 @@ pub(super) struct ProgramLog<W = File> {
     left: usize,
     left_for_metrics: usize,
     dropped: usize,
+    has_failed: bool,
     /// The current line, truncated to [`MAX_LINE`].
     line: Vec<u8>,
     /// The last non-blank line.
@@ -56,6 +57,7 @@ impl<W: Write> ProgramLog<W> {
             left,
             left_for_metrics: MAX_METRICS,
             dropped: 0,
+            has_failed: false,
             line: Vec::new(),
             last: Vec::new(),
         }
@@ -100,9 +102,16 @@ impl<W: Write> ProgramLog<W> {
         std::mem::take(&mut self.last)
     }
 
-    /// Writes to the log. Errors are ignored, so a full disk does not stop the program.
+    /// Writes to the log. A full disk is reported once, and does not stop the program.
     fn write(&mut self, bytes: &[u8]) {
-        let _ = self.log.write_all(bytes);
+        if let Err(error) = self.log.write_all(bytes)
+            && !std::mem::replace(&mut self.has_failed, true)
+        {
+            let _ = writeln!(
+                io::stderr(),
+                "warning: the program's log loses output: {error}"
+            );
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Child, ChildStdout, ExitStatus, Stdio};
+use std::process::{ChildStdout, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags};
@@ -37,7 +37,8 @@ use crate::lab::namespaces::{allow_namespaces, place_here};
 use crate::lab::proxy_exceptions::END_OF_NODES;
 use crate::lab::system;
 use longhaul_agent::process_control::{ProcessHandle, ready};
-use longhaul_core::storage::remove_all;
+use longhaul_core::child::{Child, Start, queue_signals};
+use longhaul_core::storage;
 
 /// Time without input after which `longhaul run` is assumed to have died. Equal to the time after
 /// which a host clears the delays of a silent client.
@@ -106,10 +107,7 @@ enum PollSource {
 impl RemoteLauncher {
     fn start(folder: &Path, plain: bool) -> Result<Self, TestbedError> {
         let ending = SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP]);
-        ending
-            .thread_block()
-            .map_err(|errno| system("cannot block signals")(errno.into()))?;
-        let signals = SignalFd::with_flags(&ending, SfdFlags::SFD_CLOEXEC)
+        let signals = queue_signals(&ending, SfdFlags::empty())
             .map_err(|errno| system("cannot set up signal handling")(errno.into()))?;
         let own = fs::File::open(folder).map_err(system("cannot open the trial's folder"))?;
         let at = if plain {
@@ -328,13 +326,13 @@ impl Drop for RemoteLauncher {
             if !held.process.ends_within(left) {
                 held.process.kill();
             }
-            let _ = held.child.wait();
+            held.child.reap();
         }
         self.pod = None;
         let folder = &self.paths.folder;
         let own = self.own.metadata().map(|own| own.ino()).ok();
         if fs::metadata(folder).is_ok_and(|found| Some(found.ino()) == own) {
-            let _ = remove_all(folder);
+            storage::discard_all(folder);
         }
     }
 }
@@ -353,7 +351,7 @@ fn hold(config: &ProgramConfig) -> io::Result<SupervisorProcess> {
         Signal::SIGKILL
     };
     place_here(&mut command, end);
-    let mut child = command.spawn()?;
+    let mut child = command.start()?;
     let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
     Ok(SupervisorProcess {
         process: ProcessHandle::open(Pid::from_raw(pid))?,

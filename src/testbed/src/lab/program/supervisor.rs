@@ -27,6 +27,7 @@ use crate::lab::name_mounts::{NameMounts, bind};
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
 use crate::lab::system;
 use longhaul_agent::process_control::{ProcessHandle, ready};
+use longhaul_core::child::queue_signals;
 use longhaul_core::remedy;
 use longhaul_tc::namespaces::{Namespace, NamespaceSetupError, SystemSettings, diagnose};
 
@@ -120,9 +121,7 @@ fn name_domain(config: &ProgramConfig) -> io::Result<()> {
 fn take_signals() -> io::Result<SignalFd> {
     use Signal::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
     let signals = SigSet::from_iter([SIGCHLD, SIGTERM, SIGINT, SIGHUP, PAUSE, RESUME, SHUT_DOWN]);
-    signals.thread_block()?;
-    let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
-    Ok(SignalFd::with_flags(&signals, flags)?)
+    Ok(queue_signals(&signals, SfdFlags::SFD_NONBLOCK)?)
 }
 
 /// Enters new namespaces for the program and applies its bind mounts.

@@ -1,16 +1,16 @@
 //! Runs programs that may hang or never stop writing.
 
 use std::io::{self, Read, Write};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::Start;
+
 /// Maximum number of bytes kept of each output stream. `kubectl` lists a large cluster in one
 /// response.
 const MAX_OUTPUT: u64 = 1 << 30;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The standard input of a program.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub fn output_limited(
         })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
-        .spawn()?;
+        .start()?;
     if let (StdinSource::Text(text), Some(mut stdin)) = (input, child.stdin.take()) {
         // Write on a separate thread, as the program may write before it reads. If it stops reading
         // early, its exit status gives the reason.
@@ -62,7 +62,7 @@ pub fn output_limited(
     };
     // The pipes close when the program exits, so waiting for them first avoids polling.
     let streams = [stdout, stderr].map(|stream| stream.recv_timeout(remaining()));
-    let status = wait_or_kill(&mut child, remaining()).ok_or_else(timed_out)?;
+    let status = child.wait_or_kill(remaining()).ok_or_else(timed_out)?;
     // The program's own children may have kept the pipes open.
     let [Ok(stdout), Ok(stderr)] = streams else {
         return Err(timed_out());
@@ -72,20 +72,6 @@ pub fn output_limited(
         stdout: stdout?,
         stderr: stderr?,
     })
-}
-
-/// Waits for a process to exit. Kills it and returns `None` after `timeout`.
-pub fn wait_or_kill(child: &mut Child, timeout: Duration) -> Option<ExitStatus> {
-    let start = Instant::now();
-    while start.elapsed() < timeout {
-        if let Ok(Some(status)) = child.try_wait() {
-            return Some(status);
-        }
-        thread::sleep((start.elapsed() / 4).clamp(Duration::from_micros(20), POLL_INTERVAL));
-    }
-    let _ = child.kill();
-    let _ = child.wait();
-    None
 }
 
 fn collect(pipe: Option<impl Read + Send + 'static>, limit: u64) -> Receiver<io::Result<Vec<u8>>> {
