@@ -54,6 +54,7 @@ mod status_links;
 mod testbed_selection;
 mod timed_change;
 mod unused_inputs;
+mod verbosity;
 mod verify;
 mod virtual_time;
 mod watch;
@@ -76,7 +77,6 @@ use nix::sys::signal::{SigHandler, Signal, signal};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points as agent;
 use longhaul_agent::process_control::keep_freed_memory;
-use longhaul_core::log::{self, Verbosity};
 use longhaul_core::program;
 use longhaul_core::program::finish;
 use longhaul_core::sanitize::is_terminal_control;
@@ -179,6 +179,9 @@ pub fn main() -> ExitCode {
     {
         keep_freed_memory();
     }
+    if matches!(command, Some(UPLINK_COMMAND | lab_supervisor::COMMAND)) {
+        verbosity::start_for_helper(&arguments);
+    }
     // Internal subcommands with which the program re-executes itself; they are hidden from users.
     match command {
         Some(HOLDER_COMMAND) => return exit_code(holder_main(&agent::rescue)),
@@ -228,10 +231,7 @@ pub fn main() -> ExitCode {
         .map_err(|error| help::with_hint(error, &arguments));
     match parsed {
         Ok((cli, matches)) => finish(|out| {
-            if let Some(verbosity) = Verbosity::from_count(cli.verbose) {
-                log::set_verbosity(verbosity);
-            }
-            tracing::debug!(version = program::version(), kernel = longhaul_core::host_info::kernel(), uid = %nix::unistd::geteuid(), "longhaul {}", matches.subcommand_name().unwrap_or_default());
+            verbosity::start(cli.verbose, &matches, &arguments)?;
             overwrite_protection::check(&matches)?;
             unused_inputs::warn_about_options(&Cli::command(), &matches);
             dispatch(cli.command, out)

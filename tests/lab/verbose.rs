@@ -75,9 +75,18 @@ fn children_and_phases_are_logged_without_secrets() {
     let user = prepared_user();
     user.write("plan.yaml", PLAN);
     user.write("metric", "{\"metric\": \"any\", \"value\": 1}\n");
+    user.write(
+        "lab.yaml",
+        "apiVersion: longhaul/v1\nmatrix: net.csv\nprograms:\n  start:
+    - {name: one, on: a, shell: true, run: 'sleep 600 # hunter2'}\n",
+    );
     let ended = &["ended after ", "(exit status: 0): true <hidden>"];
     for (command, expected) in [
         ("-vv wrap --rtt 1ms -- true hunter2", ended),
+        (
+            "-vv lab run lab.yaml -- true",
+            &["program{name=", "started: longhaul "],
+        ),
         (
             "-vv lab run net.csv -- ./longhaul lab exec -vv a -- true hunter2",
             ended,

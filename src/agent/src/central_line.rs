@@ -58,7 +58,7 @@ impl CentralLineAccess {
             DelayLineMode::Central => true,
             DelayLineMode::PerNode => false,
         };
-        tracing::trace!(mode = ?self.choice, nodes = self.nodes, shared_links = links.is_some(), "a user-space line would be {}", if is_chosen || links.is_some() { "central" } else { "per node" });
+        tracing::debug!(mode = ?self.choice, nodes = self.nodes, shared_links = links.is_some(), "the user-space line, if used, is {}", if is_chosen || links.is_some() { "central" } else { "per node" });
         (is_chosen || links.is_some()).then(|| CentralLine {
             socket: self.socket.clone(),
             links,

@@ -24,6 +24,18 @@ pub use wait::{uninterrupted, wait_until, wait_within};
 /// and some hypervisors then pause the guest.
 pub const ENVIRONMENT: [(&str, &str); 1] = [("LONGHAUL_KEEP_AWAKE", "no")];
 
+/// Runs `body` of the calling test with [`ENVIRONMENT`], in a new process if this one lacks it.
+pub fn with_environment(body: impl FnOnce()) {
+    if ENVIRONMENT
+        .iter()
+        .all(|(name, _)| std::env::var_os(name).is_some())
+    {
+        body();
+    } else {
+        namespaces::rerun_under(&mut programs::command("env"), &test_name(), "1");
+    }
+}
+
 /// Returns `true` if the test runs as root, possibly of a user namespace.
 pub fn is_root() -> bool {
     nix::unistd::geteuid().is_root()

@@ -9,8 +9,11 @@ mod capture;
 mod subscriber;
 
 use std::fmt::Display;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
 use std::panic::Location;
 
+use nix::unistd::dup2_stderr;
 use serde::{Deserialize, Serialize};
 use tracing::{Level, Metadata};
 
@@ -46,6 +49,14 @@ impl Verbosity {
         tracing::enabled!(target: capture::TARGET, Level::DEBUG).then_some(Self::Debug)
     }
 
+    /// Returns the option that selects this verbosity in a helper process.
+    pub const fn option(self) -> &'static str {
+        match self {
+            Self::Debug => "-v",
+            Self::Trace => "-vv",
+        }
+    }
+
     const fn level(self) -> Level {
         match self {
             Self::Debug => Level::DEBUG,
@@ -56,6 +67,35 @@ impl Verbosity {
     /// Returns `true` for longhaul's own events up to this level. Libraries may log headers.
     fn includes(self, metadata: &Metadata<'_>) -> bool {
         *metadata.level() <= self.level() && metadata.target().starts_with("longhaul")
+    }
+}
+
+/// Keeps the log of a new daemon on the terminal until it is dropped.
+#[doc(hidden)]
+pub struct StartupLog {
+    /// The daemon's own standard error, if anything is logged.
+    detached: Option<OwnedFd>,
+}
+
+impl StartupLog {
+    /// Runs `detach`, and postpones its redirection of standard error.
+    pub fn around<E: From<io::Error>>(detach: impl FnOnce() -> Result<(), E>) -> Result<Self, E> {
+        if Verbosity::current().is_none() {
+            return detach().map(|()| Self { detached: None });
+        }
+        let terminal = io::stderr().as_fd().try_clone_to_owned()?;
+        detach()?;
+        let detached = Some(io::stderr().as_fd().try_clone_to_owned()?);
+        dup2_stderr(terminal).map_err(io::Error::from)?;
+        Ok(Self { detached })
+    }
+}
+
+impl Drop for StartupLog {
+    fn drop(&mut self) {
+        if let Some(detached) = &self.detached {
+            dup2_stderr(detached).or_log("cannot leave the terminal");
+        }
     }
 }
 

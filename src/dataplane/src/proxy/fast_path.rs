@@ -360,7 +360,7 @@ impl FastPathConnection {
     }
 
     fn log(&self, exchange: &InFlightExchange, response: SimpleHttp1Response) {
-        tracing::debug!(client = %self.client.peer, status = response.status, "request answered");
+        tracing::trace!(client = %self.client.peer, status = response.status, "request answered");
         let (Some(log), Some((method, uri))) = (&self.proxy.log, &exchange.logged) else {
             return;
         };

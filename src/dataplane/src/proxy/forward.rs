@@ -92,7 +92,7 @@ impl ProxyState {
                 took: self.clock.now().since(arrival),
             });
         }
-        tracing::debug!(client = %endpoints.peer, status = response.status().as_u16(), "request answered");
+        tracing::trace!(client = %endpoints.peer, status = response.status().as_u16(), "request answered");
         response
     }
 }

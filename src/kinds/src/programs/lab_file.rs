@@ -12,6 +12,7 @@ use super::build;
 use super::node_command::ReadyCondition;
 use super::plan_schema::LabProgramsDocument;
 use super::referenced_files::mentioned;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::Located;
@@ -146,7 +147,7 @@ impl LabPrograms {
             let account = command
                 .user
                 .as_ref()
-                .and_then(|name| UserAccount::find(name).ok());
+                .and_then(|name| UserAccount::find(name).or_log("the program will not start"));
             if command.cwd.is_some() || account.is_none_or(|account| account.may_enter(&folder)) {
                 command.checkout = Some(folder.clone());
             } else {

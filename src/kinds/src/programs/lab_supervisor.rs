@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::LabPrograms;
 use longhaul_agent::process_control::leave_starter;
 use longhaul_core::child::Start;
+use longhaul_core::log::{StartupLog, Verbosity};
 use longhaul_core::storage::output_directory::{self, OutputDirectoryError};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_experiment::plan::PlanError;
@@ -150,6 +151,7 @@ impl ProgramsSection {
         let mut command = lab::own_program();
         command
             .arg(COMMAND)
+            .args(Verbosity::current().map(Verbosity::option))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut child = command.start().map_err(LabProgramsError::Spawn)?;
@@ -204,13 +206,15 @@ fn supervise(
     socket: &ControlSocket,
 ) -> i32 {
     let mut status_pipe = None;
-    let result = detach(&mut status_pipe).and_then(|()| {
+    let result = StartupLog::around(|| detach(&mut status_pipe)).and_then(|log| {
+        let mut log = Some(log);
         let names: Vec<NodeName> = lab.nodes().iter().map(|node| node.name.clone()).collect();
         let mut programs = LabPrograms::parse(&request.file, &request.text, &names)?
             .ok_or(LabProgramsError::NoPrograms)?;
         programs.use_checkout()?;
         lab::watch_connections(folder).map_err(LabProgramsError::WatchSockets)?;
         programs.run(lab, nodes, &request.run, folder, Some(socket), &mut || {
+            drop(log.take());
             // Closing the pipe lets the parent command continue.
             if let Some(mut status_pipe) = status_pipe.take() {
                 let _ = status_pipe.write_all(READY.as_bytes());

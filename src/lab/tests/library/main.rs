@@ -46,6 +46,7 @@ fn all_tests_pass_without_root() {
     let output = Command::new("/proc/self/fd/0")
         .stdin(File::open(env::current_exe().unwrap()).unwrap())
         .arg("--test-threads=4")
+        .envs(longhaul_harness::ENVIRONMENT)
         .env_remove("TMPDIR")
         .env_remove("LONGHAUL_RUNTIME_DIR")
         .current_dir("/")

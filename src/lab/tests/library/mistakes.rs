@@ -44,35 +44,37 @@ fn start_rejects_invalid_configuration() {
 
 #[test]
 fn invalid_changes_leave_network_unchanged() {
-    let lab = two_nodes(ms(20));
-    let slow = Impairment::new().delay(ms(90));
-    for (impairment, text) in [
-        (Impairment::new(), "empty"),
-        (slow.clone().loss_percent(101.0), "loss: "),
-        (slow.clone().loss_percent(f64::NAN), "loss: "),
-        (
-            slow.clone().with("latency", "1ms"),
-            "expected one of delay, jitter",
-        ),
-        (slow.with("queue", "10ms"), "rate"),
-    ] {
-        assert_invalid(lab.impair("paris", "tokyo", &impairment), text);
-    }
-    assert_invalid(lab.partition(["paris"], ["tokyo", "paris"]), "both sides");
-    assert_invalid(lab.partition(["paris"], [""; 0]), "each side");
-    let unknown = lab.partition(["paris"], ["oslo"]).unwrap_err();
-    assert!(matches!(&unknown, Error::UnknownNode { name, .. } if name == "oslo"));
-    let unknown = lab.node("paris").tcp_connect("oslo", 80).unwrap_err();
-    assert_eq!(unknown.kind(), ErrorKind::NotFound);
+    longhaul_harness::with_environment(|| {
+        let lab = two_nodes(ms(20));
+        let slow = Impairment::new().delay(ms(90));
+        for (impairment, text) in [
+            (Impairment::new(), "empty"),
+            (slow.clone().loss_percent(101.0), "loss: "),
+            (slow.clone().loss_percent(f64::NAN), "loss: "),
+            (
+                slow.clone().with("latency", "1ms"),
+                "expected one of delay, jitter",
+            ),
+            (slow.with("queue", "10ms"), "rate"),
+        ] {
+            assert_invalid(lab.impair("paris", "tokyo", &impairment), text);
+        }
+        assert_invalid(lab.partition(["paris"], ["tokyo", "paris"]), "both sides");
+        assert_invalid(lab.partition(["paris"], [""; 0]), "each side");
+        let unknown = lab.partition(["paris"], ["oslo"]).unwrap_err();
+        assert!(matches!(&unknown, Error::UnknownNode { name, .. } if name == "oslo"));
+        let unknown = lab.node("paris").tcp_connect("oslo", 80).unwrap_err();
+        assert_eq!(unknown.kind(), ErrorKind::NotFound);
 
-    let verification = lab.verify().unwrap();
-    verification.assert_pass();
-    assert!(
-        verification
-            .paths()
-            .iter()
-            .all(|path| path.intended == ms(20) && path.lost == 0)
-    );
+        let verification = lab.verify().unwrap();
+        verification.assert_pass();
+        assert!(
+            verification
+                .paths()
+                .iter()
+                .all(|path| path.intended == ms(20) && path.lost == 0)
+        );
+    });
 }
 
 #[test]

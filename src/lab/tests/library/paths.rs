@@ -38,53 +38,57 @@ fn reaches(lab: &Lab, from: &str, to: &str, is_expected: bool) -> bool {
 
 #[test]
 fn matrix_file_sets_each_direction() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("net.csv");
-    fs::write(&file, ",a,b,c\na,0,20,50\nb,40,0,30\nc,50,30,0\n").unwrap();
-    let lab = builder()
-        .file(&file)
-        .delay("b", "c", ms(25))
-        .start()
-        .unwrap();
-    assert_round_trip(&lab, "a", "b", 60.0);
-    assert_round_trip(&lab, "c", "b", 50.0);
+    longhaul_harness::with_environment(|| {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("net.csv");
+        fs::write(&file, ",a,b,c\na,0,20,50\nb,40,0,30\nc,50,30,0\n").unwrap();
+        let lab = builder()
+            .file(&file)
+            .delay("b", "c", ms(25))
+            .start()
+            .unwrap();
+        assert_round_trip(&lab, "a", "b", 60.0);
+        assert_round_trip(&lab, "c", "b", 50.0);
 
-    let verification = lab.verify().unwrap();
-    verification.assert_pass();
-    let intended: Vec<u128> = verification
-        .paths()
-        .iter()
-        .map(|path| path.intended.as_millis())
-        .collect();
-    assert_eq!(intended, [20, 50, 40, 25, 50, 25]);
-    assert!(
-        verification
+        let verification = lab.verify().unwrap();
+        verification.assert_pass();
+        let intended: Vec<u128> = verification
             .paths()
             .iter()
-            .all(|path| path.measured >= Some(path.intended))
-    );
+            .map(|path| path.intended.as_millis())
+            .collect();
+        assert_eq!(intended, [20, 50, 40, 25, 50, 25]);
+        assert!(
+            verification
+                .paths()
+                .iter()
+                .all(|path| path.measured >= Some(path.intended))
+        );
+    });
 }
 
 #[test]
 fn heal_keeps_impairments_and_reset_removes_them() {
-    let lab = builder()
-        .nodes(["a", "b", "c"])
-        .delay("*", "*", ms(20))
-        .start()
-        .unwrap();
-    lab.partition(["a"], ["b"]).unwrap();
-    lab.impair("a", "b", &Impairment::new().delay(ms(35)).loss_percent(0.0))
-        .unwrap();
-    assert!(!reaches(&lab, "a", "b", false) && !reaches(&lab, "b", "a", false));
-    assert!(reaches(&lab, "a", "c", true) && reaches(&lab, "c", "b", true));
-    let verification = lab.verify().unwrap();
-    verification.assert_pass();
-    assert_eq!(verification.paths()[0].measured, None);
+    longhaul_harness::with_environment(|| {
+        let lab = builder()
+            .nodes(["a", "b", "c"])
+            .delay("*", "*", ms(20))
+            .start()
+            .unwrap();
+        lab.partition(["a"], ["b"]).unwrap();
+        lab.impair("a", "b", &Impairment::new().delay(ms(35)).loss_percent(0.0))
+            .unwrap();
+        assert!(!reaches(&lab, "a", "b", false) && !reaches(&lab, "b", "a", false));
+        assert!(reaches(&lab, "a", "c", true) && reaches(&lab, "c", "b", true));
+        let verification = lab.verify().unwrap();
+        verification.assert_pass();
+        assert_eq!(verification.paths()[0].measured, None);
 
-    lab.heal().unwrap();
-    assert_round_trip(&lab, "a", "b", 70.0);
-    lab.reset().unwrap();
-    assert_round_trip(&lab, "a", "b", 40.0);
+        lab.heal().unwrap();
+        assert_round_trip(&lab, "a", "b", 70.0);
+        lab.reset().unwrap();
+        assert_round_trip(&lab, "a", "b", 40.0);
+    });
 }
 
 #[test]
@@ -165,26 +169,28 @@ fn all_impairment_setters_are_accepted() {
 
 #[test]
 fn verify_detects_broken_path() {
-    let lab = two_nodes(ms(30));
-    let tokyo = lab.node("tokyo").ipv4().to_string();
-    let mut ip = lab.node("paris").command(programs::require("ip"));
-    let wrong_neighbour = [
-        "neigh",
-        "replace",
-        &tokyo,
-        "lladdr",
-        "02:00:00:00:00:99",
-        "dev",
-        "eth0",
-    ];
-    assert!(ip.args(wrong_neighbour).status().unwrap().success());
+    longhaul_harness::with_environment(|| {
+        let lab = two_nodes(ms(30));
+        let tokyo = lab.node("tokyo").ipv4().to_string();
+        let mut ip = lab.node("paris").command(programs::require("ip"));
+        let wrong_neighbour = [
+            "neigh",
+            "replace",
+            &tokyo,
+            "lladdr",
+            "02:00:00:00:00:99",
+            "dev",
+            "eth0",
+        ];
+        assert!(ip.args(wrong_neighbour).status().unwrap().success());
 
-    let verification = lab.verify().unwrap();
-    assert_eq!(verification.verdict(), Verdict::Fail);
-    let panic = catch_unwind(|| verification.assert_pass()).unwrap_err();
-    let message = panic.downcast_ref::<String>().unwrap();
-    assert!(
-        message.contains("paris → tokyo: FAIL, intended 30ms, 10 of 10 probes lost"),
-        "{message}"
-    );
+        let verification = lab.verify().unwrap();
+        assert_eq!(verification.verdict(), Verdict::Fail);
+        let panic = catch_unwind(|| verification.assert_pass()).unwrap_err();
+        let message = panic.downcast_ref::<String>().unwrap();
+        assert!(
+            message.contains("paris → tokyo: FAIL, intended 30ms, 10 of 10 probes lost"),
+            "{message}"
+        );
+    });
 }

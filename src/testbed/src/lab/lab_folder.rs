@@ -95,15 +95,30 @@ fn has_lab_hosts(folder: &Path) -> bool {
 /// Removes a lab's folder. The marker and the lock go last, so that the next command can finish an
 /// interrupted removal.
 pub(super) fn remove(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            remove_all(&entry.path())?;
-        } else if entry.file_name() != MARKER && entry.file_name() != LOCK {
-            storage::discard_file(entry.path());
-        }
-    }
+    // A command that is still running may add a file meanwhile.
+    while remove_contents(folder)? {}
     storage::discard_file(folder.join(MARKER));
     storage::discard_file(folder.join(LOCK));
     fs::remove_dir(folder)
+}
+
+/// Removes all but the marker and the lock. Returns `true` if there was anything.
+pub(super) fn remove_contents(folder: &Path) -> io::Result<bool> {
+    let mut has_removed = false;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_name() == MARKER || entry.file_name() == LOCK {
+            continue;
+        }
+        let removal = if entry.file_type()?.is_dir() {
+            remove_all(&entry.path())
+        } else {
+            fs::remove_file(entry.path())
+        };
+        match removal {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => has_removed = true,
+        }
+    }
+    Ok(has_removed)
 }

@@ -50,9 +50,6 @@ const MAX_SOCKET_PATH: usize = 107;
 
 const LINE_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Interval between checks of the name files. Replacing a symbolic link to one causes no event.
-const NAMES_INTERVAL: Duration = Duration::from_secs(2);
-
 /// The hidden subcommand that runs a lab's holder process.
 pub const HOLDER_COMMAND: &str = "lab-holder";
 
@@ -183,7 +180,7 @@ fn supervise(
             ),
             (PollSource::Mounts, names.poll_fd()),
         ];
-        let Ok(ready) = ready(files, names.timeout().min(NAMES_INTERVAL)) else {
+        let Ok(ready) = ready(files, names.timeout()) else {
             break;
         };
         names.restore();

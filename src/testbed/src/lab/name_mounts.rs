@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount};
 use nix::poll::{PollFd, PollFlags};
@@ -20,11 +20,15 @@ use longhaul_core::log::OrLog;
 /// Interval between attempts while a file is missing, as its return causes no event.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Interval between checks of the name files. Replacing a symbolic link to one causes no event.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 pub(super) struct NameMounts {
     mounts: Vec<BindMount>,
     /// The mount table, which signals each change.
     table: File,
     is_incomplete: bool,
+    next_check: Option<Instant>,
 }
 
 impl NameMounts {
@@ -43,6 +47,7 @@ impl NameMounts {
                 .collect(),
             table,
             is_incomplete: false,
+            next_check: None,
         };
         watched.restore();
         Ok(watched)
@@ -52,18 +57,11 @@ impl NameMounts {
         PollFd::new(self.table.as_fd(), PollFlags::POLLPRI)
     }
 
-    /// Returns `true` if the last attempt left a file unmounted.
-    pub(super) const fn is_incomplete(&self) -> bool {
-        self.is_incomplete
-    }
-
     /// Returns the time after which to call [`restore`](Self::restore) without an event.
-    pub(super) const fn timeout(&self) -> Duration {
-        if self.is_incomplete {
-            RETRY_INTERVAL
-        } else {
-            Duration::MAX
-        }
+    pub(super) fn timeout(&self) -> Duration {
+        self.next_check.map_or(Duration::MAX, |due| {
+            due.saturating_duration_since(Instant::now())
+        })
     }
 
     /// Mounts each file that is not in place.
@@ -76,6 +74,15 @@ impl NameMounts {
                 tracing::debug!(?result, "mounting the lab's {}", mount.to.display());
             }
         }
+        let interval = if self.is_incomplete {
+            RETRY_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        };
+        // In virtual time, idle checks would only cost real time.
+        self.next_check = std::env::var_os("LONGHAUL_VIRTUAL")
+            .is_none()
+            .then(|| Instant::now() + interval);
     }
 }
 

@@ -16,6 +16,7 @@ pub(super) fn settings(read: impl Fn(&str) -> Option<String>) -> Option<String> 
             .filter(|line| server(line).is_none_or(is_reachable))
             .collect();
         let has_server = lines.iter().any(|line| server(line).is_some());
+        tracing::debug!("{file} names a server that nodes can reach: {has_server}");
         has_server.then(|| lines.join("\n") + "\n")
     })
 }

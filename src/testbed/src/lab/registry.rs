@@ -181,10 +181,9 @@ impl RegistryEntry {
         if !is_same_file(&lock, folder) {
             return Ok(None);
         }
-        storage::discard_file(folder.join("control"));
-        storage::discard_file(folder.join(super::unix_connections::SOCKET));
-        storage::discard_file(folder.join(super::job_evidence::MARKER));
-        storage::discard_file(folder.join(super::connection_rejection::REJECTIONS));
+        // These are the files of a dead lab.
+        remove_linked(folder);
+        lab_folder::remove_contents(folder)?;
         Ok(Some(Self {
             folder: folder.to_owned(),
             lock: ManuallyDrop::new(lock),
@@ -304,9 +303,13 @@ fn remove_if_dead(folder: &Path) -> bool {
         let _ = fs::remove_dir(folder);
         return true;
     };
-    let Ok(_lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else {
+    let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else {
         return false;
     };
+    // A new lab may have taken the name since the file was opened.
+    if !is_same_file(&lock, folder) {
+        return true;
+    }
     tracing::debug!("removing {}, as its lab has ended", folder.display());
     remove(folder);
     true
@@ -316,6 +319,20 @@ fn remove(folder: &Path) {
     if FolderKind::read(folder) == FolderKind::Foreign {
         return;
     }
+    remove_linked(folder);
+    // A command that is killed while it holds the delays leaves its lock file.
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    storage::discard_file(folder.with_file_name(lock_file_name("lab", &name)));
+    lab_folder::remove(folder).or_log("cannot remove the lab's folder");
+    // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
+    // namespace the user appears to be root.
+    if let Some(parent) = folder.parent() {
+        remove_root(parent);
+    }
+}
+
+/// Removes the temporary folders that a lab's folder links to.
+fn remove_linked(folder: &Path) {
     if let Ok(at) = fs::read_link(folder.join(MOUNT_POINT)) {
         MountPoint::remove(&at);
     }
@@ -325,15 +342,6 @@ fn remove(folder: &Path) {
             .is_some_and(|name| name.to_string_lossy().starts_with(SCRATCH_PREFIX))
     {
         storage::discard_all(&scratch);
-    }
-    // A command that is killed while it holds the delays leaves its lock file.
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    storage::discard_file(folder.with_file_name(lock_file_name("lab", &name)));
-    lab_folder::remove(folder).or_log("cannot remove the lab's folder");
-    // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
-    // namespace the user appears to be root.
-    if let Some(parent) = folder.parent() {
-        remove_root(parent);
     }
 }
 

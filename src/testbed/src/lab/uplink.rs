@@ -23,6 +23,7 @@ use super::system;
 use crate::TestbedError;
 use longhaul_agent::process_control::{ProcessHandle, leave_starter};
 use longhaul_core::child::{Child, Start, bounded_command, die_with_parent};
+use longhaul_core::log::Verbosity;
 use longhaul_core::sanitize::excerpt;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
@@ -108,6 +109,7 @@ pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
     let mut command = super::own_program();
     command
         .args([UPLINK_COMMAND, lab])
+        .args(Verbosity::current().map(Verbosity::option))
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     let mut uplink = command
@@ -161,6 +163,7 @@ impl Drop for Uplink {
 
 fn connect_veth(gateway: &OwnedFd) -> Result<Table, TestbedError> {
     use std::os::fd::AsFd;
+    tracing::debug!("reaching the outside through a veth pair and NAT, as the lab is root's");
     let mut host = Connection::open()?;
     let name = format!("lhlab{}", std::process::id());
     let far = VethEnd {
@@ -207,6 +210,7 @@ fn link_addresses(index: u32) -> (Ipv4Addr, Ipv4Addr) {
 
 /// Starts `pasta` for a gateway, and waits until the gateway has an outside address.
 fn start_pasta(user: &OwnedFd, gateway: &OwnedFd) -> Result<Child, TestbedError> {
+    tracing::debug!("reaching the outside through pasta, as the lab has a user namespace");
     let (mut progress, progress_writer) = io::pipe().map_err(system("cannot create a pipe"))?;
     let own =
         ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;

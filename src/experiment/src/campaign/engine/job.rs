@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::merge::{MergeError, MergeSummary, merge};
 use crate::run::{DirectoryError, RunDirectory, TRIALS, file_error, missing_trials, remove};
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_core::storage::scratch_folder;
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
@@ -219,7 +220,11 @@ impl SubmittedJob {
         // Without its record, no later command could attach to the job.
         directory
             .write(RECORD, &record.to_json())
-            .inspect_err(|_| drop(engine.cancel(&job)))?;
+            .inspect_err(|_| {
+                engine
+                    .cancel(&job)
+                    .or_log("cannot cancel the unrecorded job");
+            })?;
         Ok(job)
     }
 

@@ -191,7 +191,7 @@ impl RunningProgram {
             }
             let sources = ready(files, timeout)?;
             if let Some(names) = &mut self.names
-                && (sources.contains(&PollSource::Mounts) || names.is_incomplete())
+                && (sources.contains(&PollSource::Mounts) || names.timeout().is_zero())
             {
                 names.restore();
             }
