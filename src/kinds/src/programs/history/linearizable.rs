@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::order::{self, INITIAL, RegisterOperation, Tick, Ties, ValueId};
+use super::step_set::StepSet;
 use super::{ConsistencyViolation, KeyHistory, OperationAction, Outcome, is_set, unique_values};
 
 /// Maximum work for one history, in steps of the search, and further steps for each operation.
@@ -29,8 +30,8 @@ const MAX_SEARCHES: usize = 100;
 struct Linearization {
     value: ValueId,
     /// The pending steps that have taken effect: those that must, and those that may.
-    required: BTreeSet<usize>,
-    optional: BTreeSet<usize>,
+    required: StepSet,
+    optional: StepSet,
 }
 
 pub(super) fn check(keys: &[KeyHistory]) -> Vec<ConsistencyViolation> {
@@ -196,8 +197,8 @@ fn follow(
     let steps = search.steps;
     let mut possible = vec![Linearization {
         value: INITIAL,
-        required: BTreeSet::new(),
-        optional: BTreeSet::new(),
+        required: StepSet::default(),
+        optional: StepSet::default(),
     }];
     for &(is_end, number) in events {
         search.followed += 1;
@@ -207,7 +208,7 @@ fn follow(
             if is_end {
                 pending.remove(&number);
                 for way in &mut possible {
-                    way.optional.remove(&number);
+                    way.optional.remove(number);
                 }
             } else {
                 pending.insert(number);
@@ -266,7 +267,7 @@ impl<'a> LinearizationSearch<'a> {
                     way.required.insert(number);
                 }
             }
-            if way.required.remove(&ended) {
+            if way.required.remove(ended) {
                 complete.insert(way);
             } else if seen.insert(way.clone()) {
                 self.add_successors(&way, &mut open)?;
@@ -278,7 +279,7 @@ impl<'a> LinearizationSearch<'a> {
 
     fn is_next_of_client(&self, step: usize, way: &Linearization) -> bool {
         self.steps[step].after.is_none_or(|earlier| {
-            !self.required.contains(&earlier) || way.required.contains(&earlier)
+            !self.required.contains(&earlier) || way.required.contains(earlier)
         })
     }
 
@@ -286,7 +287,8 @@ impl<'a> LinearizationSearch<'a> {
         let mut wanted = Vec::new();
         for &number in self
             .required
-            .difference(&way.required)
+            .iter()
+            .filter(|number| !way.required.contains(**number))
             .filter(|number| self.is_next_of_client(**number, way))
         {
             let RegisterOperation { needs, writes, .. } = self.steps[number];
@@ -314,7 +316,7 @@ impl<'a> LinearizationSearch<'a> {
             let mut unused: BTreeMap<Option<ValueId>, usize> = BTreeMap::new();
             for &number in self.optional.get(&value).into_iter().flatten() {
                 tried += 1;
-                if !way.optional.contains(&number) {
+                if !way.optional.contains(number) {
                     unused.entry(self.steps[number].needs).or_insert(number);
                 }
             }
@@ -325,7 +327,9 @@ impl<'a> LinearizationSearch<'a> {
                     value,
                     ..way.clone()
                 };
-                next.optional.extend(self.width.map(|_| number));
+                if self.width.is_some() {
+                    next.optional.insert(number);
+                }
                 open.push(next);
             }
             wanted.extend(unused.into_keys().flatten());
@@ -340,7 +344,11 @@ impl<'a> LinearizationSearch<'a> {
         let mut kept: Vec<Linearization> = Vec::new();
         for group in ways.chunk_by_mut(|a, b| a.value == b.value && a.required == b.required) {
             group.sort_by_cached_key(|way| {
-                let used = way.optional.iter().map(|number| &self.steps[*number]);
+                let used = way
+                    .optional
+                    .as_slice()
+                    .iter()
+                    .map(|number| &self.steps[*number]);
                 way.optional.len() + used.filter(|step| step.needs.is_none()).count()
             });
             let first = kept.len();

@@ -6,6 +6,7 @@ mod linearizable;
 mod lost_writes;
 mod order;
 mod parse;
+mod step_set;
 mod unique_values;
 mod verdict;
 
