@@ -98,6 +98,8 @@ fn timed_change_keeps_released_fields() {
     let _lab = folder.start_lab("net.csv");
     folder.assert_fields("set paris tokyo --delay 60ms --for 10m", "files/set.json");
     fs::remove_file(folder.join("new.json")).unwrap();
+    // Counts of zero are left out, so every node must have sent packets.
+    folder.run(0, "measure --probes 2 --tolerance 1s");
     folder.assert_fields("status", "files/status.json");
 }
 

@@ -99,7 +99,7 @@ fn collect(
         .chain(command.get_arguments().filter(|arg| !arg.is_positional()))
         .filter(|arg| {
             !arg.is_hide_set()
-                && !arg.is_global_set()
+                && arg.get_id() != "verbose"
                 && arg.get_long() != Some("help")
                 && arg.get_short() != Some('h')
         })

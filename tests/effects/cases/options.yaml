@@ -175,7 +175,8 @@ subjects:
       --ipv6: changes only the probes; see tests/lab/verify.rs
     forms:
       lab:
-        settings: MATRIX=ab.csv --probes=2 --output=out
+        # Without an interval, a busy machine would choose a longer one.
+        settings: MATRIX=ab.csv --probes=2 --interval=50ms --output=out
         samples: [MATRIX=abc.csv, --output=other]
         keep: '^file .*(result|out|net)\.(json|csv)$|"(digest|interval|probes|seed|tolerance)": .*|(not )?subtracted|^(loss|jitter)'
       hosts: {<<: *hosts, settings: MATRIX=abc.csv --hosts=hosts.yaml}
