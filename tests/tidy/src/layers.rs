@@ -39,7 +39,7 @@ pub(crate) fn experiment_layers(source: &Source) -> Vec<Finding> {
         return vec![];
     };
     let Some(position) = LAYERS.iter().position(|layer| *layer == module) else {
-        let message = format!("add `{module}` to the list in tests/tidy/layers.rs");
+        let message = format!("add `{module}` to the list in tests/tidy/src/layers.rs");
         return vec![finding(source, 1, &message)];
     };
     let mut findings = vec![];

@@ -8,7 +8,7 @@ fn features(selection: &[&str]) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--locked", "--prefix=none", "--format={p} {f}"])
         .args(selection)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(crate::ROOT)
         .output()
         .expect("Cargo starts");
     assert!(output.status.success(), "{output:?}");
@@ -33,7 +33,17 @@ fn all_builds_use_the_same_features() {
     );
 }
 
+/// Cargo compiles a crate with other options once a program links it, and not only macros.
+#[test]
+fn tests_link_no_crate_that_only_macros_use() {
+    let compiled = features(&["--edges=normal,build"]);
+    let linked = features(&["--edges=normal,no-proc-macro"]);
+    let in_tests = features(&["--edges=normal,dev,no-proc-macro"]);
+    let repeated = &(&compiled - &linked) & &in_tests;
+    assert!(repeated.is_empty(), "{repeated:?}");
+}
+
 #[test]
 fn tests_use_the_profile_of_cargo_run() {
-    assert!(!include_str!("../../Cargo.toml").contains("[profile.test"));
+    assert!(!include_str!("../../../Cargo.toml").contains("[profile.test"));
 }

@@ -64,7 +64,7 @@ fn is_public_module(path: &[String]) -> bool {
     let Some(package) = package.strip_prefix("longhaul_") else {
         return false;
     };
-    let mut parent = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/{package}/src"));
+    let mut parent = Path::new(crate::ROOT).join(format!("src/{package}/src"));
     parent.extend(parents);
     let declarations = [format!("pub mod {name};"), format!("pub mod {name} {{")];
     [

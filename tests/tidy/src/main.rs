@@ -14,6 +14,7 @@ use source::Source;
 /// A check that returns the violations in one file.
 type Rule = fn(&Source) -> Vec<Finding>;
 
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const PRODUCT: [&str; 2] = ["src", "agents"];
 const TESTS: [&str; 2] = ["benches", "tests"];
 
@@ -38,7 +39,7 @@ const PRODUCT_RULES: [Rule; 6] = [
 fn sources_follow_the_rules() {
     let mut findings = Vec::new();
     for (folders, own_rules) in [(PRODUCT, &PRODUCT_RULES[..]), (TESTS, &[])] {
-        let sources = source::read_all(Path::new(env!("CARGO_MANIFEST_DIR")), &folders);
+        let sources = source::read_all(Path::new(ROOT), &folders);
         assert!(sources.len() > 10, "only {} files", sources.len());
         for rule in RULES.iter().chain(own_rules) {
             findings.extend(sources.iter().flat_map(rule));
@@ -88,7 +89,7 @@ fn skipped_tests_must_call_harness_skip() {
 
 #[test]
 fn pure_modules_have_no_side_effects() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(ROOT);
     let gone: Vec<&str> = rules::PURE
         .iter()
         .copied()
@@ -225,7 +226,7 @@ fn experiment_imports_only_earlier_layers() {
         assert_findings(rule, "src/kinds/src/run/a.rs", text, &[]);
     }
     let path = "src/experiment/src/tea.rs";
-    let expected = format!("{path}:1: add `tea` to the list in tests/tidy/layers.rs");
+    let expected = format!("{path}:1: add `tea` to the list in tests/tidy/src/layers.rs");
     assert_findings(rule, path, "", &[&expected]);
 }
 
