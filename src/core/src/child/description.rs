@@ -1,5 +1,6 @@
 //! Describes a command for the log, without secrets. Its variables and input are never shown.
 
+use std::borrow::Cow;
 use std::path::Path;
 use std::process::Command;
 
@@ -71,14 +72,15 @@ pub(super) fn redacted(command: &Command, is_detailed: bool) -> String {
     if !TOOLS.contains(&&*name) {
         return without_arguments(command);
     }
+    let mut arguments = join_quoted(arguments).into_iter();
     let mut words = vec![program.display().to_string()];
     while let Some(argument) = arguments.next() {
         let is_bare_option = argument.starts_with("--") && !argument.contains('=');
         if name == "ssh" && argument == "-o" && !is_detailed {
-            // Every connection has the same nine.
+            // All connections have the same long list.
             arguments.next();
         } else if is_bare_option && sensitive_end(&argument).is_some() {
-            words.push(argument.into_owned());
+            words.push(argument);
             words.extend(arguments.next().map(|_| HIDDEN.to_owned()));
         } else {
             words.push(quoted(&short(
@@ -88,6 +90,26 @@ pub(super) fn redacted(command: &Command, is_detailed: bool) -> String {
         }
     }
     words.join(" ")
+}
+
+/// Joins the arguments from an opening quote to the closing one. A variable such as `LONGHAUL_SSH` is
+/// split at every space, which separates a quoted secret from the name of its option.
+fn join_quoted<'a>(arguments: impl Iterator<Item = Cow<'a, str>>) -> Vec<String> {
+    let mut joined: Vec<String> = Vec::new();
+    for argument in arguments {
+        match joined.last_mut() {
+            Some(last)
+                if ['\'', '"']
+                    .iter()
+                    .any(|quote| last.matches(*quote).count() % 2 == 1) =>
+            {
+                last.push(' ');
+                last.push_str(&argument);
+            }
+            _ => joined.push(argument.into_owned()),
+        }
+    }
+    joined
 }
 
 /// Returns the position after the first sensitive word.
@@ -150,13 +172,14 @@ mod tests {
             "curl|https://host/?k=hunter2",
             "curl|-H|Authorization: Bearer hunter2",
             "ssh|-o|ProxyCommand=sshpass -p hunter2 ssh jump",
+            "ssh|-o|'ProxyCommand=sshpass|-p|hunter2'|web1",
             "ssh|-oSetEnv=A=hunter2",
             "sbatch|--export=A=hunter2",
             "sshpass|-p|hunter2|ssh",
             "mysql -phunter2",
             "/proc/self/exe|run-tree|mysql|-phunter2",
         ] {
-            let shown = describe(line, true);
+            let shown = describe(line, true) + &describe(line, false);
             assert!(!shown.contains("hunter2"), "{shown}");
         }
     }
