@@ -138,8 +138,12 @@ fn verify_judges_each_link_or_gives_the_reason() {
         &["verify", "links.yaml", "--virtual", "--out", "out"],
         0,
     );
+    // The rate counts whole packets, so its last digit depends on when the window starts.
+    let core = ["5mbit", "4.99mbit"].map(|rate| {
+        format!("link core (s1 → s2): PASS: 2 senders get {rate} of 5mbit; queue delay is 10")
+    });
+    assert!(core.iter().any(|line| text.contains(line)), "{text}");
     for line in [
-        "link core (s1 → s2): PASS: 2 senders get 5mbit of 5mbit; queue delay is 10",
         "link three (client3 → s1): PASS: its only sender gets",
         "link last (s2 → server): not judged: the neighbouring links are too slow to saturate it",
     ] {
