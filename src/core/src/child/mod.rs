@@ -1,4 +1,4 @@
-//! Starts, supervises and logs child processes. `tests/tidy` checks that no other module starts one.
+//! Starts, supervises and logs child processes. `tests/tidy` checks that no other module does.
 
 pub mod bounded_command;
 mod description;

@@ -1,8 +1,8 @@
 //! Logging through `tracing`.
 //!
-//! `-v` shows the level `debug`: child processes, changes to the kernel, choices, phases, and errors
-//! that do not stop a command. `-vv` adds `trace`: queries and messages. Nothing is logged per
-//! packet, and users' arguments, variables and headers stay out, as they may hold secrets.
+//! `-v` shows the level `debug`: child processes, changes to the kernel, choices, phases, and
+//! errors that do not stop a command. `-vv` adds `trace`: queries and messages. Nothing is logged
+//! per packet, and users' arguments, variables and headers stay out, as they may hold secrets.
 
 mod capture;
 #[cfg(feature = "program")]
