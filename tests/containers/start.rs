@@ -59,6 +59,45 @@ fn containers_need_no_inventory_or_matrix() {
 }
 
 #[test]
+fn overlapping_lists_survive_restarts() {
+    fn run(engine: &Engine, line: &str) {
+        assert_exit(&engine.run(&line.split(' ').collect::<Vec<_>>()), 0);
+    }
+    fn wait_for(engine: &Engine, from: &str, to: &str, ms: f64) {
+        wait_until(&format!("{from} reaches {to} in {ms} ms"), || {
+            is_about(engine.ping_ms(from, to), ms)
+        });
+    }
+    in_own_namespaces(|| {
+        let mut engine = three();
+        engine.start("four", "10.77.0.5", &[]);
+        run(
+            &engine,
+            "set --containers one,two one two --rtt 50ms --for 10m",
+        );
+        run(
+            &engine,
+            "set --containers three,four three four --rtt 30ms --for 10m",
+        );
+        run(
+            &engine,
+            "set --containers three,two three two --rtt 80ms --for 5m",
+        );
+        engine.start("two", "10.77.0.8", &[]);
+        wait_for(&engine, "one", "two", 50.0);
+        wait_for(&engine, "three", "two", 80.0);
+        wait_for(&engine, "one", "three", 0.0);
+
+        run(&engine, "clear --containers one,two");
+        engine.start("four", "10.77.0.9", &[]);
+        wait_for(&engine, "three", "four", 30.0);
+        wait_for(&engine, "one", "two", 0.0);
+        run(&engine, "clear --containers two,three,four");
+        engine.assert_clean();
+    });
+}
+
+#[test]
 fn delays_follow_restarted_containers() {
     in_own_namespaces(|| {
         let mut engine = three();

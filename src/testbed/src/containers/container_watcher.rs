@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::SigSet;
 use serde::{Deserialize, Serialize};
 
-use super::delay_record::{DelayRecord, LockedRecord};
+use super::delay_record::{DelayRecord, ListedContainer, LockedRecord};
 use super::reconciler::{DelayOwner, Reconciler};
 use crate::hosts::{HostTestbed, RemoteShell};
 use crate::inventory::{HostAccess, Inventory};
@@ -42,6 +42,7 @@ pub(crate) enum WatchTarget {
         inventory: Inventory,
         /// The ssh command for the inventory's hosts that are not containers.
         ssh: Vec<String>,
+        listed: Vec<ListedContainer>,
     },
     /// All current and future containers of a Compose project, starting with those of the
     /// inventory.
@@ -109,13 +110,15 @@ impl ContainerWatcher {
             })?;
         let until = Instant::now() + stay;
         match target {
-            WatchTarget::Inventory { inventory, ssh } => Ok(Self {
-                record: hold_record(&inventory, None, stay)?,
-                testbed: Box::new(HostTestbed::connect(
+            WatchTarget::Inventory {
+                inventory,
+                ssh,
+                listed,
+            } => Ok(Self {
+                record: hold_record(&inventory, None, listed, stay)?,
+                testbed: Box::new(HostTestbed::connect_as_members(
                     &inventory,
                     &RemoteShell::Ssh(ssh),
-                    version(),
-                    false,
                 )?),
                 reconciler: None,
                 until,
@@ -127,7 +130,7 @@ impl ContainerWatcher {
                 place,
                 backend,
             } => {
-                let record = hold_record(&inventory, host_region.as_deref(), stay)?;
+                let record = hold_record(&inventory, host_region.as_deref(), Vec::new(), stay)?;
                 let delays = UnresolvedDelays {
                     table: (*table).try_into().map_err(mismatch)?,
                     place,
@@ -218,13 +221,20 @@ impl ContainerWatcher {
 fn hold_record(
     inventory: &Inventory,
     host_region: Option<&str>,
+    listed: Vec<ListedContainer>,
     stay: Duration,
 ) -> Result<LockedRecord, TestbedError> {
     let containers = inventory.hosts.iter().filter_map(|host| match &host.reach {
         HostAccess::Container(container) => Some(container.name.clone()),
         _ => None,
     });
-    DelayRecord::hold_with(&inventory.testbed, containers.collect(), host_region, stay)
+    DelayRecord::hold_with(
+        &inventory.testbed,
+        containers.collect(),
+        host_region,
+        listed,
+        stay,
+    )
 }
 
 /// Entry point of the background process that watches containers.

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::TestbedError;
+use crate::inventory::{Host, Inventory};
 use crate::lab::registry::{check_root, make_root, remove_root, root};
 use crate::port::DelayGap;
 use longhaul_core::log::OrLog;
@@ -21,6 +22,8 @@ use longhaul_core::remedy;
 use longhaul_core::storage;
 
 const FORMAT: &str = "longhaul/containers/v1";
+
+const FILE_PREFIX: &str = "containers@";
 
 /// Time to wait for the background process that watches containers to exit. It may be blocked on a
 /// container engine.
@@ -41,6 +44,27 @@ pub struct DelayRecord {
     /// The region of this machine, if it is a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) host_region: Option<String>,
+    /// The entries of the lists of `--containers` that share the follower.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) listed: Vec<ListedContainer>,
+}
+
+/// A container as one command has listed it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListedContainer {
+    pub(super) host: Host,
+    pub(super) until: SystemTime,
+    /// False if the command has set rules without an applied network.
+    pub(super) has_network: bool,
+}
+
+impl ListedContainer {
+    pub(super) fn is_in(&self, inventory: &Inventory) -> bool {
+        inventory
+            .hosts
+            .iter()
+            .any(|host| host.name == self.host.name)
+    }
 }
 
 /// A record whose file lock this process holds.
@@ -54,7 +78,7 @@ pub struct LockedRecord {
 
 /// Returns the path of a testbed's record. The `@` keeps it distinct from any lab name.
 fn path_of(testbed: &str) -> PathBuf {
-    root().join(format!("containers@{}", testbed.replace('/', "_")))
+    root().join(format!("{FILE_PREFIX}{}", testbed.replace('/', "_")))
 }
 
 /// Opens a testbed's record, unless another user could have written it.
@@ -90,6 +114,17 @@ impl DelayRecord {
         (record.until > SystemTime::now()).then_some(record)
     }
 
+    /// Returns the names under which records may exist.
+    pub(super) fn testbeds() -> Vec<String> {
+        fs::read_dir(root())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter_map(|name| name.strip_prefix(FILE_PREFIX).map(str::to_owned))
+            .collect()
+    }
+
     /// Returns a line for each of the last gaps that the follower has seen.
     pub(super) fn gaps(testbed: &str) -> Vec<String> {
         let text = Self::read(testbed)
@@ -107,13 +142,14 @@ impl DelayRecord {
         containers: Vec<String>,
         stay: Duration,
     ) -> Result<LockedRecord, TestbedError> {
-        Self::hold_with(testbed, containers, None, stay)
+        Self::hold_with(testbed, containers, None, Vec::new(), stay)
     }
 
     pub(super) fn hold_with(
         testbed: &str,
         containers: Vec<String>,
         host_region: Option<&str>,
+        listed: Vec<ListedContainer>,
         stay: Duration,
     ) -> Result<LockedRecord, TestbedError> {
         Self::end(testbed)?;
@@ -123,6 +159,7 @@ impl DelayRecord {
             until: SystemTime::now() + stay,
             containers,
             host_region: host_region.map(str::to_owned),
+            listed,
         };
         let path = path_of(testbed);
         LockedRecord::create(&path, &record)

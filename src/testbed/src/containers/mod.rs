@@ -11,6 +11,7 @@ pub mod delay_record;
 mod engine_cli;
 mod error;
 mod events;
+pub(crate) mod followed_lists;
 mod guard;
 mod inspect;
 mod job_settings;
