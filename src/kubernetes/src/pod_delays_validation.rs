@@ -12,7 +12,7 @@ use crate::kubectl::text;
 use crate::pod_delays::{PodDelaysSpec, RegionDelays, RegionPath, node};
 use crate::region_pod::{RegionPod, region_of};
 use crate::spec_parsing::{SpecError, parse_spec};
-use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_shaping::{BackendChoice, Impairment, NetworkImpairments, PathImpairments, Row};
 
 /// Label with which a namespace allows `PodDelays` objects in other namespaces to delay its pods.
@@ -115,6 +115,14 @@ impl ValidatedPodDelays {
             overrides,
             rules,
         })
+    }
+
+    /// Removes the rules that have ended, which stay in the object until the next change. Returns
+    /// `true` if there were any.
+    pub(crate) fn expire_rules(&mut self, now: SystemTime) -> bool {
+        let next = self.rules.next_expiry();
+        self.rules.expire(Expiry::at(now), None);
+        self.rules.next_expiry() != next
     }
 
     pub(crate) fn has_expired(&self, now: SystemTime) -> bool {

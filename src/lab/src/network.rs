@@ -1,11 +1,13 @@
 //! The intended state of a lab's network: the initial one, and the rules on top of it.
 
+use std::time::SystemTime;
+
 use crate::Error;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
 use longhaul_network::intended::{
-    IntendedNetwork, NameScope, NetworkLoadError, Partition, PathRule, RuleChange, Rules,
+    Expiry, IntendedNetwork, NameScope, NetworkLoadError, Partition, PathRule, RuleChange, Rules,
 };
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
@@ -37,6 +39,8 @@ impl NetworkState {
             let base = self.initial.to_rows(nodes);
             let stored = statuses.iter().map(|status| &status.row);
             let mut rules = self.rules.or_newer(stored).map_err(mismatch)?;
+            // The end of a rule does not make the agents' copies newer.
+            rules.expire(Expiry::at(SystemTime::now()), None);
             if let Some(change) = change {
                 rules
                     .record(change, &self.scope, self.initial.regions(), &base)
@@ -55,9 +59,9 @@ impl NetworkState {
 
     /// Returns the intended behaviour of all paths, including the current partitions.
     pub(crate) fn intended(&self) -> Result<IntendedNetwork, Error> {
-        let network = self
-            .rules
-            .on_network(&self.scope, self.initial.to_network());
+        let mut rules = self.rules.clone();
+        rules.expire(Expiry::at(SystemTime::now()), None);
+        let network = rules.on_network(&self.scope, self.initial.to_network());
         self.initial
             .clone()
             .with_network(network)

@@ -1,5 +1,6 @@
 //! Runs the contract tests that every testbed must pass against a cluster's nodes and pods.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -157,6 +158,41 @@ impl Cluster {
     }
 }
 
+fn timed_partition_ends(cluster: &Cluster, subject: &impl Mesh) {
+    let run = |command: &str| {
+        cluster
+            .longhaul(&format!("{command} {}", subject.options()))
+            .succeeded();
+    };
+    let round_trip = || contract::fastest_ms(&subject.ping("-c 1 -W 2"));
+    let sides = subject.entries().join(" ");
+    let matrix = subject.folder().join("timed.csv");
+    let names: BTreeSet<&str> = subject
+        .nodes()
+        .into_iter()
+        .map(|(_, entry)| entry)
+        .collect();
+    let names = Vec::from_iter(names);
+    let mut lines = vec![format!(",{}", names.join(","))];
+    for from in &names {
+        let delays: Vec<_> = names
+            .iter()
+            .map(|to| if to == from { "0" } else { "20" })
+            .collect();
+        lines.push(format!("{from},{}", delays.join(",")));
+    }
+    std::fs::write(&matrix, lines.join("\n")).unwrap();
+    run(&format!("apply {} --for 10m", matrix.display()));
+    run(&format!("partition {sides} --for 20s"));
+    assert!(round_trip().is_infinite());
+    cluster.within(25, "the partition ends", || round_trip().is_finite());
+    assert!(round_trip() >= 40.0);
+    // The objects still contain the partition, which a later change must not bring back.
+    run(&format!("set {sides} --delay +30ms"));
+    assert!((70.0..2000.0).contains(&round_trip()));
+    run("clear");
+}
+
 #[test]
 fn nodes_and_pods_satisfy_contract() {
     let Some(busybox) = longhaul_harness::programs::find_or_skip("busybox") else {
@@ -175,6 +211,7 @@ fn nodes_and_pods_satisfy_contract() {
     let mut nodes = Nodes(&cluster, TempDir::new().unwrap());
     contract::check(&mut nodes);
     sequences::check(&mut nodes, Hold::Detached, &[], 1);
+    timed_partition_ends(&cluster, &nodes);
 
     cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
     cluster
@@ -184,5 +221,6 @@ fn nodes_and_pods_satisfy_contract() {
     let mut pods = Pods(&cluster, folder);
     contract::check(&mut pods);
     sequences::check(&mut pods, Hold::Detached, &[Step::Restart], 1);
+    timed_partition_ends(&cluster, &pods);
     shared::check(&cluster, &matrix);
 }

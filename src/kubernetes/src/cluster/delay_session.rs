@@ -46,10 +46,25 @@ struct AppliedDelays {
 }
 
 impl AppliedDelays {
-    fn is_in_force(&mut self) -> bool {
-        let mut statuses = self.hosts.statuses().into_iter().flatten().flatten();
-        statuses.any(|status| status.backend.is_some() && status.row == self.row)
+    fn current_row(&mut self) -> Option<Row> {
+        let status = self.hosts.statuses().ok()?.pop()?.ok()?;
+        status.backend.is_some().then_some(status.row)
     }
+
+    fn is_in_force(&mut self) -> bool {
+        self.current_row()
+            .is_some_and(|row| row == self.row || differs_by_expiry(&self.row, &row))
+    }
+}
+
+/// Returns `true` if the agent can have derived `current` from `sent` by ending temporary rules.
+fn differs_by_expiry(sent: &Row, current: &Row) -> bool {
+    let (Some(before), Some(after)) = (&sent.rules, &current.rules) else {
+        return false;
+    };
+    before.schedule.is_some()
+        && before.version == after.version
+        && sent.as_applied().paths == current.as_applied().paths
 }
 
 impl DelaySession {
@@ -70,7 +85,7 @@ impl DelaySession {
         row: &Row,
         choice: BackendChoice,
     ) -> anyhow::Result<Option<Backend>> {
-        if row.paths.is_empty() && self.pod.is_none() {
+        if row.paths.is_empty() && row.as_applied().paths.is_empty() && self.pod.is_none() {
             self.release();
             return Ok(None);
         }
@@ -125,7 +140,7 @@ impl DelaySession {
         let Some(mut applied) = self.applied.take() else {
             return false;
         };
-        // Clear the delays explicitly, as other sessions, such as a measurement, would keep them in
+        // Clear the delays explicitly, as other sessions, such as that of `apply`, may keep them in
         // place.
         if applied.is_in_force()
             && let Err(error) = applied.hosts.clear()
@@ -171,12 +186,19 @@ impl DelaySession {
             .sum()
     }
 
+    /// Returns the row in force, which lacks the rules that have ended since it was applied.
+    pub(super) fn current_row(&mut self) -> Row {
+        let Some(applied) = &mut self.applied else {
+            return Row::default();
+        };
+        applied
+            .current_row()
+            .filter(|row| differs_by_expiry(&applied.row, row))
+            .unwrap_or_else(|| applied.row.clone())
+    }
+
     pub(super) async fn prove(&mut self) -> VerificationOutcome {
-        let mut row = self
-            .applied
-            .as_ref()
-            .map(|applied| applied.row.clone())
-            .unwrap_or_default();
+        let mut row = self.current_row();
         let pod = self.pod;
         if pod.is_some() {
             // A pod's additional addresses may be cluster IPs, which do not answer pings.
@@ -211,6 +233,7 @@ fn interface_toward(row: &Row) -> anyhow::Result<String> {
     let toward: Vec<IpAddr> = row
         .paths
         .iter()
+        .chain(&row.as_applied().paths)
         .flat_map(|path| &path.selectors)
         .filter(|selector| selector.prefix.prefix_len() == selector.prefix.max_prefix_len())
         .map(|selector| selector.prefix.addr())

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use longhaul_agent::hold_request;
+use longhaul_network::intended::{Expiry, Rules};
+use longhaul_shaping::Row;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -90,14 +92,22 @@ impl DesiredState {
         self.spec.as_ref().map_err(Clone::clone)?.task(now)
     }
 
-    /// Returns the time until the delays expire.
+    /// Returns the first end of a rule after `now`.
+    fn next_rule_end(&self, now: SystemTime) -> Option<SystemTime> {
+        let mut rules = Rules::newest(&self.spec.as_ref().ok()?.row).ok()?;
+        rules.expire(Expiry::at(now), None);
+        rules.next_expiry().map(Expiry::time)
+    }
+
+    /// Returns the time until the delays or one of their rules expire.
     fn time_left(&self, now: SystemTime) -> Duration {
-        match self.task(now) {
-            Ok(ValidatedSpec::Delay(_, _, Some(until))) => {
-                until.duration_since(now).unwrap_or_default()
-            }
-            _ => Duration::MAX,
-        }
+        let Ok(ValidatedSpec::Delay(_, _, until)) = self.task(now) else {
+            return Duration::MAX;
+        };
+        let end = until.into_iter().chain(self.next_rule_end(now)).min();
+        end.map_or(Duration::MAX, |end| {
+            end.duration_since(now).unwrap_or_default()
+        })
     }
 }
 
@@ -128,7 +138,8 @@ struct NodeDelaysReconciler<'a> {
     /// The time at which `connectivity` had the delays removed. It is added to `interruptions` when
     /// they return.
     interrupted_since: Option<(SystemTime, Instant)>,
-    verification: Option<(Instant, VerificationOutcome)>,
+    verification: Option<(Instant, Row, VerificationOutcome)>,
+    next_rule_end: Option<SystemTime>,
     /// True until this agent has applied delays for the first time.
     is_first: bool,
 }
@@ -158,6 +169,7 @@ impl<'a> NodeDelaysReconciler<'a> {
             interruptions: DelayInterruptions::default(),
             interrupted_since: None,
             verification: None,
+            next_rule_end: None,
             is_first: true,
         }
     }
@@ -212,6 +224,12 @@ impl<'a> NodeDelaysReconciler<'a> {
             self.interruptions = DelayInterruptions::default();
             self.verification = None;
         }
+        let next_rule_end = desired.next_rule_end(SystemTime::now());
+        if next_rule_end != self.next_rule_end && self.connectivity.is_cut_off() {
+            // The rule that has ended may have been the cause.
+            self.connectivity = ConnectivityMonitor::new(self.start.elapsed());
+        }
+        self.next_rule_end = next_rule_end;
         // `longhaul panic` deletes the object before it removes the delays.
         if self.session.is_lost() && !self.poll_server(desired).await {
             return;
@@ -280,7 +298,8 @@ impl<'a> NodeDelaysReconciler<'a> {
                     self.interruptions.restarted(at, SystemTime::now());
                 }
                 self.is_first = false;
-                DelayState::Held(backend, row.paths.len(), self.proof().await)
+                let paths = self.session.current_row().paths.len();
+                DelayState::Held(backend, paths, self.proof().await)
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot apply the delays on this node");
@@ -339,15 +358,18 @@ impl<'a> NodeDelaysReconciler<'a> {
     }
 
     /// Returns the latest result of verifying the delays by ping, verifying again if it is older
-    /// than `VERIFY_INTERVAL`.
+    /// than `VERIFY_INTERVAL` or a rule has ended since it began.
     async fn proof(&mut self) -> VerificationOutcome {
-        if let Some((at, finding)) = &self.verification
-            && at.elapsed() < VERIFY_INTERVAL
-        {
-            return finding.clone();
+        loop {
+            let row = self.session.current_row();
+            if let Some((at, verified, finding)) = &self.verification
+                && at.elapsed() < VERIFY_INTERVAL
+                && *verified == row
+            {
+                return finding.clone();
+            }
+            let finding = self.session.prove().await;
+            self.verification = Some((Instant::now(), row, finding));
         }
-        let finding = self.session.prove().await;
-        self.verification = Some((Instant::now(), finding.clone()));
-        finding
     }
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::node_delays_client::{NodeDelaysClient, has_failed, lines};
 use crate::{DELAYS_KIND, DELAYS_PLURAL, GROUP, UnvalidatedNodeDelays, ValidatedSpec};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_rescheduler::cluster;
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{RuleEdit, RuleEditOutcome, mismatch};
@@ -93,6 +93,14 @@ impl NodeDelaysClient<'_> {
             before.push(row);
         }
         let mut rules = Rules::newest(&before).map_err(mismatch)?;
+        // The agents end rules without updating their objects.
+        let now = Expiry::at(SystemTime::now());
+        let in_force = if rules.next_expiry().is_some_and(|end| end <= now) {
+            rules.expire(now, None);
+            rules.rows(&edit.scope, &before)
+        } else {
+            before.clone()
+        };
         let (rows, paths) = edit.on(&mut rules, &before)?;
         for (object, row) in objects.iter_mut().zip(&rows) {
             // Unlike a replacement, a patch does not conflict with the agent's status updates.
@@ -116,7 +124,7 @@ impl NodeDelaysClient<'_> {
         let outcome = RuleEditOutcome {
             nodes: edit.scope.nodes.clone(),
             operations: objects.len(),
-            rows: before.into_iter().zip(rows).collect(),
+            rows: in_force.into_iter().zip(rows).collect(),
             rules,
             ..RuleEditOutcome::default()
         };

@@ -7,8 +7,9 @@ use super::{NewNodeTracker, UndelayedNode};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PodError, RegionPod, cluster_ip_delays};
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
+use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
 use longhaul_shaping::Row;
 use longhaul_testbed::hosts::HostTestbed;
 use longhaul_testbed::port::{
@@ -19,6 +20,7 @@ use longhaul_testbed::port::{
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
 use std::cell::RefCell;
+use std::time::{Duration, Instant, SystemTime};
 
 /// The first agent protocol version whose rules can match on just the source port or just the
 /// destination port, which is needed to delay Service traffic.
@@ -26,6 +28,10 @@ const ONE_SIDED_PORTS: u32 = 6;
 
 /// The protocol version of the first agents that read `spec.rules`.
 const RULES: u32 = 8;
+
+/// Shortest pause between readings of the rules, and its least ratio to the time that one takes.
+const RULE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const RULE_CHECK_RATIO: u32 = 10;
 
 pub(super) struct PodTestbedAdapter {
     selection: PodSelection,
@@ -38,6 +44,9 @@ pub(super) struct PodTestbedAdapter {
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<String>>>,
     new_nodes: NewNodeTracker,
+    next_rule_check: Instant,
+    /// The earliest end of a rule for which the cluster IPs have yet to be rerouted.
+    pending_expiry: Option<Expiry>,
 }
 
 impl PodTestbedAdapter {
@@ -57,6 +66,8 @@ impl PodTestbedAdapter {
             obstacles: selected.obstacles,
             caveats: RefCell::default(),
             new_nodes: NewNodeTracker::default(),
+            next_rule_check: Instant::now(),
+            pending_expiry: None,
         }
     }
 
@@ -93,8 +104,9 @@ impl PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let task = ValidatedPodDelays::read(&object.json)
+        let mut task = ValidatedPodDelays::read(&object.json)
             .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
+        task.expire_rules(SystemTime::now());
         let mut spec = object.json["spec"].clone();
         let changed = match change {
             // Rules could not undo the overrides of an earlier version.
@@ -125,6 +137,44 @@ impl PodTestbedAdapter {
         }
     }
 
+    fn change_rows(
+        &self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        change: &RuleChange,
+        regions: &Regions,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let edit = RuleEdit {
+            finalizer: Some(cluster_ip_delays::reroute),
+            ..RuleEdit::new(change, regions, self.scope(testbed.nodes()))
+        };
+        change_rules(testbed, identity, &edit)
+    }
+
+    /// Extends the remaining rules to cluster IPs again after the agents have ended one. No agent
+    /// can do that, as it takes the rows of both directions.
+    fn reroute_after_expiry(&mut self, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
+        let rules = stored_rules(testbed)?;
+        let now = Expiry::at(SystemTime::now());
+        if let Some(end) = self.pending_expiry.filter(|end| *end <= now)
+            && !rules.is_empty()
+        {
+            if rules.next_expiry() == Some(end) || !rules.converging().is_empty() {
+                // The agents have not finished yet.
+                return Ok(());
+            }
+            let identity = super::identity("--kube --pods …", "pod");
+            self.change_rows(
+                testbed,
+                &identity,
+                &RuleChange::Expire(end),
+                &Regions::default(),
+            )?;
+        }
+        self.pending_expiry = rules.next_expiry();
+        Ok(())
+    }
+
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
         self.new_nodes.report(is_final, || {
             let now = self.selection.select(ConnectPurpose::Inspect)?;
@@ -147,6 +197,11 @@ impl PodTestbedAdapter {
             Ok(new.chain(obstacles).collect())
         })
     }
+}
+
+fn stored_rules(testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+    let statuses = testbed.statuses()?;
+    Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
 }
 
 fn outdated() -> TestbedError {
@@ -239,13 +294,7 @@ impl TestbedAdapter for PodTestbedAdapter {
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let mut outcome = match self.active_object()? {
-            None => {
-                let edit = RuleEdit {
-                    finalizer: Some(cluster_ip_delays::reroute),
-                    ..RuleEdit::new(change, regions, self.scope(testbed.nodes()))
-                };
-                change_rules(testbed, identity, &edit)?
-            }
+            None => self.change_rows(testbed, identity, change, regions)?,
             Some(OverlappingPodDelays {
                 object,
                 is_same: true,
@@ -287,17 +336,26 @@ impl TestbedAdapter for PodTestbedAdapter {
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
         if let Some(OverlappingPodDelays { object, .. }) = self.active_object()? {
             return Ok(ValidatedPodDelays::read(&object.json)
-                .map(|task| task.rules)
+                .map(|mut task| {
+                    task.expire_rules(SystemTime::now());
+                    task.rules
+                })
                 .unwrap_or_default());
         }
-        let statuses = testbed.statuses()?;
-        Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
+        stored_rules(testbed)
     }
 
     fn maintain(
         &mut self,
-        _testbed: &mut Box<dyn Testbed>,
+        testbed: &mut Box<dyn Testbed>,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        let started = Instant::now();
+        if started >= self.next_rule_check {
+            self.reroute_after_expiry(&mut **testbed)
+                .or_log("cannot update the delays of cluster IPs");
+            self.next_rule_check =
+                Instant::now() + RULE_CHECK_INTERVAL.max(started.elapsed() * RULE_CHECK_RATIO);
+        }
         self.watch(false)
     }
 

@@ -7,6 +7,7 @@
 mod apply_rows;
 mod control_requests;
 mod job_faults;
+mod rule_expiry;
 mod subscription;
 
 use std::collections::BTreeSet;
@@ -32,6 +33,7 @@ use crate::{Testbed, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::program::version;
 use longhaul_core::topology::NodeIndex;
+use longhaul_network::intended::RuleChange;
 
 /// Polling intervals, with and without an event stream from the engine.
 const POLL_WITH_EVENTS: Duration = Duration::from_secs(10);
@@ -75,6 +77,8 @@ pub(super) struct Reconciler {
     connections: Option<ConnectionSnapshot>,
     /// The manual changes on top of `delays`.
     rule_state: RuleState,
+    /// The changes that follow from the end of a rule, each with the time at which it is due.
+    scheduled_changes: Vec<(Instant, RuleChange)>,
     server: Server,
     redirects: PortRedirects,
     job: Option<JobSettings>,
@@ -124,6 +128,7 @@ impl Reconciler {
             engines: ENGINES.to_vec(),
             connections: None,
             rule_state: RuleState::default(),
+            scheduled_changes: Vec::new(),
             server,
             redirects: PortRedirects::default(),
             next_lookup: Instant::now(),

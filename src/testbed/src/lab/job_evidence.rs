@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,7 +15,7 @@ use super::unix_connections::{ConnectionWatcher, UnixCrossings};
 use crate::evidence::{FaultMeter, FaultRecord, PacketCounter};
 use crate::network_namespace::{own_addresses, run_in};
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::{NameScope, Regions, Rules};
+use longhaul_network::intended::{Expiry, NameScope, Regions, Rules};
 use longhaul_shaping::Row;
 use longhaul_tc::nftables::TableLifetime;
 
@@ -34,6 +35,8 @@ pub(super) struct EvidenceCollector {
     /// The row that was last sent to each node.
     rows: Vec<Row>,
     has_new_rows: bool,
+    /// The next end of a fault. The agents end it without a request.
+    next_expiry: Option<Expiry>,
     /// Starts with the first fault, so that other labs pay nothing.
     meter: Option<FaultMeter>,
     watcher: ConnectionWatcher,
@@ -51,6 +54,7 @@ impl EvidenceCollector {
             networks: Arc::clone(networks),
             rows: vec![Row::default(); nodes.len()],
             has_new_rows: false,
+            next_expiry: None,
             meter: None,
             watcher: ConnectionWatcher::start(folder, nodes, networks)?,
         })
@@ -65,14 +69,30 @@ impl EvidenceCollector {
         }
     }
 
+    pub(super) fn time_to_expiry(&self) -> Option<Duration> {
+        let end = self.next_expiry?.time();
+        Some(end.duration_since(SystemTime::now()).unwrap_or_default())
+    }
+
+    /// Stops counting for the faults whose time is up.
+    pub(super) fn expire(&mut self) {
+        if self.time_to_expiry() == Some(Duration::ZERO) {
+            self.switch_faults();
+        }
+    }
+
     /// Switches to the faults of the observed rows, once a command has sent them all.
     pub(super) fn commit(&mut self) {
-        if !std::mem::take(&mut self.has_new_rows) {
-            return;
+        if std::mem::take(&mut self.has_new_rows) {
+            self.switch_faults();
         }
-        let faults = Rules::newest(&self.rows)
-            .unwrap_or_default()
-            .active_faults(&self.scope, &self.rows);
+    }
+
+    fn switch_faults(&mut self) {
+        let mut rules = Rules::newest(&self.rows).unwrap_or_default();
+        rules.expire(Expiry::at(SystemTime::now()), None);
+        self.next_expiry = rules.next_expiry();
+        let faults = rules.active_faults(&self.scope, &self.rows);
         if faults.is_empty() && self.meter.is_none() {
             return;
         }

@@ -144,7 +144,11 @@ impl<'a> RequestRelay<'a> {
     /// it.
     pub(super) fn run(&mut self, signals: &SignalFd) -> io::Result<()> {
         while !self.stopping {
-            for source in self.wait(signals)? {
+            let sources = self.wait(signals)?;
+            if let Some(evidence) = &mut self.evidence {
+                evidence.expire();
+            }
+            for source in sources {
                 match source {
                     PollSource::Signals => reap(signals),
                     PollSource::Listener => self.accept(),
@@ -176,7 +180,12 @@ impl<'a> RequestRelay<'a> {
                 files.push((PollSource::Agent(node), agent.lines.poll_fd(true)));
             }
         }
-        ready(files, self.next_check.saturating_sub(self.epoch.elapsed()))
+        let to_check = self.next_check.saturating_sub(self.epoch.elapsed());
+        let to_expiry = self
+            .evidence
+            .as_ref()
+            .and_then(EvidenceCollector::time_to_expiry);
+        ready(files, to_check.min(to_expiry.unwrap_or(Duration::MAX)))
     }
 
     fn accept(&mut self) {

@@ -149,7 +149,7 @@ impl PodDelaysReconciler {
             self.pods.release().await;
             return object.changed().await.map_err(|_| ShutdownRequested);
         };
-        let task = match ValidatedPodDelays::read(&json!(current)) {
+        let mut task = match ValidatedPodDelays::read(&json!(current)) {
             Ok(task) => selector_error(&self.client, &task)
                 .await
                 .map_or(Ok(task), Err),
@@ -167,6 +167,11 @@ impl PodDelaysReconciler {
             else {
                 return Ok(());
             };
+            if let Ok(task) = &mut task
+                && task.expire_rules(SystemTime::now())
+            {
+                self.verification = None;
+            }
             let pause = match (&task, &members) {
                 (Ok(task), Some(members)) => {
                     self.reconcile(task, members.snapshot(task), &latest).await
@@ -241,7 +246,9 @@ impl PodDelaysReconciler {
         let left = task
             .end
             .map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
-        pause(is_done).min(left.unwrap_or(Duration::MAX))
+        pause(is_done)
+            .min(left.unwrap_or(Duration::MAX))
+            .min(time_to_rule_end(task))
     }
 
     /// Removes this object's delays and lets waiting pods start, except those that another
@@ -304,7 +311,8 @@ impl PodDelaysReconciler {
             && status.nodes.get(&self.node) == Some(&state)
             && state.starting.is_empty();
         self.has_applied = true;
-        let needs_proof = has_pods && self.needs_proof();
+        // Pings must not hold up the end of a rule.
+        let needs_proof = has_pods && self.needs_proof() && time_to_rule_end(task) > CHECK_INTERVAL;
         // Pings take as long as the delays, so postpone them while any pod is waiting to start.
         if needs_proof && is_quiet {
             self.prove().await;
@@ -355,6 +363,14 @@ impl PodDelaysReconciler {
             (Instant::now(), verification)
         });
     }
+}
+
+fn time_to_rule_end(task: &ValidatedPodDelays) -> Duration {
+    task.rules.next_expiry().map_or(Duration::MAX, |end| {
+        end.time()
+            .duration_since(SystemTime::now())
+            .unwrap_or_default()
+    })
 }
 
 const fn pause(is_done: bool) -> Duration {

@@ -198,6 +198,7 @@ fn is_harmless(request: &Request, nodes: &[Node]) -> bool {
     match request {
         Request::Status
         | Request::Ready
+        | Request::Survey(_)
         | Request::Handshake { .. }
         | Request::FinishProbe { .. } => true,
         Request::Probe(order) => order.addresses.iter().all(|address| {

@@ -1,6 +1,6 @@
 //! Answers the calls of other commands, between the steps that follow the containers.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Instant;
 
 use nix::unistd::Uid;
 
@@ -10,10 +10,7 @@ use crate::containers::control::{ChangeRequest, ControlReply, ControlRequest, Pr
 use crate::containers::project_nodes::ProjectNodes;
 use crate::port::{MonitorEvent, RuleEdit, RuleEditOutcome, change_rules, mismatch};
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{LookupNode, Regions, RuleChange, Rules};
-
-/// The lateness at which a job ends a temporary change itself. A timer dies with its container.
-const TIMER_GRACE: Duration = Duration::from_secs(1);
+use longhaul_network::intended::{LookupNode, Regions, Rules};
 
 impl Reconciler {
     /// Lets `user` call, and lets rules name `services` before they run.
@@ -35,21 +32,10 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        self.expire_rules(&mut **testbed);
         let mut events = self.follow_members(testbed, is_final)?;
         if self.connections.is_none() {
             return Ok(events);
-        }
-        if let Some(until) = self.rule_state.rules.next_expiry()
-            && until.time() + TIMER_GRACE < SystemTime::now()
-            && self.job.is_some()
-            && !self.is_cleared
-        {
-            let call = ChangeRequest {
-                change: RuleChange::Expire(until),
-                regions: Vec::new(),
-                services: Vec::new(),
-            };
-            self.change_current_members(&call, testbed, &mut events)?;
         }
         for (request, client) in self.server.pending() {
             let reply = match self.answer(request, testbed, &mut events) {
@@ -173,7 +159,7 @@ impl Reconciler {
         }
     }
 
-    fn change(
+    pub(super) fn change(
         &mut self,
         call: &ChangeRequest,
         testbed: &mut dyn Testbed,
