@@ -38,19 +38,8 @@ impl Recorder {
 
     /// Records that the paths between `hosts` could not be measured, and returns the `error`.
     pub(super) fn record_gap(&self, hosts: &[String], error: anyhow::Error) -> anyhow::Error {
-        let pairs = hosts
-            .iter()
-            .flat_map(|from| hosts.iter().map(move |to| (from, to)));
-        let gaps = pairs
-            .filter(|(from, to)| from != to)
-            .map(|(from, to)| PathSample {
-                from: from.clone(),
-                to: to.clone(),
-                delay_ms: None,
-                loss: None,
-            });
         if !hosts.is_empty()
-            && let Err(unwritten) = self.record(SystemTime::now(), || gaps.collect())
+            && let Err(unwritten) = self.record(SystemTime::now(), || PathSample::gaps(hosts))
         {
             print_notes([format!("warning: {unwritten}")]);
         }

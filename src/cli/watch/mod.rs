@@ -111,7 +111,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     loop {
         match measurement.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}
-            Some(MeasurementEvent::Note(note)) => print_notes([note]),
+            Some(MeasurementEvent::Note(note) | MeasurementEvent::Gap(note)) => print_notes([note]),
             Some(MeasurementEvent::Finished) => return Ok(code),
             Some(MeasurementEvent::Round(round, traffic)) => {
                 if !args.json.write_line_instead_of_text(out, || {

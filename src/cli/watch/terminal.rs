@@ -81,6 +81,10 @@ fn show(
                     last_round = Instant::now();
                     changed = true;
                 }
+                Some(MeasurementEvent::Gap(note)) => {
+                    view.skip_round(note);
+                    changed = true;
+                }
                 Some(MeasurementEvent::Note(note)) => print_notes([note]),
                 Some(MeasurementEvent::Finished) => {
                     let last = view.round.as_ref();

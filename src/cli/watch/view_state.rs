@@ -91,6 +91,15 @@ impl ViewState {
         self.round = Some(round);
     }
 
+    /// Counts a round without results as failed, and shows `note` below the last results.
+    pub(super) fn skip_round(&mut self, note: String) {
+        self.measuring = false;
+        self.totals.failed += 1;
+        if let Some(round) = &mut self.round {
+            round.notes = vec![note];
+        }
+    }
+
     /// Handles a key press. `page` is the number of visible rows.
     pub(super) fn press(&mut self, key: KeyPress, page: usize) -> KeyAction {
         match key {

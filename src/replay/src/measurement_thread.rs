@@ -75,6 +75,8 @@ pub enum MeasurementEvent {
     /// A note for the user about the recorded trace.
     Note(String),
     Round(Box<MeasurementRound>, Vec<NodeTraffic>),
+    /// A round has failed while a lost host may still return. Contains a note for the user.
+    Gap(String),
     /// The requested number of measurement rounds has completed.
     Finished,
 }
@@ -218,14 +220,48 @@ impl MeasurementLoop {
         for number in 1.. {
             let started = Instant::now();
             self.send(MeasurementEvent::Began)?;
-            let (round, traffic) = self.round(number)?;
-            self.send(MeasurementEvent::Round(Box::new(round), traffic))?;
-            if self.schedule.rounds == Some(number) {
+            let started_at = SystemTime::now();
+            let is_last = self.schedule.rounds == Some(number);
+            match self.round(number) {
+                Ok((round, traffic)) => {
+                    self.send(MeasurementEvent::Round(Box::new(round), traffic))?;
+                }
+                Err(WatchError::Testbed(error)) if number > 1 && !is_last && self.awaits_host() => {
+                    self.record_gap(started_at)?;
+                    self.send(MeasurementEvent::Gap(format!(
+                        "note: round {number} was not measured; reconnecting: {error}"
+                    )))?;
+                }
+                Err(error) => return Err(error),
+            }
+            if is_last {
                 break;
             }
             self.wait_until(started + self.schedule.interval.as_duration())?;
         }
         self.send(MeasurementEvent::Finished)
+    }
+
+    /// Returns `true` if a lost host may return.
+    fn awaits_host(&mut self) -> bool {
+        let testbed = self.testbed.testbed();
+        (0..testbed.nodes().len()).any(|node| testbed.may_return(node))
+    }
+
+    fn record_gap(&self, at: SystemTime) -> Result<(), WatchError> {
+        let Some(recorder) = &self.recorder else {
+            return Ok(());
+        };
+        let names: Vec<String> = self
+            .testbed
+            .names()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        if let Some(note) = recorder.append(at, &PathSample::gaps(&names))? {
+            self.send(MeasurementEvent::Note(note))?;
+        }
+        Ok(())
     }
 
     fn send(&self, event: MeasurementEvent) -> Result<(), WatchError> {

@@ -59,6 +59,21 @@ impl PathSample {
         samples.collect()
     }
 
+    /// Returns a sample without values for each path between `names`.
+    pub fn gaps(names: &[String]) -> Vec<Self> {
+        names
+            .iter()
+            .flat_map(|from| names.iter().map(move |to| (from, to)))
+            .filter(|(from, to)| from != to)
+            .map(|(from, to)| Self {
+                from: from.clone(),
+                to: to.clone(),
+                delay_ms: None,
+                loss: None,
+            })
+            .collect()
+    }
+
     fn line(&self, time: &str) -> String {
         let [from, to] = [&self.from, &self.to].map(|name| {
             let name = escape_formula(name);

@@ -11,8 +11,8 @@ pub(crate) enum LossKind {
     /// The node does not run or cannot be reached. A host that refuses the login or lacks an agent
     /// is not down.
     Down,
-    /// The agent has ended the session, as opposed to ssh.
-    AgentEnded,
+    /// `longhaul panic` has stopped the agent.
+    Stopped,
     #[default]
     Other,
 }

@@ -7,13 +7,13 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
-use longhaul_core::child::{Child, Start};
+use longhaul_core::child::Child;
 use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::remedy;
 use longhaul_core::storage;
@@ -21,6 +21,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
 use longhaul_dataplane::remote::chunked_transfer;
 use longhaul_dataplane::remote::confined_folder::{self, AtomicFile, FileEntry};
+use longhaul_testbed::hosts::Login;
 use longhaul_testbed::lab::EffectiveTcpSettings;
 
 /// Number of times that a node's clock is sampled. The sample with the shortest round trip is used.
@@ -57,10 +58,8 @@ impl TrialFiles {
             return Ok(Self::Local(folder));
         };
         // Start all before waiting, since each takes a while to respond.
-        let mut servers = commands
-            .into_iter()
-            .map(|(command, mark)| FileServerConnection::start(command, mark))
-            .collect::<anyhow::Result<Vec<_>>>()?;
+        let mut servers = FileServerConnection::start_all(commands)
+            .context("cannot start the file server on a node")?;
         // The first reply shows that the folder exists, which programs need in order to start.
         for server in &mut servers {
             server.ask(&json!("clock"))?;
@@ -261,22 +260,26 @@ impl TrialFiles {
 }
 
 impl FileServerConnection {
-    fn start(mut command: Command, mark: Option<&'static str>) -> anyhow::Result<Self> {
-        // Use a separate process group, so that Ctrl-C reaches only the parent, which then shuts
-        // the server down.
-        command
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null());
-        let mut child = command
-            .start()
-            .context("cannot start the file server on a node")?;
+    fn start_all(servers: Vec<(Command, Option<&'static str>)>) -> io::Result<Vec<Self>> {
+        let mut commands = Vec::new();
+        let mut marks = Vec::new();
+        for (mut command, mark) in servers {
+            // Use a separate process group, so that Ctrl-C reaches only the parent, which then
+            // shuts the server down.
+            command.process_group(0);
+            // A login consumes the marker line.
+            marks.push(mark.filter(|_| !Login::is_needed_by(&command)));
+            commands.push(command);
+        }
+        Login::start_all(commands, |node, login| Self::new(login, marks[node]))
+            .into_iter()
+            .collect()
+    }
+
+    fn new(login: Login, mark: Option<&'static str>) -> io::Result<Self> {
+        let mut child = login.into_child()?;
         let input = child.stdin.take();
-        let output = child
-            .stdout
-            .take()
-            .context("cannot read from a node's file server")?;
+        let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         Ok(Self {
             child,
             mark,

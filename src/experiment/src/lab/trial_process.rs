@@ -8,6 +8,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -19,6 +20,7 @@ use longhaul_core::child::{Child, Start};
 use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::short;
+use longhaul_testbed::hosts::{BackgroundLogin, Login, StderrTail};
 use longhaul_testbed::port::LaunchCommand;
 
 /// Maximum length of the line with which a program reports that it is ready.
@@ -46,9 +48,13 @@ const MAX_VERSION_CHARS: usize = 100;
 /// Dropping it kills and reaps the process, also if the trial ends with an error.
 pub struct TrialProcess {
     name: String,
-    child: Child,
+    /// The ssh login of a remote program. The process and its pipes are absent until it is over.
+    login: Option<BackgroundLogin>,
+    child: Option<Child>,
     input: Option<ChildStdin>,
-    output: ChildStdout,
+    output: Option<ChildStdout>,
+    /// The error output of ssh, which reaches the file `errors` only after a delay.
+    ssh_stderr: Option<Arc<StderrTail>>,
     is_ready: bool,
     errors: PathBuf,
     /// True if the program runs on another machine, with its standard input forwarded.
@@ -76,38 +82,95 @@ impl TrialProcess {
             LaunchCommand::Local(command) => (command, false, None),
             LaunchCommand::Remote(command, mark) => (command, true, mark),
         };
-        command
-            .current_dir(folder)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::from(file));
+        command.current_dir(folder);
         // Use a separate process group, so that Ctrl-C reaches only the parent, which then shuts
         // the program down.
         command.process_group(0);
-        let mut child = command
-            .start()
-            .with_context(|| format!("cannot start {name}"))?;
-        let input = child.stdin.take();
-        let output = child
-            .stdout
-            .take()
-            .with_context(|| format!("cannot read the output of {name}"))?;
-        Ok(Self {
+        let mut process = Self {
             name: name.to_owned(),
-            child,
-            input,
-            output,
+            login: None,
+            child: None,
+            input: None,
+            output: None,
+            ssh_stderr: None,
             is_ready: false,
             errors,
             is_remote,
             mark,
-        })
+        };
+        if is_remote && Login::is_needed_by(&command) {
+            // Waiting for the login here would delay the trial's next events.
+            let login = BackgroundLogin::start(command, file)
+                .with_context(|| format!("cannot start {name}"))?;
+            process.login = Some(login);
+        } else {
+            let child = command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(file)
+                .start()
+                .with_context(|| format!("cannot start {name}"))?;
+            process.attach(child);
+        }
+        Ok(process)
+    }
+
+    fn attach(&mut self, mut child: Child) {
+        self.input = child.stdin.take();
+        self.output = child.stdout.take();
+        self.child = Some(child);
+    }
+
+    fn is_logging_in(&self) -> bool {
+        self.login
+            .as_ref()
+            .is_some_and(|login| !login.is_finished())
+    }
+
+    /// Returns the process, after waiting for its login if it has one.
+    fn wait_for_child(&mut self) -> anyhow::Result<&mut Child> {
+        if let Some(pending) = self.login.take() {
+            let login = pending
+                .wait()
+                .with_context(|| format!("cannot start {}", self.name))?;
+            self.mark = None;
+            self.ssh_stderr = Some(login.stderr);
+            self.attach(login.child);
+        }
+        self.child
+            .as_mut()
+            .with_context(|| format!("{} did not start", self.name))
+    }
+
+    /// Returns the program's output if it can be read without blocking.
+    fn readable_output(&mut self) -> anyhow::Result<Option<&mut ChildStdout>> {
+        if self.is_logging_in() {
+            return Ok(None);
+        }
+        let output = self.wait_for_stdout()?;
+        let readable = poll(
+            &mut [PollFd::new(output.as_fd(), PollFlags::POLLIN)],
+            PollTimeout::ZERO,
+        )?;
+        Ok((readable > 0).then_some(output))
+    }
+
+    fn wait_for_stdout(&mut self) -> anyhow::Result<&mut ChildStdout> {
+        self.wait_for_child()?;
+        self.output
+            .as_mut()
+            .with_context(|| format!("cannot read the output of {}", self.name))
     }
 
     /// Waits until the program reports that it is ready, unless it already has.
-    pub fn ready(&mut self, deadline: Instant) -> anyhow::Result<()> {
+    pub fn ready(&mut self, mut deadline: Instant) -> anyhow::Result<()> {
         if self.is_ready {
             return Ok(());
+        }
+        if self.login.is_some() {
+            self.wait_for_child()?;
+            // The time spent in the queue of logins is not the program's.
+            deadline = deadline.max(Instant::now() + start_timeout(1));
         }
         let mut line = Vec::new();
         while self.mark.is_some() || !line.ends_with(b"\n") {
@@ -120,12 +183,13 @@ impl TrialProcess {
             }
             let left = deadline.saturating_duration_since(Instant::now());
             let timeout = PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX);
-            let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
+            let output = self.wait_for_stdout()?;
+            let mut fds = [PollFd::new(output.as_fd(), PollFlags::POLLIN)];
             if left.is_zero() || poll(&mut fds, timeout) == Ok(0) {
                 bail!("{} did not become ready in time", self.name);
             }
             let mut byte = [0];
-            match self.output.read(&mut byte) {
+            match output.read(&mut byte) {
                 Ok(1) if line.len() < MAX_LINE_LENGTH => line.push(byte[0]),
                 _ => return Err(self.error_with_stderr("did not start")),
             }
@@ -136,8 +200,7 @@ impl TrialProcess {
 
     /// Returns `true` if the program has reported readiness, without waiting for it.
     pub fn is_ready(&mut self) -> anyhow::Result<bool> {
-        let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
-        if !self.is_ready && poll(&mut fds, PollTimeout::ZERO)? > 0 {
+        if !self.is_ready && self.readable_output()?.is_some() {
             // The rest of the line follows immediately.
             self.ready(Instant::now() + LINE_TIMEOUT)?;
         }
@@ -146,10 +209,9 @@ impl TrialProcess {
 
     /// Appends the program's pending output to `output`, without waiting for more.
     pub fn read_pending(&mut self, output: &mut Vec<u8>) -> anyhow::Result<()> {
-        let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
-        if poll(&mut fds, PollTimeout::ZERO)? > 0 {
+        if let Some(pipe) = self.readable_output()? {
             let mut bytes = [0; MAX_LINE_LENGTH];
-            let length = self.output.read(&mut bytes)?;
+            let length = pipe.read(&mut bytes)?;
             output.extend(&bytes[..length]);
         }
         Ok(())
@@ -157,6 +219,7 @@ impl TrialProcess {
 
     /// Writes a line to the program. A local program's standard input is then closed.
     pub(super) fn tell(&mut self, line: &str) -> anyhow::Result<()> {
+        self.wait_for_child()?;
         let written = self.input.as_mut().map(|input| writeln!(input, "{line}"));
         if !self.is_remote {
             self.input = None;
@@ -169,8 +232,11 @@ impl TrialProcess {
 
     /// Returns the exit code if the program has exited. Fails if a signal killed it.
     pub fn ended(&mut self) -> anyhow::Result<Option<i32>> {
+        if self.is_logging_in() {
+            return Ok(None);
+        }
         match self
-            .child
+            .wait_for_child()?
             .try_wait()
             .with_context(|| format!("cannot check whether {} is running", self.name))?
         {
@@ -186,7 +252,8 @@ impl TrialProcess {
     pub fn wait_for_any<'a>(programs: impl Iterator<Item = &'a Self>, timeout: Duration) {
         // A pipe reports the end of its last writer without being asked to.
         let mut fds: Vec<PollFd> = programs
-            .map(|program| PollFd::new(program.output.as_fd(), PollFlags::empty()))
+            .filter_map(|program| program.output.as_ref())
+            .map(|output| PollFd::new(output.as_fd(), PollFlags::empty()))
             .collect();
         // `poll` may end a thousandth of its timeout late, so the rest is slept.
         let early = timeout.saturating_sub(timeout / 500 + EVENT_TICK);
@@ -199,13 +266,13 @@ impl TrialProcess {
 
     /// Returns an error that says `what` happened and quotes the program's last error line.
     pub fn error_with_stderr(&self, what: &str) -> anyhow::Error {
-        let last_line = std::fs::read_to_string(&self.errors)
-            .unwrap_or_default()
-            .lines()
-            .last()
-            .map_or_else(String::new, |line| {
-                format!(": {}", short(line, MAX_QUOTED_CHARS))
-            });
+        let stderr = match &self.ssh_stderr {
+            Some(tail) => tail.text(),
+            None => std::fs::read_to_string(&self.errors).unwrap_or_default(),
+        };
+        let last_line = stderr.lines().last().map_or_else(String::new, |line| {
+            format!(": {}", short(line, MAX_QUOTED_CHARS))
+        });
         anyhow::anyhow!("{} {what}{last_line}", self.name)
     }
 
@@ -221,7 +288,7 @@ impl TrialProcess {
 
     /// Sends a signal to a local program.
     pub fn signal(&self, signal: Signal) {
-        let Ok(pid) = i32::try_from(self.child.id()) else {
+        let Some(Ok(pid)) = self.child.as_ref().map(|child| i32::try_from(child.id())) else {
             return;
         };
         // An exited process needs no signal.
@@ -230,22 +297,31 @@ impl TrialProcess {
 
     /// Returns the process ID, unless the program is remote.
     pub(super) fn local_pid(&self) -> Option<u32> {
-        (!self.is_remote).then(|| self.child.id())
+        self.child
+            .as_ref()
+            .filter(|_| !self.is_remote)
+            .map(Child::id)
     }
 
     /// Kills the program and waits for its exit. Fails if it was not running.
     pub fn kill_running(mut self) -> anyhow::Result<()> {
+        self.wait_for_child()?;
         if self.ended()?.is_some() {
             return Err(self.error_with_stderr("exited before its scheduled kill"));
         }
         if !self.is_remote {
-            self.child.kill()?;
-            self.child.wait()?;
+            let child = self.wait_for_child()?;
+            child.kill()?;
+            child.wait()?;
             return Ok(());
         }
         // The node kills the program at the end of its input, and the relay exits after it.
         self.input = None;
-        if self.child.wait_timeout(EVENT_TIMEOUT)?.is_none() {
+        if self
+            .wait_for_child()?
+            .wait_timeout(EVENT_TIMEOUT)?
+            .is_none()
+        {
             bail!(
                 "{} is still running {EVENT_TIMEOUT:?} after it was killed",
                 self.name
@@ -256,14 +332,21 @@ impl TrialProcess {
 
     /// Kills the program.
     pub fn kill(&mut self) {
-        self.child.kill().or_log("cannot kill a program");
+        if let Some(login) = self.login.take() {
+            login.cancel();
+        }
+        if let Some(child) = &mut self.child {
+            child.kill().or_log("cannot kill a program");
+        }
     }
 }
 
 impl Drop for TrialProcess {
     fn drop(&mut self) {
         self.kill();
-        self.child.reap();
+        if let Some(child) = &mut self.child {
+            child.reap();
+        }
     }
 }
 

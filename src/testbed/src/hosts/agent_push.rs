@@ -2,15 +2,14 @@
 
 use std::fs::File;
 use std::io;
-use std::process::Stdio;
+use std::time::Duration;
 
-use super::ssh::{OWN_PROGRAM, SshCommandBuilder};
+use super::ssh::{OWN_PROGRAM, SshCommandBuilder, run_remote};
 use super::ssh_diagnosis;
-use super::ssh_scripts::{by_sh, printed, pushed_file};
+use super::ssh_scripts::{by_sh, pushed_file};
 use crate::file_digest::sha256;
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::{TestbedError, parallel};
-use longhaul_core::child::Start;
 use longhaul_core::shell_quoting::always_quoted;
 
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +57,7 @@ pub(super) fn push_all(
 fn push(host: &Host, ssh: &SshCommandBuilder, version: &str, sum: &str) -> Result<(), PushError> {
     let file = pushed_file(version);
     let script = format!("uname -m; if [ -x {file} ]; then sha256sum < {file}; fi");
-    let stdout = run(host, ssh, &script, Stdio::null())?;
+    let stdout = run(host, ssh, &script, None)?;
     let mut fields = stdout.split_whitespace();
     let machine = fields.next().unwrap_or_default();
     if architecture(machine) != std::env::consts::ARCH {
@@ -70,7 +69,7 @@ fn push(host: &Host, ssh: &SshCommandBuilder, version: &str, sum: &str) -> Resul
         return Ok(());
     }
     let own = File::open(OWN_PROGRAM).map_err(PushError::Read)?;
-    run(host, ssh, &receive_script(&file, sum), Stdio::from(own)).map(|_| ())
+    run(host, ssh, &receive_script(&file, sum), Some(own)).map(|_| ())
 }
 
 /// Returns a script that reads the executable from standard input, verifies its checksum and
@@ -88,21 +87,20 @@ fn run(
     host: &Host,
     ssh: &SshCommandBuilder,
     script: &str,
-    stdin: Stdio,
+    input: Option<File>,
 ) -> Result<String, PushError> {
-    let output = ssh
-        .command(host, &by_sh(script))
-        .stdin(stdin)
-        .collect_output()
-        .map_err(|error| PushError::Run {
-            program: ssh.name.clone(),
-            error,
+    // A copy over a slow link may take any time, and ssh notices a dead connection itself.
+    let output =
+        run_remote(ssh.command(host, &by_sh(script)), input, Duration::MAX).map_err(|error| {
+            PushError::Run {
+                program: ssh.name.clone(),
+                error,
+            }
         })?;
-    if output.status.success() {
-        return Ok(printed(&String::from_utf8_lossy(&output.stdout)).to_owned());
+    if output.code == Some(0) {
+        return Ok(output.stdout);
     }
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    let why = ssh_diagnosis::describe(output.status.code(), &stderr).message;
+    let why = ssh_diagnosis::describe(output.code, &output.stderr).message;
     Err(PushError::Failed(why))
 }
 
@@ -120,7 +118,7 @@ fn architecture(machine: &str) -> &str {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::process::Command;
+    use std::process::{Command, Stdio};
 
     use std::io::Write;
 

@@ -3,6 +3,7 @@
 //! If a keeper does not support a request, it is replaced by one of this version, which takes over
 //! its delays, and the request is retried.
 
+use std::process::Command;
 use std::sync::mpsc::Sender;
 use std::time::Instant;
 
@@ -37,9 +38,32 @@ impl SessionStarter {
         renew: bool,
         clock: MonotonicClock,
     ) -> Result<Session, TestbedError> {
+        Ok(self.start_all(&[node], renew, clock)?.remove(0))
+    }
+
+    /// Starts a session with each of the `nodes`, and returns once all logins are over. The session
+    /// of a failed login delivers [`SessionEvent::Ended`].
+    pub(super) fn start_all(
+        &self,
+        nodes: &[NodeIndex],
+        renew: bool,
+        clock: MonotonicClock,
+    ) -> Result<Vec<Session>, TestbedError> {
+        let commands = nodes
+            .iter()
+            .map(|node| self.command(*node, renew))
+            .collect::<Result<Vec<_>, _>>()?;
+        Session::start_all(nodes, commands, &self.incoming, clock)
+            .into_iter()
+            .map(|session| session.map_err(|error| self.ssh.failed(&error)))
+            .collect()
+    }
+
+    fn command(&self, node: NodeIndex, renew: bool) -> Result<Command, TestbedError> {
         let choice = AgentChoice {
             version: &self.version,
             use_pushed: self.pushed,
+            by_route: self.inventory.is_name_list(),
         };
         let mut args = ssh_scripts::session_args(&self.inventory, node, renew);
         let keep_awake = longhaul_agent::awake::setting().map_err(|error| error.to_string())?;
@@ -47,9 +71,7 @@ impl SessionStarter {
         if keep_awake == Some(true) && !host.reach.is_local() && host.pod.is_none() {
             args.push("--keep-awake".to_owned());
         }
-        let call = self.ssh.agent(host, choice, &args);
-        let session = Session::start(call, node, self.incoming.clone(), clock);
-        session.map_err(|error| self.ssh.failed(&error))
+        Ok(self.ssh.agent(host, choice, &args))
     }
 }
 
@@ -105,8 +127,12 @@ impl HostTestbed {
     fn renew(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         self.end_sessions(nodes);
         for node in nodes {
-            self.connections[*node] =
-                HostConnection::Up(self.starter.start(*node, true, self.clock)?);
+            // A session that has not ended in time must not do so during its successor's login.
+            self.lose(*node, "the session was closed to upgrade the agent");
+        }
+        let sessions = self.starter.start_all(nodes, true, self.clock)?;
+        for (node, session) in nodes.iter().zip(sessions) {
+            self.connections[*node] = HostConnection::Up(session);
         }
         for (node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {

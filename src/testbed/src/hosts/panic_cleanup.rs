@@ -8,20 +8,16 @@ use std::time::Duration;
 
 use super::agentless_hosts::NO_AGENT;
 use super::local_namespaces::LocalNamespaces;
-use super::ssh::{RemoteShell, SshCommandBuilder};
-use super::ssh_scripts::{AgentChoice, panic_args, printed};
+use super::ssh::{RemoteShell, SshCommandBuilder, run_remote};
+use super::ssh_scripts::{AgentChoice, panic_args};
 use super::{agent_push, ssh_diagnosis};
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::{TestbedError, parallel};
-use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::OneLine;
 
-/// Timeout for cleaning one host, which includes connecting, stopping a hung agent daemon and
+/// Timeout for cleaning one host after the login, which includes stopping a hung agent daemon and
 /// scanning all interfaces.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Maximum number of output bytes kept per host.
-const MAX_OUTPUT: u64 = 4 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CleanupOutcome {
@@ -58,6 +54,7 @@ pub fn clean_all(
     let choice = AgentChoice {
         version,
         use_pushed: push,
+        by_route: false,
     };
     let args = panic_args(dry_run);
     let hosts = inventory.hosts.iter().zip(found).collect();
@@ -78,30 +75,27 @@ pub fn clean_all(
         .collect())
 }
 
-fn clean(mut call: Command, program: &str) -> CleanupOutcome {
-    let output =
-        match bounded_command::output_limited(&mut call, StdinSource::Null, TIMEOUT, MAX_OUTPUT) {
-            Ok(output) => output,
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                return CleanupOutcome::Unknown(format!(
-                    "the clean-up timed out after {TIMEOUT:?}"
-                ));
-            }
-            Err(error) => {
-                return CleanupOutcome::Unknown(format!("cannot run `{program}`: {error}"));
-            }
-        };
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    let lines: Vec<String> = printed(&stdout)
+fn clean(call: Command, program: &str) -> CleanupOutcome {
+    let output = match run_remote(call, None, TIMEOUT) {
+        Ok(output) => output,
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+            return CleanupOutcome::Unknown(format!("the clean-up timed out after {TIMEOUT:?}"));
+        }
+        Err(error) => {
+            return CleanupOutcome::Unknown(format!("cannot run `{program}`: {error}"));
+        }
+    };
+    let lines: Vec<String> = output
+        .stdout
         .lines()
         .map(|line| OneLine(line).to_string())
         .collect();
-    match output.status.code() {
+    match output.code {
         Some(0) => CleanupOutcome::Clear(lines),
         // The agent prints what is left. Without any output, something other than the agent failed.
         Some(2) if !lines.is_empty() => CleanupOutcome::Stuck(lines),
         code => {
-            let loss = ssh_diagnosis::describe(code, &String::from_utf8_lossy(&output.stderr));
+            let loss = ssh_diagnosis::describe(code, &output.stderr);
             CleanupOutcome::Unknown(OneLine(loss.message).to_string())
         }
     }

@@ -15,7 +15,7 @@ use crate::lab::program::{
 };
 use longhaul_core::topology::NodeIndex;
 
-/// Timeout from the start of ssh to the first answer, also used for slow requests.
+/// Timeout from the login to the first answer, also used for slow requests.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout for a host to terminate all of a trial's programs.
@@ -45,9 +45,11 @@ impl RemoteProgramConnections {
         let (sender, incoming) = channel();
         let clock = MonotonicClock::start();
         let mut sessions = Vec::new();
-        for (node, call) in calls.into_iter().enumerate() {
-            let session = Session::start(call, node, sender.clone(), clock)
-                .map_err(|error| format!("cannot connect to {}: {error}", names[node]))?;
+        let nodes: Vec<NodeIndex> = (0..calls.len()).collect();
+        let started = Session::start_all(&nodes, calls, &sender, clock);
+        for (node, session) in started.into_iter().enumerate() {
+            let session =
+                session.map_err(|error| format!("cannot connect to {}: {error}", names[node]))?;
             sessions.push(Some(session));
         }
         let mut programs = Self {

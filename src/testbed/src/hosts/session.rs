@@ -3,25 +3,19 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, ExitStatus};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-
-use nix::sys::signal::SigSet;
 
 use super::clock::MonotonicClock;
 use super::ssh_diagnosis;
+use super::ssh_login::{Login, SshConnection, io_thread, lock};
 use crate::node_loss::NodeLoss;
 use longhaul_agent::protocol::ALIVE;
-use longhaul_core::child::{Child, Start};
 use longhaul_core::topology::NodeIndex;
 
 const MAX_LINE: u64 = 64 * 1024 * 1024;
-
-/// Number of trailing bytes of a host's standard error that are kept.
-const MAX_STDERR: usize = 8 * 1024;
 
 /// Interval between heartbeats. It is several times shorter than the lease, after which a host
 /// without heartbeats clears its delays.
@@ -30,8 +24,10 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for an ssh process to exit after its session has ended.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Stack size of the I/O threads.
-const STACK_SIZE: usize = 128 * 1024;
+/// Timeout for the process of a dropped session to exit by itself.
+const DROP_TIMEOUT: Duration = Duration::from_millis(500);
+
+type EventSender = Sender<(NodeIndex, SessionEvent)>;
 
 pub(super) enum SessionEvent {
     Line {
@@ -46,48 +42,55 @@ pub(super) enum SessionEvent {
 /// A session with one host. When it ends, the host's delays are cleared unless they were set to
 /// outlast the session.
 pub(super) struct Session {
-    child: Child,
+    login: Login,
     /// Queue of lines to send. Dropping it ends the session.
     outgoing: Option<Sender<String>>,
-    stderr_tail: Arc<Mutex<Vec<u8>>>,
-    stderr_closed: Receiver<()>,
+    /// Emptied on drop, so that late events are not taken for those of the node's next session.
+    incoming: Arc<Mutex<Option<EventSender>>>,
 }
 
 impl Session {
-    /// Spawns the ssh command `call`. Its output is sent to the channel, tagged with `node`.
-    pub(super) fn start(
-        mut call: Command,
+    /// Runs a command for each of the `nodes`, and returns once all logins have completed or
+    /// failed. The output is sent to the channel, where a failed login is a session that has ended.
+    pub(super) fn start_all(
+        nodes: &[NodeIndex],
+        mut commands: Vec<Command>,
+        incoming: &Sender<(NodeIndex, SessionEvent)>,
+        clock: MonotonicClock,
+    ) -> Vec<io::Result<Self>> {
+        for command in &mut commands {
+            // Only this process handles Ctrl-C, as it still needs the session to clean up.
+            command.process_group(0);
+        }
+        Login::start_all(commands, |index, login| {
+            Self::new(login, nodes[index], incoming.clone(), clock)
+        })
+    }
+
+    fn new(
+        mut login: Login,
         node: NodeIndex,
-        incoming: Sender<(NodeIndex, SessionEvent)>,
+        incoming: EventSender,
         clock: MonotonicClock,
     ) -> io::Result<Self> {
-        let mut child = call
-            // Only this process handles Ctrl-C, as it still needs the session to clean up.
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .start()?;
-        let (outgoing, received) = channel();
-        let (stderr_open, stderr_closed) = channel();
-        let stderr_tail = Arc::new(Mutex::new(Vec::new()));
-        if let (Some(stdin), Some(stdout), Some(stderr)) =
-            (child.stdin.take(), child.stdout.take(), child.stderr.take())
-        {
-            let kept = Arc::clone(&stderr_tail);
-            thread("write", move || write_all(stdin, &received))?;
-            thread("read", move || read_all(stdout, node, &incoming, clock))?;
-            thread("said", move || {
-                collect_tail(stderr, &kept);
-                drop(stderr_open);
-            })?;
-        }
-        Ok(Self {
-            child,
+        let pipes = login.child.stdin.take().zip(login.child.stdout.take());
+        let (outgoing, queued) = channel();
+        let incoming = Arc::new(Mutex::new(Some(incoming)));
+        let session = Self {
+            login,
             outgoing: Some(outgoing),
-            stderr_tail,
-            stderr_closed,
-        })
+            incoming: Arc::clone(&incoming),
+        };
+        if let Some((stdin, stdout)) = pipes {
+            io_thread("write", move || write_all(stdin, &queued))?;
+            io_thread("read", move || read_all(stdout, node, &incoming, clock))?;
+        }
+        Ok(session)
+    }
+
+    /// Returns the ends of the ssh connection, if the host has reported them.
+    pub(super) fn ssh_connection(&self) -> Option<SshConnection> {
+        self.login.connection
     }
 
     /// Queues a line. A write failure shows up as the end of the session.
@@ -106,35 +109,25 @@ impl Session {
     pub(super) fn remove(mut self) -> NodeLoss {
         self.close();
         let status = self.wait_until(Instant::now() + EXIT_TIMEOUT);
-        // A lingering ssh master connection may keep the pipe open indefinitely.
-        let _ = self.stderr_closed.recv_timeout(Duration::from_secs(1));
-        let stderr_tail = self
-            .stderr_tail
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
         ssh_diagnosis::describe(
             status.and_then(|status| status.code()),
-            &String::from_utf8_lossy(&stderr_tail),
+            &self.login.stderr.text(),
         )
     }
 
     /// Waits for the process to exit, and kills it at `deadline`.
     pub(super) fn wait_until(&mut self, deadline: Instant) -> Option<ExitStatus> {
         let left = deadline.saturating_duration_since(Instant::now());
-        self.child.wait_or_kill(left)
+        self.login.child.wait_or_kill(left)
     }
 }
 
-fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    thread::Builder::new()
-        .name(format!("ssh {name}"))
-        .stack_size(STACK_SIZE)
-        .spawn(move || {
-            // Leave signals to the main thread, which may wait for them.
-            let _ = SigSet::all().thread_block();
-            work();
-        })
-        .map(|_| ())
+impl Drop for Session {
+    fn drop(&mut self) {
+        *lock(&self.incoming) = None;
+        self.close();
+        self.login.child.wait_or_kill(DROP_TIMEOUT);
+    }
 }
 
 /// Writes the queued lines, and heartbeats while idle. Returns when a write fails.
@@ -155,7 +148,7 @@ fn write_all(mut stdin: ChildStdin, outgoing: &Receiver<String>) {
 fn read_all(
     stdout: ChildStdout,
     node: NodeIndex,
-    incoming: &Sender<(NodeIndex, SessionEvent)>,
+    incoming: &Mutex<Option<EventSender>>,
     clock: MonotonicClock,
 ) {
     let mut reader = BufReader::new(stdout);
@@ -166,23 +159,37 @@ fn read_all(
             break;
         }
         let at_ns = clock.now_ns();
-        if incoming
-            .send((node, SessionEvent::Line { line, at_ns }))
-            .is_err()
-        {
-            break;
+        if !deliver(incoming, node, SessionEvent::Line { line, at_ns }) {
+            return;
         }
     }
-    // Sending fails only after the receiver is gone.
-    let _ = incoming.send((node, SessionEvent::Ended));
+    deliver(incoming, node, SessionEvent::Ended);
 }
 
-fn collect_tail(mut stderr: ChildStderr, kept: &Mutex<Vec<u8>>) {
-    let mut chunk = [0; 1024];
-    while let Ok(length @ 1..) = stderr.read(&mut chunk) {
-        let mut stderr_tail = kept.lock().unwrap_or_else(PoisonError::into_inner);
-        stderr_tail.extend_from_slice(&chunk[..length]);
-        let surplus = stderr_tail.len().saturating_sub(MAX_STDERR);
-        stderr_tail.drain(..surplus);
+/// Sends an event. Returns `false` if the session or the receiver is gone.
+fn deliver(incoming: &Mutex<Option<EventSender>>, node: NodeIndex, event: SessionEvent) -> bool {
+    lock(incoming)
+        .as_ref()
+        .is_some_and(|sender| sender.send((node, event)).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn dropped_session_leaves_no_event_and_no_process() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "cat > /dev/null; echo late; exec sleep 60"]);
+        let (sender, events) = channel();
+        let mut sessions =
+            Session::start_all(&[0], vec![command], &sender, MonotonicClock::start());
+        let session = sessions.remove(0).unwrap();
+        let process = format!("/proc/{}", session.login.child.id());
+        drop(session);
+        drop(sender);
+        assert!(events.recv().is_err());
+        assert!(!std::path::Path::new(&process).exists());
     }
 }

@@ -1,21 +1,29 @@
 //! Builds the commands that reach hosts, overriding ssh settings that would break a session.
 
+use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::sync::mpsc::channel;
+use std::time::{Duration, Instant};
 
 use longhaul_core::child::Start;
+use longhaul_core::child::bounded_command::{self, StdinSource};
 
-use super::ssh_scripts::{AgentChoice, agent_script, arguments};
+use super::ssh_login::{Login, io_thread};
+use super::ssh_scripts::{AgentChoice, agent_script, arguments, by_sh};
 use crate::TestbedError;
 use crate::inventory::{Host, HostAccess};
 
 /// Path of this executable; valid even if its file has been replaced since the start.
 pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
 
-const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for reading ssh's version or configuration, or a boot ID after the login.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum number of bytes that are kept of a command's output.
+const MAX_OUTPUT: u64 = 4 << 20;
 
 /// Options that override settings meant for interactive use, each with the OpenSSH release that
 /// introduced it. Earlier releases exit on an unknown option.
@@ -48,9 +56,11 @@ pub(super) struct SshCommandBuilder {
 
 #[derive(Debug, Clone)]
 enum HostTransport {
-    /// Hosts are reached by ssh. Contains the options that disable interactive-use settings, as far
-    /// as this ssh version supports them.
-    Ssh(Vec<&'static str>),
+    Ssh {
+        /// The options that disable interactive-use settings, as far as this version has them.
+        neutral: Vec<&'static str>,
+        is_openssh: bool,
+    },
     Exec,
     Here,
 }
@@ -63,7 +73,13 @@ impl SshCommandBuilder {
             return Self::with_transport(&here, HostTransport::Here);
         };
         let transport = match shell {
-            RemoteShell::Ssh(_) => HostTransport::Ssh(neutral_options(&version(program))),
+            RemoteShell::Ssh(_) => {
+                let version = version(program);
+                HostTransport::Ssh {
+                    neutral: neutral_options(&version),
+                    is_openssh: version.contains("OpenSSH_"),
+                }
+            }
             _ => HostTransport::Exec,
         };
         Self::with_transport(program, transport)
@@ -75,6 +91,52 @@ impl SshCommandBuilder {
             leading_args: program.iter().skip(1).cloned().collect(),
             transport,
         }
+    }
+
+    pub(super) fn is_ssh(&self) -> bool {
+        matches!(self.transport, HostTransport::Ssh { .. })
+    }
+
+    /// Returns the name or address that OpenSSH's configuration gives to `host`.
+    pub(super) fn host_name(&self, host: &Host) -> Option<String> {
+        let HostTransport::Ssh {
+            neutral,
+            is_openssh,
+        } = &self.transport
+        else {
+            return None;
+        };
+        if !*is_openssh || host.reach != HostAccess::Program {
+            return None;
+        }
+        let mut command = Command::new(&self.name);
+        command
+            .args(&self.leading_args)
+            .arg("-G")
+            .args(arguments(host, neutral, "true"));
+        let output = bounded_command::output_limited(
+            &mut command,
+            StdinSource::Null,
+            QUERY_TIMEOUT,
+            MAX_OUTPUT,
+        )
+        .ok()?;
+        String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .find_map(|line| line.strip_prefix("hostname "))
+            .map(str::to_owned)
+    }
+
+    /// Logs in to an ssh host and returns its boot ID, or `None` if it is unreachable.
+    pub(super) fn read_boot_id(&self, host: &Host) -> Option<String> {
+        if !self.is_ssh() || host.reach != HostAccess::Program {
+            return None;
+        }
+        let mut command = self.command(host, &by_sh("cat /proc/sys/kernel/random/boot_id"));
+        // Ctrl-C must not make the host look unreachable.
+        command.process_group(0);
+        let output = run_remote(command, None, QUERY_TIMEOUT).ok()?;
+        (output.code == Some(0)).then(|| output.stdout.trim().to_owned())
     }
 
     pub(super) fn failed(&self, error: &io::Error) -> TestbedError {
@@ -92,7 +154,9 @@ impl SshCommandBuilder {
         }
         let agent = host.agent.as_deref().unwrap_or("longhaul-agent");
         let mut command = match self.transport {
-            HostTransport::Ssh(_) => return self.command(host, &agent_script(host, choice, args)),
+            HostTransport::Ssh { .. } => {
+                return self.command(host, &agent_script(host, choice, args));
+            }
             HostTransport::Here => Command::new(agent),
             HostTransport::Exec => {
                 let mut command = Command::new(&self.name);
@@ -112,7 +176,7 @@ impl SshCommandBuilder {
     /// Builds the ssh command that runs the shell command `remote` on `host`.
     pub(super) fn command(&self, host: &Host, remote: &str) -> Command {
         let neutral = match &self.transport {
-            HostTransport::Ssh(neutral) => neutral.as_slice(),
+            HostTransport::Ssh { neutral, .. } => neutral.as_slice(),
             _ => &[],
         };
         let mut command = Command::new(&self.name);
@@ -121,6 +185,61 @@ impl SshCommandBuilder {
             .args(arguments(host, neutral, remote));
         command
     }
+}
+
+/// Splits a command into words as a shell does, or at whitespace if its quotes are unbalanced.
+pub(super) fn split_command(text: &str) -> Vec<String> {
+    shlex::split(text).unwrap_or_else(|| text.split_whitespace().map(str::to_owned).collect())
+}
+
+pub(super) struct RemoteOutput {
+    pub(super) code: Option<i32>,
+    /// The output without that of the login shell.
+    pub(super) stdout: String,
+    pub(super) stderr: String,
+}
+
+/// Runs a command on a host. If it still runs `timeout` after the login, it is killed and the error
+/// is [`io::ErrorKind::TimedOut`].
+pub(super) fn run_remote(
+    command: Command,
+    input: Option<File>,
+    timeout: Duration,
+) -> io::Result<RemoteOutput> {
+    let mut login = Login::start(command)?;
+    let start = Instant::now();
+    let stdout = exchange(&mut login, input, timeout).inspect_err(|_| login.child.stop())?;
+    let status = login
+        .child
+        .wait_or_kill(timeout.saturating_sub(start.elapsed()))
+        .ok_or(io::ErrorKind::TimedOut)?;
+    Ok(RemoteOutput {
+        code: status.code(),
+        stdout: String::from_utf8_lossy(&stdout).into_owned(),
+        stderr: login.stderr.text(),
+    })
+}
+
+/// Sends `input` to a process, and reads its output to the end.
+fn exchange(login: &mut Login, input: Option<File>, timeout: Duration) -> io::Result<Vec<u8>> {
+    if let Some((mut file, mut stdin)) = input.zip(login.child.stdin.take()) {
+        // If the process stops reading early, its exit status gives the reason.
+        io_thread("write", move || drop(io::copy(&mut file, &mut stdin)))?;
+    }
+    let stdout = login.child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let (sender, output) = channel();
+    io_thread("read", move || drop(sender.send(read_limited(stdout))))?;
+    output
+        .recv_timeout(timeout)
+        .map_err(|_| io::ErrorKind::TimedOut)?
+}
+
+fn read_limited(mut pipe: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    pipe.by_ref().take(MAX_OUTPUT).read_to_end(&mut bytes)?;
+    // The rest is discarded, so that the process does not block.
+    io::copy(&mut pipe, &mut io::sink())?;
+    Ok(bytes)
 }
 
 /// Builds the command that runs this executable as the agent in a local network namespace.
@@ -147,7 +266,7 @@ fn version(program: &[String]) -> String {
         return String::new();
     };
     // The version line fits into the pipe, so it can be read after the process has exited.
-    let ended = child.wait_or_kill(VERSION_TIMEOUT).is_some();
+    let ended = child.wait_or_kill(QUERY_TIMEOUT).is_some();
     let mut buffer = [0; 512];
     let stderr = child.stderr.take().filter(|_| ended);
     let length = stderr.and_then(|mut stderr| stderr.read(&mut buffer).ok());
@@ -198,5 +317,25 @@ mod tests {
         ] {
             assert_eq!(neutral_options(version).len(), options, "{version}");
         }
+    }
+
+    #[test]
+    fn splits_command_as_a_shell_does() {
+        assert_eq!(
+            split_command("ssh  -F 'my config'"),
+            ["ssh", "-F", "my config"]
+        );
+        assert_eq!(split_command("ssh -l o'neil"), ["ssh", "-l", "o'neil"]);
+    }
+
+    #[test]
+    fn remote_command_is_bounded_in_time() {
+        let mut command = Command::new("sh");
+        command.args(["-c", &by_sh("exec sleep 60")]);
+        let error = run_remote(command, None, Duration::from_millis(50)).err();
+        assert_eq!(
+            error.map(|error| error.kind()),
+            Some(io::ErrorKind::TimedOut)
+        );
     }
 }

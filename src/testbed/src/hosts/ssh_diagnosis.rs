@@ -2,6 +2,7 @@
 //! Performs no I/O.
 
 use crate::node_loss::{LossKind, NodeLoss};
+use longhaul_agent::request_failure::STOPPED_BY_PANIC;
 
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
 const SSH_FAILED: i32 = 255;
@@ -15,6 +16,45 @@ const UNREACHABLE: [&str; 5] = [
     "kex_exchange_identification",
 ];
 
+/// Parts of ssh's errors for a connection that the other side has dropped.
+const DROPPED: [&str; 5] = [
+    "_exchange_identification",
+    "Connection closed",
+    "Connection reset",
+    "closed by remote host",
+    "Broken pipe",
+];
+
+/// Parts of errors that another attempt would repeat. Behind a jump host, ssh follows each of them
+/// with the error for a dropped connection.
+const PERMANENT: [&str; 11] = [
+    "ssh: connect to host ",
+    "Could not resolve ",
+    "Connection refused",
+    "No route to host",
+    "timed out",
+    "open failed: ",
+    FORWARDING_FAILED,
+    SHARED_FORWARDING_FAILED,
+    "Permission denied (",
+    "Too many authentication failures",
+    "Host key verification failed",
+];
+
+/// The errors for a jump host that cannot connect, without and with a master connection to it.
+const FORWARDING_FAILED: &str = "stdio forwarding failed";
+const SHARED_FORWARDING_FAILED: &str = "Stdio forwarding request failed";
+
+/// Starts the line that is added to the error output of an ssh that was killed during its login.
+pub(super) const LOGIN_TIMED_OUT: &str = "ssh: the login did not complete within";
+
+/// Returns `true` if a failed login was dropped by the server, so that another one may succeed.
+pub(super) fn is_dropped_login(code: Option<i32>, stderr: &str) -> bool {
+    code == Some(SSH_FAILED)
+        && DROPPED.iter().any(|part| stderr.contains(part))
+        && !PERMANENT.iter().any(|part| stderr.contains(part))
+}
+
 /// Describes why a session ended, given its exit code, if any, and its standard error.
 pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
     let lines: Vec<&str> = stderr
@@ -22,6 +62,11 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
+    // Released text: an agent gives the reason for its end only as a message.
+    if let Some(line) = last_containing(&lines, STOPPED_BY_PANIC) {
+        let reason = line.strip_prefix("error: ").unwrap_or(line);
+        return NodeLoss::new(LossKind::Stopped, format!("the agent has ended: {reason}"));
+    }
     let ssh_failed = code == Some(SSH_FAILED) || code.is_none();
     if ssh_failed && let Some(loss) = describe_ssh_error(&lines) {
         return loss;
@@ -59,7 +104,9 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
             let last = last.map_or(String::new(), |line| format!(": {line}"));
             format!("the connection was lost: ssh was killed{last}")
         }
-        (Some(code), last) => return agent_ended(code, last),
+        (Some(0), None) => "the agent has ended".to_owned(),
+        (Some(code), None) => format!("the agent has ended with exit code {code}"),
+        (Some(_), Some(line)) => format!("the agent has ended: {line}"),
     };
     message.into()
 }
@@ -74,13 +121,26 @@ fn quote_ssh_error(line: &str) -> NodeLoss {
     NodeLoss::new(kind, format!("ssh: {error}"))
 }
 
-fn agent_ended(code: i32, last_line: Option<&str>) -> NodeLoss {
-    let message = match (code, last_line) {
-        (0, None) => "the agent has ended".to_owned(),
-        (_, None) => format!("the agent has ended with exit code {code}"),
-        (_, Some(line)) => format!("the agent has ended: {line}"),
-    };
-    NodeLoss::new(LossKind::AgentEnded, message)
+fn describe_jump_error(lines: &[&str]) -> Option<NodeLoss> {
+    if last_containing(lines, "open failed: administratively prohibited").is_some() {
+        let advice = "check AllowTcpForwarding and PermitOpen in its sshd_config";
+        return Some(format!("ssh: the jump host does not forward to this host; {advice}").into());
+    }
+    let reason = lines.iter().find_map(|line| {
+        if line.starts_with(FORWARDING_FAILED) || line.starts_with(SHARED_FORWARDING_FAILED) {
+            return Some("forwarding failed");
+        }
+        // ssh knows no address for a connection through a proxy.
+        if *line == "Connection to UNKNOWN port 65535 timed out" {
+            return Some("Connection timed out");
+        }
+        Some(line.split_once("open failed: connect failed: ")?.1)
+    })?;
+    let message = format!(
+        "ssh: the host cannot be reached through the jump host: {reason}; check its name, and that \
+         it is up and runs sshd"
+    );
+    Some(NodeLoss::new(LossKind::Down, message))
 }
 
 fn last_containing<'a>(lines: &[&'a str], part: &str) -> Option<&'a str> {
@@ -100,7 +160,11 @@ fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
                 .into(),
         );
     }
-    if let Some(line) = lines.last() {
+    // The error for an unreachable jump host is not the last line.
+    for line in lines.iter().rev() {
+        if line.starts_with(LOGIN_TIMED_OUT) {
+            return Some(format!("{line}; the host or its login shell may be hung").into());
+        }
         if line.starts_with("ssh: Could not resolve ") {
             let message = format!("{line}; correct the name, or define it in ~/.ssh/config");
             return Some(NodeLoss::new(LossKind::Down, message));
@@ -109,6 +173,9 @@ fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
             let message = format!("{line}; check that the host is up and runs sshd");
             return Some(NodeLoss::new(LossKind::Down, message));
         }
+    }
+    if let Some(loss) = describe_jump_error(lines) {
+        return Some(loss);
     }
     let denied = last_containing(lines, "Permission denied (")?;
     let denied = denied.split_once(": ").map_or(denied, |(_, rest)| rest);
@@ -184,10 +251,53 @@ mod tests {
             (255, "Timeout, server h not responding.", LossKind::Down),
             (255, "h: Permission denied (publickey).", LossKind::Other),
             (127, "", LossKind::Other),
-            (0, "", LossKind::AgentEnded),
-            (2, "Connection refused", LossKind::AgentEnded),
+            (0, "", LossKind::Other),
+            (2, "Connection refused", LossKind::Other),
+            (2, STOPPED_BY_PANIC, LossKind::Stopped),
         ] {
             assert_eq!(describe(Some(code), stderr).kind, kind, "{stderr}");
+        }
+    }
+
+    #[test]
+    fn errors_behind_a_jump_host_are_not_dropped_logins() {
+        let closed = "kex_exchange_identification: Connection closed by remote host\r\n\
+                      Connection closed by UNKNOWN port 65535\r\n";
+        assert!(is_dropped_login(Some(255), closed));
+        assert!(!is_dropped_login(None, closed));
+        for (error, kind, part) in [
+            (
+                "channel 0: open failed: connect failed: No route to host\nstdio forwarding failed",
+                LossKind::Down,
+                "jump host: No route to host",
+            ),
+            ("stdio forwarding failed", LossKind::Down, "jump host"),
+            (
+                "Connection to UNKNOWN port 65535 timed out",
+                LossKind::Down,
+                "jump host",
+            ),
+            (
+                "ssh: connect to host j port 22: Connection refused",
+                LossKind::Down,
+                "host j port 22",
+            ),
+            (
+                "channel 0: open failed: administratively prohibited: open failed",
+                LossKind::Other,
+                "PermitOpen",
+            ),
+            (
+                "j: Permission denied (publickey).",
+                LossKind::Other,
+                "denied",
+            ),
+        ] {
+            let stderr = format!("{error}\r\n{closed}");
+            assert!(!is_dropped_login(Some(255), &stderr), "{error}");
+            let loss = describe(Some(255), &stderr);
+            assert_eq!(loss.kind, kind, "{error}");
+            assert!(loss.message.contains(part), "{loss:?}");
         }
     }
 }

@@ -32,17 +32,18 @@ pub(super) fn arguments(host: &Host, neutral: &[&str], remote: &str) -> Vec<Stri
 /// line.
 pub const MARK: &str = "longhaul:";
 
+/// Starts the line before [`MARK`], which holds the host's `$SSH_CONNECTION`.
+pub(super) const CONNECTION_PREFIX: &str = "longhaul-ssh:";
+
 /// Wraps `script` so that `sh` runs it, regardless of the user's login shell.
 pub(super) fn by_sh(script: &str) -> String {
-    let script = format!("echo; echo {MARK}; {script}");
+    let script = format!("echo; echo {CONNECTION_PREFIX} $SSH_CONNECTION; echo {MARK}; {script}");
     format!("exec sh -c {}", always_quoted(&script))
 }
 
-/// Extracts the output of a script that was wrapped with [`by_sh`].
-pub(super) fn printed(output: &str) -> &str {
-    output
-        .split_once(&format!("\n{MARK}\n"))
-        .map_or(output, |(_, own)| own)
+/// Returns `true` if the shell command `remote` was built by [`by_sh`].
+pub(super) fn prints_mark(remote: &str) -> bool {
+    remote.starts_with(by_sh("").trim_end_matches('\''))
 }
 
 /// Shell expression for the folder that `--push` copies agents into.
@@ -70,6 +71,8 @@ pub(super) struct AgentChoice<'a> {
     pub version: &'a str,
     /// Run the agent copied by `--push`, even if the inventory names another one.
     pub use_pushed: bool,
+    /// Let an agent that supports it choose its interfaces by the routes to its peers.
+    pub by_route: bool,
 }
 
 /// Returns the agent's arguments for a session on host `node`. With `renew`, a keeper (the agent's
@@ -104,24 +107,38 @@ pub(super) fn panic_args(dry_run: bool) -> Vec<String> {
 /// Returns a shell script that runs the agent with `args`.
 ///
 /// The script prefers the agent named in the inventory, then the pushed agent of this version, then
-/// the newest among the other pushed agents and the one in `PATH`. All versions accept the same
-/// arguments.
+/// the newest among the other pushed agents and the one in `PATH`.
 pub(super) fn agent_script(host: &Host, choice: AgentChoice<'_>, args: &[String]) -> String {
-    let lacks_hint = args.windows(2).any(|pair| pair == ["--interface", "auto"])
-        && !args.iter().any(|arg| arg == "--toward");
-    let mut args: Vec<String> = args.iter().map(|word| always_quoted(word)).collect();
-    args.extend(lacks_hint.then(|| TOWARD_SSH_CLIENT.to_owned()));
-    let args = args.join(" ");
     let sudo = if host.sudo { SUDO } else { "" };
     if let Some(agent) = host.agent.as_ref().filter(|_| !choice.use_pushed) {
-        return by_sh(&format!("exec {sudo}{} {args}", always_quoted(agent)));
+        let agent = format!("{sudo}{}", always_quoted(agent));
+        return by_sh(&exec_agent(&agent, args, choice.by_route));
     }
     let pushed = pushed_file(choice.version);
+    let agent = format!("{sudo}\"${{a:-longhaul-agent}}\"");
+    let exec = exec_agent(&agent, args, choice.by_route);
     by_sh(&format!(
         "a={pushed}; if [ ! -x \"$a\" ]; then a=; for f in \"{PUSH_DIR}\"/longhaul-agent-* \"$(command -v longhaul-agent)\"; do \
          if [ -x \"$f\" ] && {{ [ -z \"$a\" ] || [ \"$f\" -nt \"$a\" ]; }}; then a=$f; fi; done; fi; \
-         exec {sudo}\"${{a:-longhaul-agent}}\" {args}"
+         {exec}"
     ))
+}
+
+/// Returns the statement that runs the shell expression `agent`. It tells the agent how to choose
+/// its interface if `args` leave that open.
+fn exec_agent(agent: &str, args: &[String], by_route: bool) -> String {
+    let lacks_hint = args.windows(2).any(|pair| pair == ["--interface", "auto"])
+        && !args.iter().any(|arg| arg == "--toward");
+    let mut words: Vec<String> = args.iter().map(|word| always_quoted(word)).collect();
+    if lacks_hint && by_route {
+        words.push(format!(
+            "$(case $({agent} session --help </dev/null 2>/dev/null) in \
+             (*--by-route*) echo --by-route ;; (*) echo {TOWARD_SSH_CLIENT} ;; esac)"
+        ));
+    } else if lacks_hint {
+        words.push(TOWARD_SSH_CLIENT.to_owned());
+    }
+    format!("exec {agent} {}", words.join(" "))
 }
 
 #[cfg(test)]
@@ -140,7 +157,12 @@ mod tests {
     const CHOICE: AgentChoice<'_> = AgentChoice {
         version: "0.2.0 (abc)",
         use_pushed: false,
+        by_route: true,
     };
+
+    fn printed(output: &str) -> &str {
+        output.split_once(&format!("\n{MARK}\n")).unwrap().1
+    }
 
     fn inventory(extra: &str) -> Inventory {
         let text = format!(
@@ -224,6 +246,24 @@ mod tests {
             file.set_modified(changed).unwrap();
             drop(file);
             assert_eq!(runs(), (0, format!("{chosen} session eth1\n")));
+        }
+    }
+
+    #[test]
+    fn only_agents_that_list_it_get_by_route() {
+        let args = ["session", "--interface", "auto"].map(str::to_owned);
+        for (help, by_route, expected) in [
+            ("--by-route", true, "--by-route"),
+            ("--by-route", false, "--toward 192.0.2.9"),
+            ("--toward", true, "--toward 192.0.2.9"),
+        ] {
+            let agent = format!("sh -c '[ $1 = --help ] && echo {help} || echo $3 $4'");
+            let output = Command::new("sh")
+                .args(["-c", &exec_agent(&agent, &args, by_route)])
+                .env("SSH_CLIENT", "192.0.2.9 5 22")
+                .output()
+                .unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected);
         }
     }
 }

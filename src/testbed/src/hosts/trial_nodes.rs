@@ -35,6 +35,7 @@ pub fn starts(
                 let choice = AgentChoice {
                     version: &version,
                     use_pushed: push,
+                    by_route: false,
                 };
                 let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
                 ssh.agent(&host, choice, &args)
