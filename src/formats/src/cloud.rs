@@ -149,6 +149,24 @@ pub fn cloud_region(node: &NodeName) -> Option<&str> {
     lookup::is_numbered(number).then_some(region)
 }
 
+/// Returns the delay within each of the `regions` that `path` selects, which a matrix cannot hold.
+/// The list is empty if `path` is a file.
+pub fn cloud_local_delays(path: &Path, regions: &[NodeName]) -> Vec<Option<Delay>> {
+    let Some(Ok(table)) = cloud_selection(path).map(|(provider, _)| provider.table()) else {
+        return Vec::new();
+    };
+    let is_measured = has_local_delays(&table);
+    let delays = regions.iter().map(|region| {
+        let index = table.names.iter().position(|name| name == region)?;
+        if is_measured {
+            table.within(index)
+        } else {
+            Some(ASSUMED_LOCAL_DELAY)
+        }
+    });
+    delays.collect()
+}
+
 /// Returns the matrix that `path` selects as CSV, or `None` if it is the path of a file.
 pub(super) fn read(path: &Path) -> Option<Result<Vec<u8>, Problem>> {
     let (provider, list) = cloud_selection(path)?;
@@ -202,6 +220,11 @@ mod tests {
             load("azure:eastus=2").unwrap().delay(0, 1),
             ASSUMED_LOCAL_DELAY
         );
+    }
+
+    #[test]
+    fn aws_has_all_regions_of_its_source() {
+        assert_eq!(load("aws:all").unwrap().len(), 32);
     }
 
     #[test]

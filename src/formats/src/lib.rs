@@ -61,8 +61,8 @@ pub use tcconfig::{TcconfigProblem, parse_tcconfig, to_tcconfig};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cloud::{
-        ASSUMED_LOCAL_DELAY, CLOUD_PROVIDERS, CloudProvider, cloud_region, cloud_selection,
-        has_local_delays,
+        ASSUMED_LOCAL_DELAY, CLOUD_PROVIDERS, CloudProvider, cloud_local_delays, cloud_region,
+        cloud_selection, has_local_delays,
     };
     pub use crate::imported_network::{ImportedNetwork, NonDelayImpairments};
     pub use crate::interpretation_notes::unused_columns;

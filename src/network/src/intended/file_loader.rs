@@ -35,6 +35,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         let mut network = self.load_file(path, files)?;
         if cloud_selection(path).is_some() {
             network.regions.add_cloud_regions(network.matrix.names());
+            network.add_cloud_local_delays(path);
         }
         Ok(network)
     }
@@ -64,7 +65,16 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             let in_file = document.matrices.files(folder);
             let (matrix, imported) = self.matrix(&name, &document, folder)?;
             let grids = self.sides(files, &in_file, imported, &matrix, None)?;
-            return self.resolved(&name, &document, folder, &matrix, &grids, None);
+            let mut network = self.resolved(&name, &document, folder, &matrix, &grids, None)?;
+            if let Some(file) = document
+                .matrix
+                .as_ref()
+                .or(document.matrices.delay.as_ref())
+            {
+                network.within =
+                    cloud_local_delays(&folder.join(&file.value), network.matrix.names());
+            }
+            return Ok(network);
         }
         let (matrix, imported) = self.import(&name, &bytes)?;
         let mut only_links = NonDelayImpairments::default();

@@ -272,6 +272,52 @@ mod tests {
     }
 
     #[test]
+    fn members_of_one_cloud_region_get_its_local_delay() {
+        for (path, body, region, nanos) in [
+            ("aws:all", "", "us-east-1", 2_674_500),
+            ("azure:all", "", "eastus", 500_000),
+            ("net.yaml", "", "us-east-1", 2_674_500),
+            (
+                "net.yaml",
+                "paths: [{from: a, to: b, loss: 1%}]",
+                "us-east-1",
+                2_674_500,
+            ),
+            (
+                "net.yaml",
+                "regions: {us-east-1: [a, b]}",
+                "us-east-1",
+                2_674_500,
+            ),
+        ] {
+            let members = [member("a", "a", region), member("b", "b", region)];
+            let read = |file: &Path| {
+                if file == Path::new("net.yaml") {
+                    return Ok(
+                        format!("apiVersion: longhaul/v1\nmatrix: aws:all\n{body}").into_bytes()
+                    );
+                }
+                longhaul_formats::read_bytes(file)
+            };
+            let table = IntendedNetwork::load_for_members(
+                Path::new(path),
+                &ImpairmentTableFiles::default(),
+                ReadOptions::default(),
+                &members,
+                read,
+            )
+            .unwrap();
+            let nodes: Vec<_> = members
+                .iter()
+                .zip(table.entries(&members))
+                .map(|(node, entry)| (node.name.clone(), entry.unwrap()))
+                .collect();
+            let delay = table.for_nodes(&nodes).unwrap().matrix().delay(0, 1);
+            assert_eq!(delay, Delay::from_nanos(nanos), "{path} {body}");
+        }
+    }
+
+    #[test]
     fn accepts_region_tables() {
         for (body, expected) in [
             (

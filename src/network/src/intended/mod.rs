@@ -62,8 +62,8 @@ pub use row_edits::RowChanges;
 pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
 pub use rules::{
-    ActiveFault, AffectedServices, Expiry, FaultCommand, NameScope, PacketClass, Partition,
-    ReplayRules, RuleChange, RuleError, Rules,
+    ActiveFault, AffectedServices, Expiry, FaultCommand, NameScope, NodeRules, PacketClass,
+    Partition, RuleChange, RuleError, Rules,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]
@@ -102,6 +102,8 @@ pub struct IntendedNetwork {
     profiles: BTreeMap<NodeName, AccessProfile>,
     /// Delay within each region, if the matrix entries are regions.
     within: Vec<Option<Delay>>,
+    /// True if `within` comes from a built-in table, and not from the user's file.
+    is_within_built_in: bool,
     /// Number of leading matrix entries that are regions, if the matrix also has entries for the
     /// services in those regions.
     region_entries: usize,
@@ -143,6 +145,7 @@ impl IntendedNetwork {
             regions: Regions::default(),
             profiles: BTreeMap::new(),
             within: Vec::new(),
+            is_within_built_in: false,
             region_entries: 0,
             has_programs: false,
             mtu: None,

@@ -18,6 +18,7 @@ use super::{
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{Located, YamlLocation};
+use longhaul_formats::internal::cloud_local_delays;
 use longhaul_formats::{Problem, ReadError, ReadOptions, RegionTable, parse_table};
 use longhaul_matrix::DelayMatrix;
 
@@ -128,7 +129,10 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 let table = IntendedNetwork::plain(matrix).with_within(within.collect());
                 Ok((table, ImportedQuantities::default()))
             }
-            other => other.map(|(matrix, imported)| (IntendedNetwork::plain(matrix), imported)),
+            other => other.map(|(matrix, imported)| {
+                let within = cloud_local_delays(Path::new(file), matrix.names());
+                (IntendedNetwork::plain(matrix).with_within(within), imported)
+            }),
         }
     }
 }
