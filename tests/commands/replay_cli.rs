@@ -80,6 +80,25 @@ fn splits_the_base_of_round_trips_only_if_it_declares_them() {
 }
 
 #[test]
+fn split_needs_a_file_that_declares_round_trips() {
+    let log = "timestamp,latency_ms\n1800000000,100\n";
+    let ((code, stderr), _) = run(
+        "replay t.csv --dry-run --base net.csv --path a,b --split-rtt halves",
+        &[("t.csv", log), ("net.csv", ",a,b\na,0,20\nb,20,0\n")],
+    );
+    assert_eq!(code, Some(2), "{stderr}");
+    assert!(stderr.contains("`# kind: rtt`"), "{stderr}");
+    let (_, notes) = dry_run(" --base rtt.csv --path a,b --split-rtt halves", log);
+    assert!(notes.contains("but not this trace"), "{notes}");
+    let plan = plan(
+        " --base one-way.csv --path a,b --split-rtt halves",
+        &format!("# kind: rtt\n{log}"),
+    );
+    let delays = [0, 1].map(|path| plan["steps"][0]["paths"][path]["delay_ms"].clone());
+    assert_eq!(delays, [50.0, 8.0]);
+}
+
+#[test]
 fn refuses_more_switches_than_a_replay_takes() {
     let lines: Vec<String> = (0..=250_000)
         .map(|time| format!("{time},a,b,{}", 1 + time % 2))

@@ -169,6 +169,9 @@ impl TimelineOptions {
             }
             return Ok((trace, None));
         };
+        if reader.options().split_rtt.is_some() && trace.has_delays() && !trace.has_round_trips() {
+            self.check_split_is_for_base(reader, &name, &path, nodes)?;
+        }
         let intended = match split.read_network(&path, nodes) {
             // The base may say that it has round trips too.
             Err(error) if trace.has_round_trips() => {
@@ -179,6 +182,36 @@ impl TimelineOptions {
         .map_err(|source| TimelineLoadError::Base { origin, source })?;
         let base = Box::new((base_name(&path.display().to_string()), intended));
         Ok((trace, Some(base)))
+    }
+
+    /// Fails if `--split-rtt` may be meant for the trace `name`, whose delays are read as one-way.
+    fn check_split_is_for_base(
+        &self,
+        reader: &dyn TimelineReader,
+        name: &str,
+        base: &Path,
+        nodes: Option<&[LookupNode]>,
+    ) -> Result<(), TimelineLoadError> {
+        // A stream cannot be read twice.
+        let is_stream = base == Path::new("-") || (base.exists() && !base.is_file());
+        if !self.has_matrix_beside
+            && !is_stream
+            && reader
+                .for_one_way_delays()
+                .read_network(base, nodes)
+                .is_ok()
+        {
+            return Err(TimelineLoadError::TableOptionForTrace {
+                name: name.to_owned(),
+                why: "--split-rtt is given, but neither the trace nor its base declares round \
+                      trips; add the line `# kind: rtt` to each file that has them",
+            });
+        }
+        reader.note(&format!(
+            "{name}: --split-rtt halves the base, but not this trace; if it has round trips too, \
+             add the line `# kind: rtt`"
+        ));
+        Ok(())
     }
 
     /// Combines the `--rate-trace` files with the trace or network in `file`. One pass lasts as
