@@ -48,8 +48,9 @@ pub(crate) fn check() -> anyhow::Result<()> {
     };
     let program = std::env::current_exe().unwrap_or_else(|_| "longhaul-agent".into());
     anyhow::bail!(
-        "longhaul-agent lacks {missing} in this network namespace; run it as root, or grant the \
-         capabilities: setcap cap_net_admin,cap_net_raw,cap_sys_nice+ep {}",
+        "longhaul-agent lacks {missing} in this network namespace; run it as root (in an \
+         inventory, set `sudo: true`), or grant the capabilities: \
+         setcap cap_net_admin,cap_net_raw,cap_sys_nice+ep {}",
         program.display()
     );
 }
