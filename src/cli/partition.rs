@@ -171,7 +171,7 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         .a
         .as_deref()
         .map(|a| parse(a, args.b.as_deref(), args.one_way));
-    let mut testbed = args.target.connect_to_change()?;
+    let mut testbed = args.target.connect_to_heal()?;
     let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
     let changes = outcome.changes(testbed.scope());
     let RuleEditOutcome {

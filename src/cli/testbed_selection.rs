@@ -1,23 +1,22 @@
 //! The options that select a testbed.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use anyhow::{Context, ensure};
 use clap::Args;
 
 use super::kube::{KubeArgs, KubeMatrixArgs};
-use super::shared_args::read_text;
 use super::shell_completion;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::plan::TestbedKind as PlanTestbed;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
-use longhaul_network::intended::is_impairment_file;
 use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
 use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_testbed::hosts::InventorySelection;
-use longhaul_testbed::inventory::{self, Inventory};
+use longhaul_testbed::inventory::{Inventory, is_interface_name};
 use longhaul_testbed::lab::{LAB_VARIABLE, LabSelector, living};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, TestbedSelection, TrialNodes};
 
@@ -52,7 +51,7 @@ pub(super) struct TestbedSelectionArgs {
 /// Names hosts as the testbed.
 #[derive(Debug, Clone, Args)]
 pub(super) struct RemoteTestbedArgs {
-    /// Use these ssh hosts, such as web1,db1, or those of an inventory file, instead of a lab
+    /// Use these ssh hosts (web1,paris=db1), or a file of names, or a longhaul or Ansible inventory
     #[arg(long, value_name = "NAMES|FILE", group = "remote", conflicts_with_all = ["kube", "context", "kubeconfig", "selector", "pods"])]
     hosts: Option<PathBuf>,
     /// Use these running containers, such as web,db
@@ -71,8 +70,20 @@ pub(super) struct RemoteTestbedArgs {
     /// Copy the longhaul agent to hosts that do not have it
     #[arg(long, requires = "hosts")]
     push: bool,
+    /// Impair only these interfaces of the hosts, such as eth1,eth2 [default: all shared networks]
+    #[arg(long, value_name = "NAME", requires = "hosts", value_delimiter = ',', value_parser = parse_interface)]
+    interface: Vec<String>,
     #[command(flatten)]
     kube: KubeArgs,
+    /// The hosts or containers, which are read once, as `--hosts` may be a pipe or a slow script.
+    #[arg(skip)]
+    inventory: OnceLock<Box<Inventory>>,
+}
+
+fn parse_interface(name: &str) -> Result<String, &'static str> {
+    is_interface_name(name)
+        .then(|| name.to_owned())
+        .ok_or("expected the name of an interface, such as eth1")
 }
 
 impl TestbedSelectionArgs {
@@ -121,17 +132,21 @@ impl TestbedSelectionArgs {
         select_local(self.name.clone())
     }
 
-    /// Returns the names of the selected hosts, without connecting to them.
+    /// Returns the names of the hosts that were selected, if there are paths between them.
     pub(super) fn host_names(&self) -> Vec<String> {
-        let selection = self.hosts.host_list().ok().flatten();
-        let hosts = selection
-            .iter()
-            .flat_map(|selection| &selection.inventory.hosts);
-        hosts.map(|host| host.name.to_string()).collect()
+        match self.hosts.inventory.get() {
+            Some(inventory) if inventory.hosts.len() > 1 => inventory
+                .hosts
+                .iter()
+                .map(|host| host.name.to_string())
+                .collect(),
+            _ => Vec::new(),
+        }
     }
 
-    /// Connects to the testbed in order to read or change its delays.
+    /// Connects to the testbed in order to observe its paths.
     pub(super) fn connect(&self) -> anyhow::Result<ConnectedTestbed> {
+        self.hosts.require_paths()?;
         self.connect_for(
             &*self.select(&KubeMatrixArgs::default())?,
             ConnectPurpose::Inspect,
@@ -140,23 +155,25 @@ impl TestbedSelectionArgs {
 
     /// Connects to the selected testbed in order to change its rules.
     pub(super) fn connect_to_change(&self) -> anyhow::Result<ConnectedTestbed> {
+        self.hosts.require_paths()?;
+        self.connect_to_heal()
+    }
+
+    /// Like [`Self::connect_to_change`], but accepts a single host or container.
+    pub(super) fn connect_to_heal(&self) -> anyhow::Result<ConnectedTestbed> {
         self.connect_for(
             &*self.select(&KubeMatrixArgs::default())?,
             ConnectPurpose::Change,
         )
     }
 
-    /// Connects to `selection`. For nodes that are given only by name, prints what was found.
+    /// See [`RemoteTestbedArgs::connect_for`].
     pub(super) fn connect_for(
         &self,
         selection: &dyn TestbedSelection,
         purpose: ConnectPurpose,
     ) -> anyhow::Result<ConnectedTestbed> {
-        let testbed = selection.connect(purpose)?;
-        if self.hosts.containers.is_some() || self.hosts.ssh_names().is_some() {
-            super::hold::print_notes(testbed.discovered());
-        }
-        Ok(testbed)
+        self.hosts.connect_for(selection, purpose)
     }
 }
 
@@ -231,8 +248,7 @@ fn running_project() -> Option<String> {
 }
 
 impl RemoteTestbedArgs {
-    /// Returns the testbed that the options select, if any. This reads the inventory, so call it
-    /// only once.
+    /// Returns the testbed that the options select, if any.
     pub(super) fn select(&self, matrix: &KubeMatrixArgs) -> TestbedSelectionResult {
         KINDS
             .iter()
@@ -240,36 +256,80 @@ impl RemoteTestbedArgs {
             .transpose()
     }
 
-    /// Returns the value of `--hosts` if it is a list of names.
-    fn ssh_names(&self) -> Option<&str> {
-        let value = self
-            .hosts
-            .as_deref()
-            .filter(|file| !file.exists())?
-            .to_str()?;
-        let is_file_name = value.contains('/') || is_impairment_file(Path::new(value));
-        (!is_file_name && (value.contains(',') || !value.contains('.'))).then_some(value)
+    /// Connects to `selection`. For nodes that are given only by name, prints what was found.
+    pub(super) fn connect_for(
+        &self,
+        selection: &dyn TestbedSelection,
+        purpose: ConnectPurpose,
+    ) -> anyhow::Result<ConnectedTestbed> {
+        if matches!(purpose, ConnectPurpose::Apply) {
+            self.require_paths()?;
+        }
+        let testbed = selection.connect(purpose)?;
+        if self.containers.is_some() || self.inventory()?.is_some_and(Inventory::is_name_list) {
+            super::hold::print_notes(testbed.discovered());
+        }
+        Ok(testbed)
     }
 
-    fn host_list(&self) -> anyhow::Result<Option<InventorySelection>> {
+    /// Fails if only one host or container is named.
+    fn require_paths(&self) -> anyhow::Result<()> {
+        if let Some(inventory) = self.inventory()?
+            && let [host] = inventory.hosts.as_slice()
+        {
+            let noun = if self.hosts.is_some() {
+                "hosts"
+            } else {
+                "containers"
+            };
+            anyhow::bail!(
+                "this command needs at least two {noun}, but --{noun} names only `{}`; separate \
+                 the names with commas, as in web1,db1",
+                host.name
+            );
+        }
+        Ok(())
+    }
+
+    fn inventory(&self) -> anyhow::Result<Option<&Inventory>> {
+        if let Some(inventory) = self.inventory.get() {
+            return Ok(Some(inventory.as_ref()));
+        }
         let inventory = if let Some(names) = &self.containers {
             Inventory::from_container_names(names).context("--containers")?
-        } else if let Some(names) = self.ssh_names() {
-            Inventory::from_ssh_names(names)
-                .with_context(|| format!("--hosts {names} is neither a file nor a list of hosts"))?
-        } else if let Some(file) = &self.hosts {
-            inventory::parse(&file.display().to_string(), &read_text(file)?)?
+        } else if let Some(value) = &self.hosts {
+            Inventory::from_hosts_option(value)?
         } else {
             return Ok(None);
         };
+        Ok(Some(
+            self.inventory.get_or_init(|| Box::new(inventory)).as_ref(),
+        ))
+    }
+
+    fn host_list(&self) -> anyhow::Result<Option<InventorySelection>> {
+        // clap waives `requires` if another kind of testbed is named.
+        ensure!(
+            self.interface.is_empty() || self.hosts.is_some(),
+            "--interface needs --hosts; remove the option"
+        );
+        let Some(inventory) = self.inventory()? else {
+            return Ok(None);
+        };
+        ensure!(
+            self.interface.is_empty() || inventory.is_name_list(),
+            "--interface does not apply to a longhaul inventory; set `interface` in the file, \
+             under `defaults` or for each host"
+        );
         Ok(Some(InventorySelection {
-            inventory,
+            inventory: inventory.clone(),
             push: self.push && self.hosts.is_some(),
+            interfaces: self.interface.clone(),
         }))
     }
 
-    /// Returns the `--hosts` and `--push` options, each preceded by a space, for a suggested
-    /// command.
+    /// Returns the options that select hosts or containers, each preceded by a space, for a
+    /// suggested command.
     pub(super) fn as_flags(&self) -> String {
         if let Some(names) = &self.containers {
             return format!(" --containers {}", quoted(names));
@@ -278,7 +338,15 @@ impl RemoteTestbedArgs {
             return String::new();
         };
         let push = if self.push { " --push" } else { "" };
-        format!(" --hosts {}{push}", quoted(&file.display().to_string()))
+        let interface = if self.interface.is_empty() {
+            String::new()
+        } else {
+            format!(" --interface {}", quoted(&self.interface.join(",")))
+        };
+        format!(
+            " --hosts {}{push}{interface}",
+            quoted(&file.display().to_string())
+        )
     }
 
     /// Checks that the options match the kind of testbed that a plan asks for.
@@ -326,6 +394,7 @@ impl RemoteTestbedArgs {
             !self.kube.has_pods(),
             "plans run on nodes, not on pods; remove --pods"
         );
+        self.require_paths()?;
         let defaults = KubeMatrixArgs::default();
         let selection = match self.select(&defaults)? {
             Some(selection) => selection,

@@ -49,7 +49,7 @@ fn named(name: &str) -> &'static Target {
         .unwrap_or_else(|| panic!("no target is called {name}"))
 }
 
-use targets::{kernel, lists, managers, matrix, serving, session, traffic, yaml};
+use targets::{host_lists, kernel, lists, managers, matrix, serving, session, traffic, yaml};
 
 targets! {
     matrix_csv: matrix::any, matrix::CSV, 500;
@@ -68,6 +68,7 @@ targets! {
     selector: yaml::selector, yaml::SELECTOR, 2_000;
     impairments: yaml::impairments, yaml::IMPAIRMENTS, 500;
     inventory: yaml::inventory, yaml::INVENTORY, 500;
+    host_lists: host_lists::parse, host_lists::WORDS, 500;
     schedule: yaml::schedule, yaml::SCHEDULE, 500;
     trace: lists::trace, lists::TRACE, 500;
     request: session::request, session::WORDS, 500;

@@ -51,6 +51,7 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
             "project",
             "host_region",
             "push",
+            "interface",
         ],
     ),
     ("Lab", &["wait_timeout"], &["lab", "on", "outside"]),

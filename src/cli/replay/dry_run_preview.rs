@@ -50,7 +50,7 @@ pub(super) fn on_testbed(
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     loaded.check_length()?;
-    let mut testbed = selection.connect(ConnectPurpose::Apply)?;
+    let mut testbed = args.target.connect_for(selection, ConnectPurpose::Apply)?;
     let timeline = super::timeline_for(loaded, &testbed)?;
     let rules = testbed.rules()?;
     let choices = args

@@ -148,7 +148,9 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         };
     }
     let mut testbed = match selection.filter(|_| !args.lab) {
-        Some(selection) => selection.connect(ConnectPurpose::Apply)?,
+        Some(selection) => args
+            .target
+            .connect_for(&*selection, ConnectPurpose::Apply)?,
         None => args.temporary_lab(&loaded)?,
     };
     let settings = loaded.settings();

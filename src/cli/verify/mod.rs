@@ -153,7 +153,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     output_directory::check_given(args.out.as_deref(), OutputCommand::Verify)?;
     args.json.check()?;
     let hosts = selection
-        .map(|selection| selection.connect(ConnectPurpose::Apply))
+        .map(|selection| args.hosts.connect_for(&*selection, ConnectPurpose::Apply))
         .transpose()?;
     intended = match &hosts {
         Some(hosts) => hosts.fit(intended, &args.matrix.source_name())?,

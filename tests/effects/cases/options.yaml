@@ -13,7 +13,7 @@ shared:
 
 elsewhere:
   --sheet: needs a workbook; see tests/commands
-  --push: acts once the hosts have answered; see tests/hosts
+  --push --interface: acts once the hosts have answered; see tests/hosts
   --host-region --project: acts on running containers; see tests/containers
   --map --no-protect --nodes-only --local-delay --object-name --namespace: acts once the cluster has answered
   --memory --syscall-cost --fsync-cost --env: needs a kernel for virtual time; see tests/lab

@@ -1,5 +1,6 @@
 //! The fuzz targets: each runs a parser and asserts its invariants.
 
+pub(crate) mod host_lists;
 pub(crate) mod kernel;
 pub(crate) mod lists;
 pub(crate) mod managers;

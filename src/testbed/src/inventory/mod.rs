@@ -1,4 +1,4 @@
-//! The inventory: a testbed's hosts, their addresses, and how to reach them. Performs no I/O.
+//! The inventory: a testbed's hosts, their addresses, and how to reach them.
 //!
 //! ```yaml
 //! apiVersion: longhaul/v1
@@ -10,9 +10,11 @@
 //!   - {name: oslo, container: shop-db-1}
 //! ```
 
+mod ansible;
 mod document;
 mod host_access;
 mod name_list;
+mod source;
 mod ssh_target;
 mod validation;
 
@@ -25,10 +27,16 @@ use longhaul_agent::protocol::ALL_INTERFACES;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 
+#[doc(hidden)]
+pub use ansible::AnsibleError;
 pub use host_access::{ContainerName, Engine, HostAccess};
 #[doc(hidden)]
 pub use name_list::NameListError;
+#[doc(hidden)]
+pub use source::HostSourceError;
 pub use ssh_target::SshTarget;
+#[doc(hidden)]
+pub use validation::is_interface_name;
 pub use validation::parse;
 
 /// Maximum number of hosts in a testbed, as each needs a local process.
@@ -76,6 +84,23 @@ impl Host {
     /// Returns `true` if this is the machine of the containers. No inventory file can describe it.
     pub(crate) fn is_machine(&self) -> bool {
         self.reach == HostAccess::Address && self.has_all_interfaces()
+    }
+
+    /// Creates a host of a list, whose interfaces and addresses are discovered.
+    fn for_ssh(name: NodeName, ssh: SshTarget, region: Option<String>) -> Self {
+        Self {
+            name,
+            reach: HostAccess::Program,
+            ssh,
+            ssh_options: Vec::new(),
+            agent: None,
+            sudo: true,
+            interface: InterfaceChoice::Auto,
+            addresses: Vec::new(),
+            networks: Vec::new(),
+            region,
+            pod: None,
+        }
     }
 
     /// Creates a host for a container, with default settings.

@@ -268,18 +268,21 @@ fn agent(field: &Located<String>) -> Result<String, ValidationError> {
     Ok(path.to_owned())
 }
 
+/// Returns `true` if a network interface can have this name.
+pub fn is_interface_name(name: &str) -> bool {
+    (1..=MAX_INTERFACE).contains(&name.len())
+        && !name.starts_with(['-', '.'])
+        && !name
+            .chars()
+            .any(|c| c.is_whitespace() || c.is_control() || "/:".contains(c))
+}
+
 fn interface(field: &Located<String>) -> Result<InterfaceChoice, ValidationError> {
     let name = field.value.as_str();
     if name == "auto" {
         return Ok(InterfaceChoice::Auto);
     }
-    if name.is_empty()
-        || name.len() > MAX_INTERFACE
-        || name.starts_with(['-', '.'])
-        || name
-            .chars()
-            .any(|c| c.is_whitespace() || c.is_control() || "/:".contains(c))
-    {
+    if !is_interface_name(name) {
         let message =
             format!("invalid interface `{name}`; expected a name, such as eth1, or `auto`");
         return Err(at(field, message));
