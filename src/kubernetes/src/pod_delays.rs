@@ -123,7 +123,7 @@ impl PodDelaysSpec {
         for (from, sender) in regions.iter().enumerate() {
             for (to, receiver) in regions.iter().enumerate() {
                 let intent = if from == to {
-                    let delay = between.within(from).unwrap_or(within);
+                    let delay = between.within_or(from, within);
                     PathImpairments::all(Impairment::delay(delay))
                 } else {
                     between.path_intent(from, to).map(|path| path.collapsed())

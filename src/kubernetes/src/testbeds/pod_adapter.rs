@@ -224,7 +224,7 @@ impl TestbedAdapter for PodTestbedAdapter {
             .map(|(pod, name)| Ok((name.clone(), region(pod, entries, source)?)))
             .collect::<Result<Vec<_>, TestbedError>>()?;
         let within = (0..entries.len())
-            .map(|region| table.within(region).or(Some(self.selection.within)))
+            .map(|region| Some(table.within_or(region, self.selection.within)))
             .collect();
         self.with_services(table.with_within(within).spread(&homes).map_err(mismatch)?)
     }

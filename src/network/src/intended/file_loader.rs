@@ -71,8 +71,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 .as_ref()
                 .or(document.matrices.delay.as_ref())
             {
-                network.within =
-                    cloud_local_delays(&folder.join(&file.value), network.matrix.names());
+                network.add_cloud_local_delays(&folder.join(&file.value));
             }
             return Ok(network);
         }

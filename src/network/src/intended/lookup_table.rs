@@ -314,6 +314,10 @@ mod tests {
                 .collect();
             let delay = table.for_nodes(&nodes).unwrap().matrix().delay(0, 1);
             assert_eq!(delay, Delay::from_nanos(nanos), "{path} {body}");
+            if body.is_empty() {
+                let own = Delay::from_millis(9);
+                assert_eq!(table.within_or(0, own), own);
+            }
         }
     }
 

@@ -23,6 +23,22 @@ use longhaul_formats::{Problem, ReadError, ReadOptions, RegionTable, parse_table
 use longhaul_matrix::DelayMatrix;
 
 impl IntendedNetwork {
+    /// Sets the delays within regions, if `source` selects cloud regions.
+    pub(super) fn add_cloud_local_delays(&mut self, source: &Path) {
+        self.within = cloud_local_delays(source, self.matrix.names());
+        self.is_within_built_in = !self.within.is_empty();
+    }
+
+    /// Returns the delay within a region, or else `local_delay`. Unless that is zero, it also
+    /// replaces the value of a built-in table.
+    #[doc(hidden)]
+    pub fn within_or(&self, region: NodeIndex, local_delay: Delay) -> Delay {
+        if self.is_within_built_in && local_delay > Delay::ZERO {
+            return local_delay;
+        }
+        self.within(region).unwrap_or(local_delay)
+    }
+
     /// Reads an impairment file for nodes that are in regions.
     ///
     /// The matrix may have delays within regions, `delays` needs no list of regions, and rules may
@@ -130,8 +146,9 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
                 Ok((table, ImportedQuantities::default()))
             }
             other => other.map(|(matrix, imported)| {
-                let within = cloud_local_delays(Path::new(file), matrix.names());
-                (IntendedNetwork::plain(matrix).with_within(within), imported)
+                let mut table = IntendedNetwork::plain(matrix);
+                table.add_cloud_local_delays(Path::new(file));
+                (table, imported)
             }),
         }
     }
