@@ -6,9 +6,12 @@ use std::process::{Child, Command};
 
 use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
 use longhaul_harness::contract::{self, Subject};
+use longhaul_harness::wait_until;
+use nix::sys::signal::{Signal, kill};
 
 use super::bridged_nodes::v4;
 use super::fixture::{Fixture, by_v4, in_own_namespaces};
+use super::site::{Layout, Site, name};
 
 impl Subject for Fixture {
     fn folder(&self) -> PathBuf {
@@ -77,6 +80,10 @@ impl Mesh for Fixture {
             self.shut_down(node);
         }
     }
+
+    fn stopped_nodes_may_hold_cuts(&self) -> bool {
+        true
+    }
 }
 
 #[test]
@@ -100,6 +107,93 @@ fn sequences_with_timelines_agree_with_the_model() {
     });
 }
 
+/// Three hosts of a site, given as a list of names.
+struct NameList(Site);
+
+impl Subject for NameList {
+    fn folder(&self) -> PathBuf {
+        self.0.fixture.path("")
+    }
+
+    fn start(&self, arguments: &[&str], output: File) -> Child {
+        self.0.spawn(arguments, output)
+    }
+
+    fn options(&self) -> &'static str {
+        if self.0.is_second_operator {
+            "--hosts h3,h1,h2"
+        } else {
+            "--hosts h1,h2,h3"
+        }
+    }
+
+    fn entries(&self) -> &'static [&'static str] {
+        &["h1", "h2", "h3"]
+    }
+
+    fn ping(&self, options: &str) -> String {
+        self.0.fixture.ping(options)
+    }
+
+    fn add_member(&mut self) -> bool {
+        false
+    }
+}
+
+impl Mesh for NameList {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        ["h1", "h2", "h3"].map(|host| (host, host))
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        (self.0.fixture.command_on(from, "ping"), name(to))
+    }
+
+    fn set_running(&mut self, node: usize, is_running: bool) {
+        self.0.fixture.set_running(node, is_running);
+    }
+
+    fn stopped_nodes_may_hold_cuts(&self) -> bool {
+        true
+    }
+
+    fn lose_connection(&mut self, node: usize) {
+        let lost = self.0.fixture.sessions(node);
+        for session in &lost {
+            let _ = kill(*session, Signal::SIGTERM);
+        }
+        wait_until("the holder connects again", || {
+            let sessions = self.0.fixture.sessions(node);
+            sessions.iter().any(|session| !lost.contains(session))
+        });
+    }
+
+    fn switch_operator(&mut self) {
+        self.0.is_second_operator = !self.0.is_second_operator;
+    }
+
+    fn subset_options(&self, names: &[&str]) -> String {
+        format!("--hosts {}", names.join(","))
+    }
+}
+
+#[test]
+fn sequences_with_interruptions_agree_with_the_model() {
+    in_own_namespaces(|| {
+        let steps = [
+            Step::LoseConnection,
+            Step::SwitchOperator,
+            Step::SetInSubset,
+            Step::Deadline,
+            Step::Observe,
+            Step::Stop,
+            Step::Start,
+        ];
+        let mut hosts = NameList(Site::new(Layout::TwoNetworks, 3));
+        sequences::check(&mut hosts, Hold::Attached, &steps, 2);
+    });
+}
+
 #[test]
 fn partition_does_not_cut_its_own_sessions() {
     in_own_namespaces(|| {
@@ -109,9 +203,11 @@ fn partition_does_not_cut_its_own_sessions() {
         });
         fixture.write("net.csv", "0,1,1\n1,0,1\n1,1,0\n");
         fixture.run_expecting(&["apply", "--hosts=edge.yaml", "net.csv", "--for=5m"], 0);
-        let refused = fixture.run_from(0, &["partition", "--hosts=edge.yaml", "n2"]);
-        let error = String::from_utf8_lossy(&refused.stderr);
-        assert!(error.contains("would cut this machine"), "{error}");
+        let across = fixture.run_from(0, &["partition", "--hosts=edge.yaml", "n2"]);
+        assert!(across.status.success(), "{across:?}");
+        assert!(contract::fastest_ms(&fixture.ping("-c 1 -W 1")).is_infinite());
+        let healed = fixture.run_from(0, &["heal", "--hosts=edge.yaml"]);
+        assert!(healed.status.success(), "{healed:?}");
         assert!(fixture.ping_ms(0, 1).is_finite());
         let others = fixture.run_from(0, &["partition", "--hosts=edge.yaml", "n2", "n3"]);
         assert!(others.status.success(), "{others:?}");

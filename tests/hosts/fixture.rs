@@ -4,6 +4,10 @@
 //! logs in only its own user, needs no privilege-separation user, and passes on the capabilities
 //! that the namespace grants.
 
+// The tests of earlier releases include this file from another folder.
+#[path = "running.rs"]
+mod running;
+
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
@@ -11,12 +15,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use longhaul_harness::{accuracy, namespaces, programs};
+use longhaul_harness::{accuracy, executable, namespaces, programs};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, Uid, User};
 use tempfile::TempDir;
 
-use crate::bridged_nodes::{Bridged, v4, v6};
+use self::running::children_of;
+pub(crate) use self::running::{Running, stderr_path};
+use crate::bridged_nodes::{Bridged, Node, v4, v6};
+
+/// Stands in for `sudo -n`, which lists of names use. Sessions already have all capabilities.
+const SUDO: &str = "#!/bin/sh\nshift\nexec \"$@\"\n";
 
 /// Runs `body` of the calling test in new namespaces, in which `/run` is empty.
 pub(crate) fn in_own_namespaces(body: impl FnOnce()) {
@@ -26,7 +35,8 @@ pub(crate) fn in_own_namespaces(body: impl FnOnce()) {
     } else {
         &["--user", "--map-current-user", "--keep-caps"]
     };
-    let script = "mount -t tmpfs tmpfs /run && mkdir /run/sshd && exec \"$@\"";
+    // `tests/uml/run` keeps temporary files in `/run/tmp`.
+    let script = "mount -t tmpfs tmpfs /run && mkdir /run/sshd /run/tmp && exec \"$@\"";
     let rest = ["--net", "--mount", "--", "sh", "-c", script, "sh"];
     namespaces::run(&[user, &rest].concat(), body);
 }
@@ -73,15 +83,14 @@ impl Fixture {
         )
         .unwrap();
         let key = fs::read_to_string(fixture.path("host_key.pub")).unwrap();
-        let known: Vec<String> = (0..hosts)
-            .map(|host| format!("{},{} {key}", v4(host), v6(host)))
-            .collect();
-        fixture.write("known_hosts", &known.concat());
+        fixture.write("known_hosts", &format!("* {key}"));
         fixture.write("ssh_config", &fixture.ssh_config("user_key", "known_hosts"));
         for host in 0..hosts {
             let bin = fixture.path(&format!("h{host}/bin"));
             fs::create_dir_all(&bin).unwrap();
             symlink(env!("CARGO_BIN_EXE_longhaul"), bin.join("longhaul-agent")).unwrap();
+            executable::write(bin.join("sudo"), SUDO);
+            fixture.draw_boot_id(host);
             fixture.serve(host, many_kernels);
         }
         fixture
@@ -144,15 +153,18 @@ impl Fixture {
         );
     }
 
+    fn draw_boot_id(&self, host: usize) {
+        let id = fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
+        self.write(&format!("h{host}/boot"), &id);
+    }
+
     /// Starts the sshd of a host and waits until it listens.
     fn serve(&mut self, host: usize, own_kernel: bool) {
         let own = self.path(&format!("h{host}"));
         let config = format!(
-            "Port 22\nListenAddress {}\nListenAddress [{}]\nHostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\n\
+            "Port 22\nKexAlgorithms curve25519-sha256\nHostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\n\
              PidFile none\nPasswordAuthentication no\nKbdInteractiveAuthentication no\nPrintMotd no\nUseDNS no\n\
              SetEnv PATH={}:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin XDG_CACHE_HOME={} BASH_ENV={} HOME={}\n",
-            v4(host),
-            v6(host),
             self.path("host_key").display(),
             self.path("authorized_keys").display(),
             own.join("bin").display(),
@@ -167,11 +179,6 @@ impl Fixture {
         )
         .unwrap();
         fs::write(own.join("sshd_config"), config).unwrap();
-        fs::write(
-            own.join("boot"),
-            fs::read("/proc/sys/kernel/random/uuid").unwrap(),
-        )
-        .unwrap();
         let boot = "mount --bind \"$0/boot\" /proc/sys/kernel/random/boot_id && ";
         let script = format!(
             "{}exec /usr/sbin/sshd -D -e -f \"$0/sshd_config\"",
@@ -190,9 +197,7 @@ impl Fixture {
         let mut server = self.bridged.nodes[host].begin(start)();
         let mut stderr = BufReader::new(server.stderr.take().unwrap());
         let mut line = String::new();
-        while !line.contains("Server listening on fd09")
-            && !line.contains("Server listening on 10.9")
-        {
+        while !line.contains("Server listening on ::") {
             line.clear();
             assert!(
                 stderr.read_line(&mut line).unwrap() > 0,
@@ -207,23 +212,44 @@ impl Fixture {
     /// Kills the sshd of a host. Its sessions continue until their clients disconnect.
     pub(crate) fn end_server(&mut self, host: usize) {
         let server = &mut self.servers[host];
-        let _ = kill(
-            Pid::from_raw(i32::try_from(server.id()).unwrap()),
-            Signal::SIGKILL,
-        );
+        let _ = server.kill();
         let _ = server.wait();
+    }
+
+    /// Returns one process for each connection to the sshd of a host.
+    pub(crate) fn sessions(&self, host: usize) -> Vec<Pid> {
+        children_of(self.servers[host].id())
+    }
+
+    /// Ends the sshd of a host and its sessions. The agent continues.
+    pub(crate) fn go_offline(&mut self, host: usize) {
+        let sessions = self.sessions(host);
+        self.end_server(host);
+        for session in sessions {
+            let _ = kill(session, Signal::SIGTERM);
+        }
+    }
+
+    /// Starts the sshd of a host with a separate kernel again.
+    pub(crate) fn come_online(&mut self, host: usize) {
+        self.serve(host, true);
+        self.servers.swap_remove(host).wait().unwrap();
     }
 
     /// Ends the agent and the sshd of a host, as a shutdown does.
     pub(crate) fn shut_down(&mut self, host: usize) {
-        self.end_server(host);
+        self.go_offline(host);
         assert!(self.run_from(host, &["panic"]).status.success());
     }
 
     /// Starts a host again, with a new boot ID.
     pub(crate) fn boot(&mut self, host: usize) {
-        self.serve(host, true);
-        self.servers.swap_remove(host).wait().unwrap();
+        self.draw_boot_id(host);
+        self.come_online(host);
+    }
+
+    pub(crate) fn node(&self, host: usize) -> &Node {
+        &self.bridged.nodes[host]
     }
 
     /// Returns a command that runs `program` on a host, without ssh.
@@ -391,61 +417,9 @@ impl Drop for Fixture {
             })();
             // A killed client cannot close its connection once its namespace is gone, so the
             // session would linger for hours.
-            for session in children_of(self.servers[host].id()) {
-                let _ = kill(session, Signal::SIGTERM);
-            }
-            self.end_server(host);
+            self.go_offline(host);
         }
     }
-}
-
-/// Returns the file for standard error that goes with the standard output `file`.
-pub(crate) fn stderr_path(file: &Path) -> PathBuf {
-    file.with_extension("err")
-}
-
-/// A running longhaul process.
-pub(crate) struct Running(Child);
-
-impl Running {
-    /// Waits until the output in `file` contains `part`, and returns that output.
-    pub(crate) fn wait_for_output(&mut self, file: &Path, part: &str) -> String {
-        loop {
-            let output = fs::read_to_string(file).unwrap();
-            if output.contains(part) {
-                return output;
-            }
-            if let Some(status) = self.0.try_wait().unwrap() {
-                let error = fs::read_to_string(stderr_path(file)).unwrap_or_default();
-                panic!("longhaul ended with {status} without saying `{part}`: {output}\n{error}");
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    }
-
-    pub(crate) fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(i32::try_from(self.0.id()).unwrap()), signal).unwrap();
-    }
-
-    /// Waits for the process to exit, and returns its exit code.
-    pub(crate) fn end(mut self) -> Option<i32> {
-        self.0.wait().unwrap().code()
-    }
-
-    /// Returns the ssh processes that this longhaul process has started.
-    pub(crate) fn ssh_processes(&self) -> Vec<Pid> {
-        children_of(self.0.id())
-    }
-}
-
-/// Returns the children of a process, or nothing if it has exited.
-fn children_of(process: u32) -> Vec<Pid> {
-    let children = fs::read_to_string(format!("/proc/{process}/task/{process}/children"));
-    children
-        .unwrap_or_default()
-        .split_whitespace()
-        .map(|pid| Pid::from_raw(pid.parse().unwrap()))
-        .collect()
 }
 
 /// Returns the IPv4 address of a host as its ssh target.

@@ -184,7 +184,7 @@ pub fn check(subject: &mut dyn Subject) {
 }
 
 /// Returns a CSV matrix with the same `delay` between all `entries`.
-fn uniform_matrix(entries: &[&str], delay: f64) -> String {
+pub fn uniform_matrix(entries: &[&str], delay: f64) -> String {
     let rows = entries.iter().map(|from| {
         let cells = entries
             .iter()

@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use super::{Running, Subject, Suite, fastest_ms, uniform_matrix, wait_until};
+use crate::wait_within;
 
 const NODES: usize = 3;
 
@@ -14,6 +16,12 @@ const UNIT_MS: u32 = 30;
 
 /// Number of ping runs in which a busy machine must let one reply be punctual.
 const BATCHES: usize = 8;
+
+/// Duration of a timed change.
+const STAY: Duration = Duration::from_secs(4);
+
+/// Time within which a timed change must have ended, even on a busy machine.
+const STAY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A testbed of three nodes.
 pub trait Mesh: Subject {
@@ -26,6 +34,26 @@ pub trait Mesh: Subject {
     /// Stops or starts a node.
     fn set_running(&mut self, _node: usize, _is_running: bool) {
         panic!("the nodes of this testbed always run");
+    }
+
+    /// Returns `true` if longhaul cannot tell a stopped node from an unreachable one.
+    fn stopped_nodes_may_hold_cuts(&self) -> bool {
+        false
+    }
+
+    /// Breaks the holder's connection to a node, and waits until it connects again.
+    fn lose_connection(&mut self, _node: usize) {
+        panic!("this testbed has no connections");
+    }
+
+    /// Runs later commands as the other of two operators, who share no state.
+    fn switch_operator(&mut self) {
+        panic!("this testbed has one operator");
+    }
+
+    /// Returns the options that select only these nodes.
+    fn subset_options(&self, _names: &[&str]) -> String {
+        panic!("this testbed has no subsets");
     }
 }
 
@@ -43,6 +71,15 @@ pub enum Step {
     Start,
     /// Stops and starts a node at once, for testbeds that forget the names of stopped ones.
     Restart,
+    /// Makes a change with `--for`, and waits for its end.
+    Deadline,
+    /// Runs the commands that must change nothing.
+    Observe,
+    /// Needs [`Hold::Attached`], and all nodes running.
+    LoseConnection,
+    SwitchOperator,
+    /// Changes a path with a command that selects only its two nodes, which must be running.
+    SetInSubset,
 }
 
 /// The way in which the first delays are applied.
@@ -80,7 +117,7 @@ struct Sequence<'a> {
 }
 
 /// Runs `rounds` rounds, each with every kind of change and the `extra` steps, in a seeded order.
-/// The testbed must start without delays, and ends without them.
+/// A timed change follows. The testbed must start without delays, and ends without them.
 pub fn check(mesh: &mut dyn Mesh, hold: Hold, extra: &[Step], rounds: usize) {
     let seed = std::env::var("LONGHAUL_SEQUENCE_SEED")
         .map_or(1, |text| text.parse().expect("a number as the seed"));
@@ -94,12 +131,10 @@ pub fn check(mesh: &mut dyn Mesh, hold: Hold, extra: &[Step], rounds: usize) {
     sequence.begin(hold);
     for _ in 0..rounds {
         for step in sequence.round(extra) {
-            sequence.take(step);
-            if let Some(problem) = sequence.disagreement() {
-                panic!("{problem}, after:\n{}", sequence.history.join("\n"));
-            }
+            sequence.check_step(step);
         }
     }
+    sequence.check_step(Step::Deadline);
     sequence.holder.take().map(Running::interrupt);
     sequence.run("clear");
 }
@@ -132,9 +167,19 @@ impl Sequence<'_> {
         steps
     }
 
+    fn check_step(&mut self, step: Step) {
+        self.take(step);
+        if let Some(problem) = self.disagreement() {
+            panic!("{problem}, after:\n{}", self.history.join("\n"));
+        }
+    }
+
     fn start(&mut self, command: &str) -> Running {
-        self.history.push(command.to_owned());
-        let options = self.mesh.options();
+        self.start_with(command, self.mesh.options())
+    }
+
+    fn start_with(&mut self, command: &str, options: &str) -> Running {
+        self.history.push(format!("{command} {options}"));
         let mut suite = Suite {
             folder: self.mesh.folder(),
             subject: &mut *self.mesh,
@@ -221,13 +266,26 @@ impl Sequence<'_> {
             Step::Partition => self.partition(),
             Step::HealOne => {
                 let (sides, _) = self.model.partitions.pop_first().expect("a partition");
-                self.run(&format!("heal {sides}"));
+                self.heal(&format!("heal {sides}"));
             }
             Step::HealAll => {
-                self.run("heal");
+                self.heal("heal");
                 self.model.partitions.clear();
             }
             Step::Timeline => self.timeline(),
+            Step::Deadline => self.deadline(),
+            Step::Observe => self.observe(),
+            Step::SetInSubset => self.set_in_subset(),
+            Step::SwitchOperator => {
+                self.history.push("(the operator changes)".to_owned());
+                self.mesh.switch_operator();
+            }
+            Step::LoseConnection => {
+                let node = self.draw(NODES);
+                self.history.push(format!("(node {node} is disconnected)"));
+                self.mesh.lose_connection(node);
+                self.wait_for_status(|_| true);
+            }
             Step::Restart => {
                 self.take(Step::Stop);
                 self.take(Step::Start);
@@ -245,6 +303,67 @@ impl Sequence<'_> {
                 self.wait_for_status(|_| true);
             }
         }
+    }
+
+    /// Runs a `heal` command. It may fail only to name a node that it cannot reach.
+    fn heal(&mut self, command: &str) {
+        let (code, output) = self.start(command).finish();
+        let names_stopped_node = self.model.stopped.is_some_and(|node| {
+            output.contains("may still") && output.contains(self.mesh.nodes()[node].0)
+        });
+        let expected = i32::from(names_stopped_node && self.mesh.stopped_nodes_may_hold_cuts());
+        assert_eq!(code, expected, "{}\n{output}", self.history.join("\n"));
+    }
+
+    fn set_in_subset(&mut self) {
+        let from = self.draw(NODES);
+        let to = (from + 1 + self.draw(NODES - 1)) % NODES;
+        let [sender, receiver] = [from, to].map(|node| self.mesh.nodes()[node].0);
+        let delay = 6 * UNIT_MS;
+        let command = format!("set {sender} {receiver} --delay {delay}ms");
+        let options = self.mesh.subset_options(&[receiver, sender]);
+        let (code, output) = self.start_with(&command, &options).finish();
+        assert_eq!(code, 0, "{}\n{output}", self.history.join("\n"));
+        self.model.set_ms.insert((from, to), delay);
+    }
+
+    fn observe(&mut self) {
+        self.run("status");
+        for command in ["measure --probes 2", "watch --rounds 1"] {
+            // The verdict on so few probes depends on the machine's load.
+            let (code, output) = self.start(command).finish();
+            assert!(
+                matches!(code, 0 | 1),
+                "{}\n{output}",
+                self.history.join("\n")
+            );
+        }
+    }
+
+    fn deadline(&mut self) {
+        let ([from, to], paths) = self.sides();
+        let delay = 7 * UNIT_MS;
+        let seconds = STAY.as_secs();
+        let earliest_end = Instant::now() + STAY;
+        self.run(&format!(
+            "set {from} {to} --delay {delay}ms --for {seconds}s"
+        ));
+        let latest_end = Instant::now() + STAY;
+        let history = self.history.join("\n");
+        let lasting = self.model.set_ms.clone();
+        self.model
+            .set_ms
+            .extend(paths.into_iter().map(|path| (path, delay)));
+        while Instant::now() < latest_end {
+            if let Some(problem) = self.disagreement() {
+                assert!(
+                    Instant::now() >= earliest_end,
+                    "{problem}, after:\n{history}"
+                );
+            }
+        }
+        self.model.set_ms = lasting;
+        wait_within(STAY_TIMEOUT, &history, || self.disagreement().is_none());
     }
 
     fn partition(&mut self) {
