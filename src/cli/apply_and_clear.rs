@@ -201,9 +201,14 @@ pub(super) fn claim(
         testbed.claim(&holder)?;
     }
     let replaces = !testbed.testbed().keeps_delays() && testbed.has_delays()?;
+    let others = testbed
+        .unnamed_members()?
+        .map_or_else(String::new, |names| {
+            format!(", but not those of its further members {names}")
+        });
     Ok(replaces.then(|| {
         MonitorEvent::Note(format!(
-            "note: this replaces the existing delays of {testbed}"
+            "note: this replaces the existing delays of {testbed}{others}"
         ))
     }))
 }

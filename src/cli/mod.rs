@@ -51,6 +51,7 @@ mod shell_completion;
 mod signal_handler;
 mod status;
 mod status_links;
+mod status_members;
 mod testbed_selection;
 mod timed_change;
 mod unused_inputs;

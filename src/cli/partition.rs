@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use anyhow::Context;
 use clap::Args;
@@ -13,7 +14,7 @@ use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::ChangeDurationArgs;
+use super::timed_change::{ChangeDurationArgs, print_end};
 use longhaul_core::formats;
 use longhaul_network::intended::{Partition, RuleChange, Rules};
 use longhaul_testbed::lab::wrap::{CLIENT, is_wrapper};
@@ -63,7 +64,10 @@ Examples:
   longhaul heal                                    # all partitions
   longhaul heal --hosts edge.yaml
 
-A path that several partitions cut stays cut until all of them are removed.")]
+A path that several partitions cut stays cut until all of them are removed.
+
+Exit code: 0 removed, 1 a host that is unreachable or not named may still hold
+a partition, 2 an input or system error.")]
 pub(super) struct HealArgs {
     /// First side of the partition to remove, as given to `longhaul partition` [default: remove all
     /// partitions]
@@ -95,9 +99,6 @@ fn names(side: &str) -> Vec<String> {
 
 /// Runs `longhaul partition`.
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    if let Some(code) = args.duration.run_if_timer(&args.target) {
-        return code;
-    }
     let mut testbed = args.target.connect_to_change()?;
     let side = args
         .a
@@ -112,13 +113,19 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     let (outcome, end) =
         args.duration
             .change(&args.target, &mut testbed, cut, &regions, Some("partition"))?;
-    let check = testbed.prove_partition(&outcome)?;
+    let mut check = testbed.prove_partition(&outcome)?;
+    if end
+        .time()
+        .is_some_and(|end| end.time() <= SystemTime::now())
+    {
+        check.allow_for_end();
+    }
     let code = yes_or_no(check.holds());
     if json_instead(
         &args.json,
         out,
         formats::PARTITION,
-        || json!({ testbed.identity.kind: testbed.identity.name, "partition": partition, "paths": check.paths, "leaks": check.leaks, "notes": check.notes, "changes": outcome.changes(testbed.scope()), "until": end.time() }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partition": partition, "paths": check.paths, "leaks": check.leaks, "notes": check.notes, "changes": outcome.changes(testbed.scope()), "until": end.time().map(|time| time.to_string()) }),
     )? {
         return Ok(code);
     }
@@ -138,7 +145,7 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     for note in &check.notes {
         writeln!(out, "note: {note}")?;
     }
-    end.print(out)?;
+    print_end(end, out)?;
     Ok(code)
 }
 
@@ -175,30 +182,38 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
     let changes = outcome.changes(testbed.scope());
     let RuleEditOutcome {
-        rules, mut notes, ..
+        rules,
+        mut notes,
+        leaks,
+        ..
     } = outcome;
     notes.extend(testbed.rejection_notes()?);
+    let code = yes_or_no(leaks.is_empty());
     if json_instead(
         &args.json,
         out,
         formats::HEAL,
-        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes, "changes": changes }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes, "unhealed": leaks, "changes": changes }),
     )? {
-        return Ok(ExitCode::SUCCESS);
+        return Ok(code);
     }
     if let [Some(removed), ..] = changes.lists() {
         writeln!(out, "removed: {removed}")?;
     }
     let left = lines(&rules);
-    if left.is_empty() {
+    if left.is_empty() && leaks.is_empty() {
         writeln!(out, "{testbed} has no partitions now")?;
-    } else {
-        writeln!(out, "{}", left.join("\n"))?;
+    }
+    for line in left
+        .into_iter()
+        .chain(leaks.iter().map(|leak| format!("FAIL: {leak}")))
+    {
+        writeln!(out, "{line}")?;
     }
     for note in notes {
         writeln!(out, "note: {note}")?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(code)
 }
 
 /// Lists the partitions under a heading, if there are any.

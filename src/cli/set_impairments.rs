@@ -15,7 +15,7 @@ use super::output_formatting::json_instead;
 use super::path_options::PathOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::ChangeDurationArgs;
+use super::timed_change::{ChangeDurationArgs, print_end};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_formats::{ReadOptions, read_bytes};
@@ -168,9 +168,6 @@ impl SetArgs {
 
 /// Runs `longhaul set`.
 pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    if let Some(code) = args.duration.run_if_timer(&args.target) {
-        return code;
-    }
     let changes = match args.tag {
         None => args.changes()?,
         Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
@@ -228,7 +225,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     if json_instead(&args.json, out, formats::SET, || {
         let paths: Vec<Value> = paths.iter().map(|path| document(path, nodes)).collect();
         let downlinks: Vec<Value> = downlinks.iter().map(DownlinkOverride::document).collect();
-        json!({ testbed.identity.kind: testbed.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "until": end.time() })
+        json!({ testbed.identity.kind: testbed.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "until": end.time().map(|time| time.to_string()) })
     })? {
         return Ok(ExitCode::SUCCESS);
     }
@@ -250,7 +247,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         writeln!(out, "{line}")?;
     }
     writeln!(out, "set on {testbed}: {}", writes(operations))?;
-    end.print(out)?;
+    print_end(end, out)?;
     Ok(ExitCode::SUCCESS)
 }
 

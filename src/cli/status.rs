@@ -11,6 +11,7 @@ use super::json_option::JsonOutputArgs;
 use super::kube::{KubeMatrixArgs, without_address};
 use super::output_formatting::{self, json_instead};
 use super::status_links::LinkStatus;
+use super::status_members::MemberNotes;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::{hold, partition, set_impairments};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
@@ -53,6 +54,7 @@ fn add_rules(rules: &Rules, status: &mut Value) {
     status["rules"] = json!(rules.overrides());
     if let Some(next) = rules.next_expiry() {
         status["next_expiry"] = json!(next.to_string());
+        status["partition_rules"] = json!(rules.partition_list().collect::<Vec<_>>());
     }
 }
 
@@ -87,11 +89,13 @@ fn print(
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let faults = testbed.evidence()?.map(|evidence| evidence.faults);
+    let listing = testbed.list()?;
+    let members = MemberNotes::read(&mut testbed, &listing)?;
     let NodeListing {
         nodes,
         mut statuses,
         status: survey,
-    } = testbed.list()?;
+    } = listing;
     for message in statuses
         .iter_mut()
         .filter_map(|status| status.as_mut().err())
@@ -128,6 +132,7 @@ fn print(
         let mut status = json!({ testbed.identity.kind: testbed.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
         add_rules(&rules, &mut status);
         topology.add_to(&mut status);
+        members.add_to(&mut status);
         if let Some(faults) = &faults {
             status["faults"] = json!(faults);
         }
@@ -166,7 +171,8 @@ fn print(
             .filter(|fault| fault.is_active)
             .map(|fault| format!("so far, {fault}")),
     );
-    lines.extend(overdue);
+    lines.extend(rules.confinement_notes(&testbed.scope()));
+    lines.extend(members.lines(nodes.len()).chain(overdue));
     lines.extend(survey.kept);
     lines.extend(
         survey
@@ -211,14 +217,20 @@ fn set_lines(
             .map(set_impairments::DownlinkOverride::line),
     );
     let overrides = rules.overrides();
+    // Every end is shown.
+    let shown = if rules.next_expiry().is_some() {
+        overrides.len()
+    } else {
+        SHOWN_RULES
+    };
     lines.extend(
         overrides
             .iter()
-            .take(SHOWN_RULES)
+            .take(shown)
             .map(|rule| format!("rule: {rule}")),
     );
-    if overrides.len() > SHOWN_RULES {
-        lines.push(format!("and {} more rules", overrides.len() - SHOWN_RULES));
+    if overrides.len() > shown {
+        lines.push(format!("and {} more rules", overrides.len() - shown));
     }
     if !lines.is_empty() {
         lines.insert(
@@ -544,6 +556,7 @@ mod tests {
         ] {
             let statuses = replays.map(|replay| {
                 Ok(NodeStatus {
+                    member: None,
                     is_backend_automatic: false,
                     backend: None,
                     row: longhaul_shaping::Row::default(),

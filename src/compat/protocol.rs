@@ -53,6 +53,8 @@ mirror! {
         Release,
         HandOver,
     }
+    // No released operation sends a later request. This one changes nothing.
+    else Self::Ready
 }
 
 impl Request {
@@ -91,6 +93,7 @@ mirror! {
         HandedOver { wanted: Option<Box<Request>>, seconds: Option<u64> },
         Failed(failure: RequestFailure),
     }
+    else Self::Failed("this response belongs to a later protocol".into())
 }
 
 mirror! {

@@ -5,6 +5,7 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 
 use super::kernel_node::{KernelNode, links};
+use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::keeper::{CleanupError, HostKernel};
 use crate::privilege;
 use crate::prober::{NodeProber, interrupt};
@@ -31,25 +32,35 @@ pub(super) struct LinuxHostKernel {
     monitor: Option<LinkMonitor>,
     /// The interface's index at the last lookup, used to detect a rename.
     index: Option<u32>,
+    settings: HostSettings,
 }
 
 impl LinuxHostKernel {
-    pub(super) const fn new(interface: String) -> Self {
+    pub(super) fn new(interface: String) -> Self {
         Self {
             interface,
             probed: None,
             abilities: None,
             monitor: None,
             index: None,
+            settings: HostSettings::default(),
         }
     }
 
     fn is_several(&self) -> bool {
-        self.interface == ALL_INTERFACES
+        self.interface == ALL_INTERFACES || self.interface == ROUTED_INTERFACES
     }
 
     fn links(&self) -> Vec<Link> {
-        let found = Connection::open().and_then(|mut kernel| links(&mut kernel, &self.interface));
+        let found = Connection::open().and_then(|mut kernel| {
+            let mut found = links(&mut kernel, &self.interface)?;
+            if self.interface == ROUTED_INTERFACES {
+                for name in &self.settings.interfaces {
+                    found.extend(links(&mut kernel, name)?);
+                }
+            }
+            Ok(found)
+        });
         found.unwrap_or_default()
     }
 }
@@ -57,6 +68,10 @@ impl LinuxHostKernel {
 impl HostKernel for LinuxHostKernel {
     fn probe_early(&mut self) {
         self.probed = Some(tc::abilities::probe());
+    }
+
+    fn settings(&mut self) -> &mut HostSettings {
+        &mut self.settings
     }
 
     fn prepare(&mut self) -> anyhow::Result<()> {
@@ -78,7 +93,8 @@ impl HostKernel for LinuxHostKernel {
             return 2;
         };
         let prober = NodeProber { stop: stop.clone() };
-        let mut node = KernelNode::new(self.interface.clone(), self.abilities.clone());
+        let mut node = KernelNode::new(self.interface.clone(), self.abilities.clone())
+            .with_settings(self.settings.clone());
         i32::from(
             serve(
                 BufReader::new(input),

@@ -20,6 +20,8 @@ pub struct LeaseTable {
     sessions: BTreeMap<u64, Lease>,
     /// Time until which the applied delays are kept while no session is open.
     detached_until: Option<LeaseTime>,
+    /// The end of the last temporary rule, once nothing else remains.
+    rules_until: Option<LeaseTime>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ struct Lease {
     until: LeaseTime,
     /// How long the applied state is kept after this session ends.
     detach_for: Option<Duration>,
+    /// False for a session that only observes. It keeps the agent running, but not the delays.
+    holds_delays: bool,
 }
 
 impl LeaseTable {
@@ -40,6 +44,7 @@ impl LeaseTable {
                 length,
                 until,
                 detach_for: None,
+                holds_delays: false,
             },
         );
     }
@@ -55,8 +60,41 @@ impl LeaseTable {
         let after = after.min(MAX_DETACH);
         if let Some(lease) = self.sessions.get_mut(&session) {
             lease.detach_for = Some(after);
+            lease.holds_delays = true;
         }
         after
+    }
+
+    /// Makes the delays last as long as a session that changes or claims the node.
+    pub(crate) fn hold(&mut self, session: u64) {
+        self.rules_until = None;
+        if let Some(lease) = self.sessions.get_mut(&session) {
+            lease.holds_delays = true;
+        }
+    }
+
+    /// Like [`detach`](Self::detach), but the time counts from `now`, whenever the session ends.
+    pub(crate) fn detach_now(&mut self, session: u64, stay: Duration, now: LeaseTime) -> Duration {
+        let stay = stay.min(MAX_DETACH);
+        self.detached_until = self.detached_until.max(Some(now + stay));
+        if let Some(lease) = self.sessions.get_mut(&session) {
+            lease.holds_delays = false;
+        }
+        stay
+    }
+
+    pub(crate) fn keep_rules_until(&mut self, until: LeaseTime) {
+        // The rules may have changed since their end was asked for.
+        self.rules_until = (!self.has_holder()).then_some(until);
+    }
+
+    pub(crate) fn has_holder(&self) -> bool {
+        self.sessions.values().any(|lease| lease.holds_delays)
+    }
+
+    /// Returns `true` if more than observers remain.
+    pub(crate) fn keeps_delays(&self, now: LeaseTime) -> bool {
+        self.has_holder() || self.detached_until.max(self.rules_until) > Some(now)
     }
 
     pub fn leave(&mut self, session: u64, now: LeaseTime) {
@@ -75,6 +113,7 @@ impl LeaseTable {
     /// handed over, or when their interface is gone.
     pub fn cleared(&mut self) {
         self.detached_until = None;
+        self.rules_until = None;
         for lease in self.sessions.values_mut() {
             lease.detach_for = None;
         }
@@ -92,10 +131,11 @@ impl LeaseTable {
     /// Removes a detached lease that has ended, so that [`next`](Self::next) lies in the future.
     pub(crate) fn expire_detached(&mut self, now: LeaseTime) {
         self.detached_until.take_if(|until| *until <= now);
+        self.rules_until.take_if(|until| *until <= now);
     }
 
     pub fn wanted(&self, now: LeaseTime) -> bool {
-        !self.sessions.is_empty() || self.detached_until.is_some_and(|until| until > now)
+        !self.sessions.is_empty() || self.keeps_delays(now)
     }
 
     /// Returns the time at which delays that outlive their session expire, if there are any.
@@ -114,6 +154,7 @@ impl LeaseTable {
             .values()
             .map(|lease| lease.until)
             .chain(self.detached_until)
+            .chain(self.rules_until)
             .min()
     }
 }

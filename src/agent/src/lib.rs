@@ -30,6 +30,8 @@ pub mod heartbeat;
 #[doc(hidden)]
 pub mod hold_request;
 mod host_kernel;
+#[doc(hidden)]
+pub mod host_protocol;
 pub mod interface_lock;
 mod interim_process;
 mod join;
@@ -58,5 +60,6 @@ mod row_protocol;
 pub mod session;
 mod session_client;
 pub mod supervised_process;
+mod survey;
 #[doc(hidden)]
 pub mod worker_restarts;

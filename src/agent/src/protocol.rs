@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::protocol_range::ProtocolRange;
 use super::request_failure::RequestFailure;
 use super::row_protocol::row_protocol;
+use crate::host_protocol::{self, HostSettings, MemberStatus, Survey, SurveyRequest};
 use longhaul_core::log::{LogLine, Verbosity};
 use longhaul_core::units::Span;
 use longhaul_measure::{
@@ -168,6 +169,14 @@ pub enum Request {
     /// Return the desired delays and exit, because the container has moved to another network
     /// namespace. Answered by the agent's daemon.
     HandOver,
+    /// Look up interfaces, names and routes. Other requests are answered meanwhile.
+    Survey(SurveyRequest),
+    /// Make the node a member of a testbed of hosts. Its temporary rules then outlast its leases,
+    /// and the time of [`Request::Detach`] counts from that request.
+    Configure(Box<HostSettings>),
+    /// Remove all but the temporary rules. Sent by the agent's daemon, and answered with
+    /// [`Response::HandedOver`] for what remains.
+    EndNetwork,
 }
 
 impl Request {
@@ -194,6 +203,9 @@ impl Request {
                     .fold(1, u32::max),
             ),
             Self::HandOver => Some(4),
+            Self::Survey(_) | Self::Configure(_) | Self::EndNetwork => {
+                Some(host_protocol::PROTOCOL)
+            }
             Self::Handshake { .. } | Self::OpenSink { .. } | Self::SendLarge(_) => Some(2),
             _ => Some(1),
         }
@@ -260,6 +272,8 @@ pub enum Response {
         /// Remaining lifetime of delays that outlive their session, in seconds.
         seconds: Option<u64>,
     },
+    Surveyed(Box<Survey>),
+    Configured,
     /// The response to any request that has failed.
     Failed(RequestFailure),
 }
@@ -306,6 +320,8 @@ pub struct NodeStatus {
     /// since been replaced or cleared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<ReplayProgress>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<MemberStatus>,
 }
 
 /// Packet counters of the backend (netem or the user-space delay line) since it was set up.

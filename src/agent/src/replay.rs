@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use super::protocol::{ReplayPhase, ReplayProgress, ReplayRequest, ReplayResumption, ReplayState};
 use super::request_failure::RequestFailure;
 use longhaul_core::units::Span;
-use longhaul_network::intended::{ReplayRules, RuleError};
+use longhaul_network::intended::{NodeRules, RuleError};
 use longhaul_shaping::Row;
 use longhaul_shaping::timeline::{ReplayGap, StepSwitch, SwitchRecord};
 
@@ -111,10 +111,10 @@ pub(super) fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ReplayRequest {
     /// Returns the rules that apply on top of every step. The first step carries them.
-    pub(crate) fn rules(&self) -> Result<Option<ReplayRules>, RuleError> {
+    pub(crate) fn rules(&self) -> Result<Option<NodeRules>, RuleError> {
         self.steps
             .first()
-            .map_or(Ok(None), |step| ReplayRules::read(step.change.row()))
+            .map_or(Ok(None), |step| NodeRules::read(step.change.row()))
     }
 
     fn instants(&self) -> Vec<Span> {

@@ -10,6 +10,10 @@ use longhaul_measure::ProbeError;
 /// Prefix of the handshake error when the session's interface does not exist.
 pub const NO_INTERFACE: &str = "this host has no interface";
 
+/// The reason with which `longhaul panic` closes sessions.
+#[doc(hidden)]
+pub const STOPPED_BY_PANIC: &str = "the agent was stopped by `longhaul panic`";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WireFailure")]
 pub struct RequestFailure {

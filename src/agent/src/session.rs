@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
 use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
 
 use super::line_io::{InputLine, MAX_LINE, TOO_LONG, read_line, write_json};
 use super::peer_version::{FIRST_RELEASE, ProtocolRange};
@@ -14,6 +15,7 @@ use super::protocol::{
 };
 use super::replay::{lock, now_ns};
 use super::request_failure::RequestFailure;
+use crate::host_protocol::HostSettings;
 use longhaul_core::log::{OrLog, capture};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
@@ -40,6 +42,20 @@ pub trait NodeControl {
     fn stop_replay(&mut self);
     /// Resumes a replay that another agent started.
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure>;
+
+    fn configure(&mut self, _settings: HostSettings) -> Result<(), RequestFailure> {
+        Err(RequestFailure::unknown_request("configure"))
+    }
+
+    /// Returns the response to [`Request::EndNetwork`].
+    fn end_network(&mut self) -> Result<Response, RequestFailure> {
+        Err(RequestFailure::unknown_request("end_network"))
+    }
+
+    /// Ends the rules that are due. Returns the time until the next call, if any rule has an end.
+    fn end_due_rules(&mut self) -> Option<Duration> {
+        None
+    }
 }
 
 /// Runs the measurements of a node, concurrently with other requests.
@@ -100,6 +116,17 @@ pub fn serve(
     served
 }
 
+/// Waits for a request, and meanwhile ends rules at their times. Returns `None` after the last.
+fn next_request(requests: &mpsc::Receiver<String>, node: &mut dyn NodeControl) -> Option<String> {
+    while let Some(wait) = node.end_due_rules() {
+        match requests.recv_timeout(wait) {
+            Err(mpsc::RecvTimeoutError::Timeout) => {}
+            received => return received.ok(),
+        }
+    }
+    requests.recv().ok()
+}
+
 fn thread(name: &str, stack: usize) -> std::thread::Builder {
     std::thread::Builder::new()
         .name(name.to_owned())
@@ -158,7 +185,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
         measurements: &mpsc::Sender<MeasurementTask>,
     ) -> io::Result<()> {
         let mut sink = None;
-        for line in requests {
+        while let Some(line) = next_request(requests, node) {
             let _span = tracing::debug_span!("request", line = %excerpt(&line)).entered();
             let (id, request, verbosity) =
                 match longhaul_core::json::from_str::<RequestMessage<Request>>(&line) {
@@ -191,6 +218,15 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                 Request::SendLarge(order) => {
                     self.answer_later(id, "large packets", move || {
                         Response::LargeSent(send_large(&order))
+                    });
+                    continue;
+                }
+                Request::Survey(request) => {
+                    self.answer_later(id, "survey", move || match crate::survey::run(&request) {
+                        Ok(survey) => Response::Surveyed(Box::new(survey)),
+                        Err(error) => {
+                            Response::Failed(format!("cannot list the networks: {error}").into())
+                        }
                     });
                     continue;
                 }
@@ -380,8 +416,11 @@ fn answer(request: Request, node: &mut dyn NodeControl) -> Result<Response, Requ
         Request::Status => node
             .status()
             .map(|status| Response::Status(Box::new(status))),
+        Request::Configure(settings) => node.configure(*settings).map(|()| Response::Configured),
+        Request::EndNetwork => node.end_network(),
         // These are handled by `answer_all`.
-        Request::Probe(_)
+        Request::Survey(_)
+        | Request::Probe(_)
         | Request::Ready
         | Request::FinishProbe { .. }
         | Request::SendLarge(_)

@@ -306,11 +306,11 @@ impl ReplaySession<'_> {
                 }
                 ReplayEndReason::Stopped => return stopped_externally(),
             };
-            let real = RealDelays::recorded(testbed);
+            let after = TestbedStatus::query(testbed.testbed())?;
+            let real = RealDelays::recorded(testbed, &after.statuses);
             measured.collected.samples = real.subtracted_from(&measured.collected.samples);
             hold::print_notes(real.note());
             let applied_before = applied_matrix(testbed.nodes(), &before.statuses)?;
-            let after = TestbedStatus::query(testbed.testbed())?;
             let evidence = MeasuredReplay {
                 tolerance: measure.tolerance.0,
                 tolerance_text: measure.tolerance.to_string(),

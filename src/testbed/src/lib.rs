@@ -41,6 +41,7 @@ mod node_loss;
 mod node_operations;
 mod parallel;
 mod path_measurement;
+mod ping;
 #[doc(hidden)]
 pub mod port;
 mod reachability;
@@ -95,7 +96,7 @@ pub trait Testbed: Send {
         now_ns()
     }
 
-    /// Returns `true` if a node has become unreachable and stays so until this connection ends.
+    /// Returns `true` if a node has become unreachable.
     fn is_lost(&self, _node: NodeIndex) -> bool {
         false
     }
@@ -116,6 +117,26 @@ pub trait Testbed: Send {
     #[doc(hidden)]
     fn interface(&self, _node: NodeIndex) -> Option<&str> {
         None
+    }
+
+    /// Returns the networks between the nodes, if they are hosts whose agents keep their members.
+    #[doc(hidden)]
+    fn layout(&self) -> Option<&hosts::HostLayout> {
+        None
+    }
+
+    /// Makes the agents keep the latency of these paths with their next rows.
+    #[doc(hidden)]
+    fn keep_baselines(&mut self, _baselines: hosts::PathBaselines) {}
+
+    /// Connects to the lost nodes that are back. It does not wait for the others.
+    #[doc(hidden)]
+    fn reconnect(&mut self) {}
+
+    /// Returns `true` if the connection to a node is restored whenever it is lost.
+    #[doc(hidden)]
+    fn may_return(&self, _node: NodeIndex) -> bool {
+        false
     }
 
     /// Returns the node that is the machine of the containers. It has no agent, but the containers

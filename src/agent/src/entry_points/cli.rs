@@ -11,6 +11,7 @@ use clap::{Args, Parser, Subcommand};
 
 use super::outcome;
 use crate::host_kernel::LinuxHostKernel;
+use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::DaemonConfig;
 use crate::network_namespace::enter_network;
 use crate::panic_command::{self, PanicArgs};
@@ -40,7 +41,7 @@ enum AgentCommand {
 Example:
   echo '{\"id\":1,\"request\":\"hello\"}' | longhaul-agent session --interface eth0
 
-The session ends when standard input closes. When the last session ends, the delays are removed.")]
+The session ends when standard input closes. Delays end with the last session that applied any.")]
     Session(SessionArgs),
     Panic(AgentPanicArgs),
     /// Continuously remove delays left behind by killed agents; runs as a sidecar container
@@ -68,6 +69,9 @@ struct SessionArgs {
     /// IP address of another node, whose route `--interface auto` looks up (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     toward: Vec<IpAddr>,
+    /// With `--interface auto`, let the client choose any number of interfaces from the routes
+    #[arg(long, conflicts_with = "toward")]
+    by_route: bool,
     /// Testbed that the session belongs to; an interface belongs to one testbed at a time
     #[arg(long, value_name = "NAME", default_value = "default")]
     testbed: String,
@@ -169,6 +173,9 @@ fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Re
     if let Some(interface) = pod_interface {
         return Ok(interface);
     }
+    if args.by_route {
+        return Ok(ROUTED_INTERFACES.to_owned());
+    }
     let mut kernel = Connection::open().map_err(io::Error::other)?;
     let found = match route_lookup::interface_toward(&mut kernel, &args.toward) {
         Err(InterfaceDetectionError::NoAddress) => route_lookup::only_interface(&mut kernel),
@@ -178,11 +185,18 @@ fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Re
         }
         found => found,
     };
-    found.map(|link| link.name).map_err(io::Error::other)
+    found.map(|link| link.name).or_else(|error| {
+        // Delays must remain removable after the routes have changed.
+        let held = interface_lock::all()?
+            .into_iter()
+            .find(|held| held.listening);
+        held.map(|held| held.interface)
+            .ok_or_else(|| io::Error::other(error))
+    })
 }
 
 /// Returns the interface name of the keeper (the agent's daemon) that a session should connect to.
-/// A keeper for all interfaces cannot coexist with another keeper, so an existing keeper takes
+/// A keeper of several interfaces cannot coexist with another keeper, so an existing keeper takes
 /// precedence.
 fn join_keeper(interface: String) -> String {
     // Errors are ignored, as the socket list is readable on any system that runs containers.
@@ -190,6 +204,10 @@ fn join_keeper(interface: String) -> String {
         .unwrap_or_default()
         .into_iter()
         .map(|held| held.interface)
-        .find(|kept| interface == ALL_INTERFACES || kept == ALL_INTERFACES)
+        .find(|kept| {
+            [ALL_INTERFACES, ROUTED_INTERFACES]
+                .iter()
+                .any(|several| interface == *several || kept == several)
+        })
         .unwrap_or(interface)
 }

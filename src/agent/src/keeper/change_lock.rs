@@ -89,6 +89,7 @@ impl AgentDaemon<'_> {
                 since: humantime::format_rfc3339_seconds(*since).to_string(),
             };
         }
+        self.leases.hold(session);
         self.holds.insert(session, (holder, SystemTime::now()));
         Response::Reserved
     }

@@ -13,6 +13,7 @@
 //! the node, no other keeper can start before it is done.
 
 mod change_lock;
+mod member_state;
 mod reconciler;
 mod request_forwarding;
 mod saved_replay;
@@ -38,6 +39,7 @@ use super::hold_request::DelayHolder;
 use super::lease::{LeaseTable, LeaseTime};
 use super::process_control::ready;
 use super::supervised_process::SupervisedProcess;
+use crate::host_protocol::HostSettings;
 use longhaul_core::units::Delay;
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
@@ -56,6 +58,9 @@ pub(crate) enum CleanupError {
 pub(crate) trait HostKernel {
     /// Probes the kernel in advance, which is the slow part of [`prepare`](Self::prepare).
     fn probe_early(&mut self) {}
+    /// Returns the settings that each new worker starts with.
+    fn settings(&mut self) -> &mut HostSettings;
+
     /// Probes the kernel's capabilities, then drops the privileges that are no longer needed.
     fn prepare(&mut self) -> anyhow::Result<()>;
     /// Serves requests on `stream` until it closes, and returns an exit code. Runs in the worker

@@ -9,6 +9,7 @@ use super::request_forwarding::{PendingRequest, failure};
 use super::saved_replay::{SavedReplay, continues_replay, last_switch_ns};
 use super::{AgentDaemon, LeaseTime};
 use crate::heartbeat::HeartbeatStatus;
+use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::watchdog::WatchdogProcess;
 use crate::protocol::ALL_INTERFACES;
 use crate::replay::now_ns;
@@ -280,6 +281,11 @@ impl AgentDaemon<'_> {
                 (Some(_), _) if before != index && interface == ALL_INTERFACES => {
                     self.lose_worker(Some("the container has joined or left a network"));
                 }
+                (Some(_), _) if before != index && interface == ROUTED_INTERFACES => {
+                    self.lose_worker(Some(
+                        "an impaired interface was deleted, renamed or recreated",
+                    ));
+                }
                 (Some(before), Some(after)) if before != after => {
                     self.lose_worker(Some(&format!("{interface} was deleted and recreated")));
                 }
@@ -341,6 +347,12 @@ impl AgentDaemon<'_> {
         // A session may still ask for the delays, to move them to the container's next network.
         if is_gone && self.sessions.is_empty() {
             self.leases.cleared();
+        }
+        let is_exiting = is_gone
+            || self.shutdown_reason.is_some()
+            || self.reconciler.clear_progress == ClearProgress::UnderWay;
+        if !is_exiting && self.end_unleased_delays(now) {
+            return false;
         }
         let wanted = self.shutdown_reason.is_none() && self.leases.wanted(now);
         let under_way = self

@@ -27,6 +27,8 @@ pub(super) enum PendingRequest {
     Check,
     /// The keeper's own request to clear the node, sent once all leases have ended.
     Clear,
+    /// The keeper's own request to end the delays, after which it may keep running.
+    EndNetwork,
 }
 
 /// The kind of a session's request, with the data that the keeper needs from it.
@@ -123,7 +125,7 @@ impl AgentDaemon<'_> {
         }
     }
 
-    fn handle_request(&mut self, session: u64, line: RequestMessage<Value>) {
+    fn handle_request(&mut self, session: u64, mut line: RequestMessage<Value>) {
         let id = line.id;
         if let Some(response) = self.answer_lock_request(session, &line.request) {
             return self.answer(session, id, response);
@@ -132,7 +134,11 @@ impl AgentDaemon<'_> {
             let response = match longhaul_core::json::from_value(line.request) {
                 Ok(Request::Detach { seconds }) => {
                     let stay = Duration::from_secs(seconds);
-                    let stay = self.leases.detach(session, stay);
+                    let stay = if self.is_member() {
+                        self.leases.detach_now(session, stay, self.now())
+                    } else {
+                        self.leases.detach(session, stay)
+                    };
                     Response::Detached {
                         seconds: stay.as_secs(),
                     }
@@ -146,7 +152,21 @@ impl AgentDaemon<'_> {
             let response = self.hand_over();
             return self.answer(session, id, response);
         }
+        // The worker rejects settings that cannot be parsed.
+        if let Some(Ok(settings)) = line
+            .request
+            .get("configure")
+            .map(longhaul_core::json::from_ref)
+        {
+            line.request = self.configure(settings);
+        }
         let kind = RequestKind::classify(&line.request);
+        if matches!(
+            kind,
+            RequestKind::Apply(_) | RequestKind::Replay(_) | RequestKind::Begin(_)
+        ) {
+            self.leases.hold(session);
+        }
         self.send_logged(
             PendingRequest::Forwarded { session, id, kind },
             line.request,
@@ -220,6 +240,7 @@ impl AgentDaemon<'_> {
                 .reconciler
                 .reapplied(&response, now + self.hang_timeout),
             PendingRequest::Check => self.handle_check(&response),
+            PendingRequest::EndNetwork => self.handle_network_end(response, now),
             PendingRequest::Clear => {
                 if failure(&response).is_some() {
                     self.clear_without_worker();
@@ -265,7 +286,10 @@ impl AgentDaemon<'_> {
                     *response = serde_json::json!({ "failed": { "message": message } });
                 }
             }
-            (RequestKind::Status, _) => self.reconciler.extend_status(response),
+            (RequestKind::Status, _) => {
+                self.reconciler.extend_status(response);
+                self.add_member_status(response);
+            }
             (RequestKind::Begin(_), Some(_)) | (RequestKind::Other, _) => {}
         }
     }

@@ -10,6 +10,7 @@ use crate::handshake::{CloseMessage, HandshakeReply, HandshakeRequest, Interface
 use crate::interface_lock::SocketPeer;
 use crate::line_io::LineStream;
 use crate::protocol::{Response, ResponseMessage};
+use crate::request_failure::STOPPED_BY_PANIC;
 
 /// Minimum lease duration. With a shorter lease, a session on a busy machine could be mistaken for
 /// a dead one.
@@ -28,6 +29,13 @@ pub(super) struct Session {
     pub(super) is_input_closed: bool,
     /// True if the session is waiting for the keeper to exit.
     awaits_exit: bool,
+}
+
+/// Returns `true` for the testbed name of `--containers`. Such lists may overlap.
+fn is_container_list(testbed: &str) -> bool {
+    testbed.strip_prefix("containers-").is_some_and(|digest| {
+        digest.len() == 8 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
 }
 
 impl AgentDaemon<'_> {
@@ -109,7 +117,7 @@ impl AgentDaemon<'_> {
                 }
             }
             Ok(HandshakeRequest::End) => {
-                self.shutdown_reason = Some("the agent was stopped by `longhaul panic`");
+                self.shutdown_reason = Some(STOPPED_BY_PANIC);
                 HandshakeReply::Ending
             }
             Ok(HandshakeRequest::Join {
@@ -148,7 +156,9 @@ impl AgentDaemon<'_> {
                 self.holder().refusal(),
                 SUPPORTED.newest
             ));
-        } else if testbed != self.config.testbed {
+        } else if testbed != self.config.testbed
+            && !(is_container_list(testbed) && is_container_list(&self.config.testbed))
+        {
             refusal = Some(self.holder().refusal());
         } else if self.shutdown_reason.is_some() {
             refusal = Some("the agent is shutting down".to_owned());

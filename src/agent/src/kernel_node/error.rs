@@ -42,6 +42,11 @@ pub(super) enum NodeError {
     )]
     SharedLink,
     #[error(
+        "this host reaches its peers through several interfaces, so one uplink or downlink limit \
+         cannot cover them; choose one with --interface, or set `rate` on its paths"
+    )]
+    SeveralInterfaces,
+    #[error(
         "only the nodes of a lab can share links; add --unshared to emulate each path separately"
     )]
     NoCentralLine,

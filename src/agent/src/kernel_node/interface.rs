@@ -2,6 +2,8 @@
 
 mod central;
 mod differences;
+pub(super) mod exemptions;
+mod lab_hardware;
 
 use std::sync::atomic::Ordering;
 
@@ -17,7 +19,7 @@ use crate::protocol::{
 use crate::replay::now_ns;
 use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
-use longhaul_network::intended::ReplayRules;
+use longhaul_network::intended::NodeRules;
 use longhaul_shaping::timeline::RepeatCount;
 use longhaul_shaping::{
     Backend, BackendChoice, BackendChoiceError, KernelCapabilities, KernelState, Row, desired, diff,
@@ -49,6 +51,7 @@ pub(super) struct ShapedInterface {
     pub(super) name: String,
     /// The network link shared by all lab nodes, or `None` outside a lab.
     pub(super) link: Option<LabLink>,
+    pub(super) exemptions: exemptions::Exemptions,
     open: OpenTcFn,
     /// Opened on first use.
     tc: Option<KernelTc>,
@@ -63,27 +66,6 @@ pub(super) struct ShapedInterface {
     prepared: Option<(Row, PreparedChange)>,
 }
 
-/// Describes the hardware addresses on a lab's link by which other nodes do not recognise this one.
-fn unknown_hardware(interface: &str, lab: &LabLink) -> Result<Vec<String>, NodeError> {
-    let mut kernel = Connection::open()?;
-    let mut found = Vec::new();
-    if link::hardware_address(&mut kernel, interface)?
-        .is_some_and(|address| address != lab.hardware)
-    {
-        let address = lab.hardware.map(|byte| format!("{byte:02x}")).join(":");
-        found.push(format!(
-            "the MAC address of {interface} was changed, so it receives no multicast; restore it \
-             with: ip link set {interface} address {address}"
-        ));
-    }
-    for link in link::list(&mut kernel)? {
-        if link.up && link.kind.as_deref() == Some("macvlan") {
-            found.push(format!("the macvlan {} has its own MAC address, so packets to it are not impaired; add its addresses to {interface} instead", link.name));
-        }
-    }
-    Ok(found)
-}
-
 impl ShapedInterface {
     /// Creates the interface. If `capabilities` is `None`, the kernel is probed on first use.
     pub(super) fn new(
@@ -94,6 +76,7 @@ impl ShapedInterface {
         Self {
             name,
             link: None,
+            exemptions: exemptions::Exemptions::default(),
             open,
             tc: None,
             capabilities,
@@ -108,6 +91,17 @@ impl ShapedInterface {
     /// Returns `true` if no impairments are applied or prepared for a replay.
     pub(super) fn is_unused(&self) -> bool {
         self.applied.is_none() && self.prepared_device.is_empty()
+    }
+
+    /// Returns the current row, and the choice of backend that it was applied with.
+    pub(super) fn applied(&self) -> Option<(Row, BackendChoice)> {
+        let AppliedImpairments { row, mode } = self.applied.as_ref()?;
+        let choice = match mode.decision.backend {
+            _ if mode.decision.is_automatic => BackendChoice::Auto,
+            Backend::Netem => BackendChoice::Netem,
+            Backend::Userspace => BackendChoice::Userspace,
+        };
+        Some((row.clone(), choice))
     }
 
     pub(super) fn abilities(&mut self) -> KernelCapabilities {
@@ -134,10 +128,10 @@ impl ShapedInterface {
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
     /// addresses.
     fn extend(&self, row: &Row, mode: &InstallMode) -> Row {
-        let mut row = self
-            .link
-            .as_ref()
-            .map_or_else(|| row.clone(), |link| link.extend(row));
+        let mut row = self.link.as_ref().map_or_else(
+            || self.exemptions.apply(row.clone()),
+            |link| link.extend(row),
+        );
         row.local.keeps_device = mode.decision.is_automatic;
         let keeps_line = mode.is_replayed || self.link.as_ref().is_some_and(|link| link.keeps_line);
         row.local.keeps_line = keeps_line && mode.decision.backend == Backend::Userspace;
@@ -271,7 +265,7 @@ impl ShapedInterface {
             if let Some(link) = &self.link {
                 status
                     .differences
-                    .extend(unknown_hardware(&self.name, link)?);
+                    .extend(lab_hardware::unknown_hardware(&self.name, link)?);
             }
             status.row = last.row.clone();
             let traffic = self.tc()?.traffic()?;
@@ -455,7 +449,7 @@ impl ShapedInterface {
     }
 
     /// Applies `rules` to the current step of a replay. Discards any prepared step.
-    pub(super) fn overlay(&mut self, rules: &ReplayRules) -> Result<ApplyOutcome, NodeError> {
+    pub(super) fn overlay(&mut self, rules: &NodeRules) -> Result<ApplyOutcome, NodeError> {
         let step = self.applied.as_ref().map(|last| last.row.clone());
         let operations = self.prepare(&rules.on(&step.unwrap_or_default()))?;
         self.switch()?;

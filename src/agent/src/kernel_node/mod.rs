@@ -4,29 +4,48 @@ mod backend_selection;
 mod error;
 mod interface;
 mod node_interfaces;
+mod rule_timer;
 
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, SystemTime};
+
+use nix::time::ClockId;
 
 use self::error::NodeError;
 use self::node_interfaces::NodeInterfaces;
 pub(crate) use self::node_interfaces::links;
+use self::rule_timer::{RuleTimer, Uptime};
+use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
-    ReplayState, Response, RowDiff,
+    ReplayState, Request, Response, RowDiff,
 };
 use crate::replay::{Replay, lock};
 use crate::request_failure::RequestFailure;
 use crate::session::NodeControl;
-use longhaul_network::intended::ReplayRules;
+use longhaul_core::log::OrLog;
+use longhaul_network::intended::{Expiry, NodeRules};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
+
+/// The longest wait for the end of a rule. The clock of a wait stands still during a suspend.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
+fn uptime() -> Uptime {
+    // Every supported kernel has this clock.
+    ClockId::CLOCK_BOOTTIME
+        .now()
+        .map(Uptime::from)
+        .unwrap_or_default()
+}
 
 /// A node whose impairments are applied through the local kernel.
 pub(crate) struct KernelNode {
     kernel: Arc<Mutex<NodeInterfaces>>,
     replay: Replay,
+    timer: RuleTimer,
     /// True if the status reports an interface that is down as a deviation from the desired state.
     /// False under the agent's daemon, which would try to repair it although only an administrator
     /// can.
@@ -37,7 +56,7 @@ pub(crate) struct KernelNode {
 fn find_place(interface: String) -> Result<InterfaceInfo, NodeError> {
     let mut kernel = Connection::open()?;
     let links = links(&mut kernel, &interface)?;
-    if links.is_empty() {
+    if links.is_empty() && interface != ROUTED_INTERFACES {
         return Err(NodeError::NoSuchInterface(interface));
     }
     let mut addresses = Vec::new();
@@ -57,6 +76,7 @@ impl KernelNode {
         Self {
             kernel: Arc::new(Mutex::new(NodeInterfaces::new(interface, abilities))),
             replay: Replay::default(),
+            timer: RuleTimer::default(),
             expects_link: false,
         }
     }
@@ -70,6 +90,11 @@ impl KernelNode {
         }
     }
 
+    pub(crate) fn with_settings(self, settings: HostSettings) -> Self {
+        self.kernel().settings = settings;
+        self
+    }
+
     fn kernel(&self) -> MutexGuard<'_, NodeInterfaces> {
         // Ignore poisoning: partial changes after a panic are reported as differences, and the next
         // apply repairs them.
@@ -78,8 +103,53 @@ impl KernelNode {
 
     fn accept_timeline(&mut self, order: ReplayRequest) -> Result<Response, NodeError> {
         let response = self.kernel().accept(&order)?;
+        self.timer = self.timer_for(order.rules()?);
         self.replay.accept(order);
         Ok(response)
+    }
+
+    fn timer_for(&self, rules: Option<NodeRules>) -> RuleTimer {
+        let lead_ms = self.kernel().settings.clock_lead_ms;
+        let sender_ms = Expiry::at(SystemTime::now())
+            .0
+            .saturating_add_signed(lead_ms.saturating_neg());
+        self.timer.with_rules(rules, Expiry(sender_ms), uptime())
+    }
+
+    /// Applies `row`, and ends any replay.
+    fn apply_fixed(
+        &mut self,
+        row: &Row,
+        backend: BackendChoice,
+    ) -> Result<ApplyOutcome, NodeError> {
+        let phase = self.replay.progress().map(|progress| progress.phase);
+        self.replay.stop();
+        let applied = self.kernel().apply(row, backend)?;
+        // A change of the rules leaves the last step as the base, and its command may still ask for
+        // it.
+        let keeps_base = phase == Some(ReplayPhase::Finished)
+            && row.rules.as_ref().is_some_and(|rules| rules.version > 0);
+        if !keeps_base {
+            self.replay.forget();
+        }
+        Ok(applied)
+    }
+
+    fn advance_timer(&mut self) -> Result<(), NodeError> {
+        let phase = self.replay.state(u64::MAX).phase;
+        let mut kernel = lock(&self.kernel);
+        let (row, backend) = kernel.applied().unwrap_or_default();
+        let mut timer = self.timer.clone();
+        if let Some(rules) = timer.advance(uptime(), &row) {
+            match phase {
+                ReplayPhase::Armed | ReplayPhase::Running => {
+                    kernel.set_overlay(&row, rules.clone())?
+                }
+                _ => kernel.apply(&rules.on(&row), backend)?,
+            };
+        }
+        self.timer = timer;
+        Ok(())
     }
 }
 
@@ -95,28 +165,68 @@ impl NodeControl for KernelNode {
 
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
         let phase = self.replay.progress().map(|progress| progress.phase);
-        if let Some(rules) = ReplayRules::read(row).map_err(NodeError::Rules)? {
-            return match phase {
-                Some(ReplayPhase::Running | ReplayPhase::Finished) => {
-                    Ok(self.kernel().set_overlay(row, rules)?)
-                }
-                _ => self.apply(&rules.on(row), backend),
-            };
+        let mut timer = self.timer_for(NodeRules::read_any(row).map_err(NodeError::Rules)?);
+        // A restarted worker gets the row as it was first sent.
+        let has_ended_rules = timer.advance(uptime(), row).is_some();
+        let is_replayed = matches!(phase, Some(ReplayPhase::Running | ReplayPhase::Finished));
+        let applied = match &timer.rules {
+            Some(rules) if row.has_replay_rules() && is_replayed => {
+                self.kernel().set_overlay(row, rules.clone())?
+            }
+            Some(rules) if row.has_replay_rules() || has_ended_rules => {
+                self.apply_fixed(&rules.on(row), backend)?
+            }
+            _ => self.apply_fixed(row, backend)?,
+        };
+        self.timer = timer;
+        Ok(applied)
+    }
+
+    fn configure(&mut self, settings: HostSettings) -> Result<(), RequestFailure> {
+        self.kernel().settings = settings;
+        Ok(())
+    }
+
+    fn end_network(&mut self) -> Result<Response, RequestFailure> {
+        self.replay.forget();
+        let mut remaining = self.timer.rules.clone();
+        if let Some(remaining) = &mut remaining {
+            remaining.rules.end_network();
         }
-        self.replay.stop();
-        let applied = self.kernel().apply(row, backend);
-        // A change of the rules leaves the last step as the base, and its command may still ask for
-        // it.
-        let keeps_base = phase == Some(ReplayPhase::Finished)
-            && row.rules.as_ref().is_some_and(|rules| rules.version > 0);
-        if applied.is_ok() && !keeps_base {
-            self.replay.forget();
+        let left = self
+            .timer_for(remaining.clone())
+            .last()
+            .and_then(|last| last.checked_sub(uptime()));
+        let Some((remaining, left)) = remaining.zip(left) else {
+            self.clear()?;
+            return Ok(Response::HandedOver {
+                wanted: None,
+                seconds: None,
+            });
+        };
+        let (_, backend) = self.kernel().applied().unwrap_or_default();
+        let row = remaining.on(&Row::default());
+        self.apply(&row, backend)?;
+        Ok(Response::HandedOver {
+            wanted: Some(Box::new(Request::Apply { row, backend })),
+            seconds: Some(left.as_secs() + 1),
+        })
+    }
+
+    fn end_due_rules(&mut self) -> Option<Duration> {
+        if self.timer.next()? <= uptime()
+            && let Err(error) = self.advance_timer()
+        {
+            // `status` reports the rule as overdue until an attempt succeeds.
+            tracing::warn!("cannot end a rule: {error}");
+            return Some(MAX_WAIT);
         }
-        Ok(applied?)
+        Some(self.timer.next()?.saturating_sub(uptime()).min(MAX_WAIT))
     }
 
     fn clear(&mut self) -> Result<usize, RequestFailure> {
         self.replay.forget();
+        self.timer = RuleTimer::default();
         let operations = self.kernel().clear(!self.expects_link)?;
         Ok(operations)
     }
@@ -158,11 +268,19 @@ impl NodeControl for KernelNode {
     fn stop_replay(&mut self) {
         self.replay.stop();
         self.kernel().end_replay();
+        // A replay that never started leaves the earlier row, with its rules.
+        let (row, _) = self.kernel().applied().unwrap_or_default();
+        self.timer = self.timer_for(
+            NodeRules::read_any(&row)
+                .or_log("cannot read the rules")
+                .flatten(),
+        );
     }
 
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure> {
         self.replay.stop();
         self.kernel().take_up(&taken)?;
+        self.timer = self.timer_for(taken.order.rules().map_err(NodeError::Rules)?);
         self.replay.take_up(Arc::clone(&self.kernel), taken)?;
         Ok(self.replay.state(0))
     }

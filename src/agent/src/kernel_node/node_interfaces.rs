@@ -1,10 +1,12 @@
-//! The interfaces of a node: usually one, or one per network of a container.
+//! The interfaces of a node: usually one, or one per network of a container or host.
 //!
 //! All of the node's impairments are applied to each interface, which delays the packets that leave
 //! through it.
 
 use super::error::NodeError;
 use super::interface::ShapedInterface;
+use super::interface::exemptions::Exemptions;
+use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ALL_INTERFACES, ApplyOutcome, BackendCounters, NodeStatus, ReplayRequest, ReplayResumption,
@@ -12,7 +14,7 @@ use crate::protocol::{
 };
 use crate::replay::ImpairmentSwitcher;
 use longhaul_core::log::OrLog;
-use longhaul_network::intended::ReplayRules;
+use longhaul_network::intended::NodeRules;
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc::KernelTc;
 use longhaul_tc::netlink::link::{self, Link};
@@ -49,8 +51,9 @@ pub(super) struct NodeInterfaces {
     pub(super) name: String,
     abilities: Option<KernelCapabilities>,
     all: Vec<ShapedInterface>,
+    pub(super) settings: HostSettings,
     /// The rules on top of the steps of the replay.
-    rules: Option<ReplayRules>,
+    rules: Option<NodeRules>,
     /// The step of the replay that is prepared, without the rules.
     next_step: Option<Row>,
 }
@@ -59,11 +62,12 @@ impl NodeInterfaces {
     pub(super) fn new(name: String, abilities: Option<KernelCapabilities>) -> Self {
         Self {
             all: Vec::from_iter(
-                (name != ALL_INTERFACES)
+                (name != ALL_INTERFACES && name != ROUTED_INTERFACES)
                     .then(|| ShapedInterface::new(name.clone(), KernelTc::open, abilities.clone())),
             ),
             name,
             abilities,
+            settings: HostSettings::default(),
             rules: None,
             next_step: None,
         }
@@ -104,6 +108,49 @@ impl NodeInterfaces {
         Ok(())
     }
 
+    /// Brings the interfaces into line with the settings, before they get a new row.
+    fn adopt_settings(&mut self) -> Result<(), NodeError> {
+        self.refresh()?;
+        if self.name == ROUTED_INTERFACES {
+            let mut links = link::list(&mut Connection::open()?)?;
+            links.retain(|link| self.settings.interfaces.contains(&link.name));
+            self.all.retain(|interface| !interface.is_unused());
+            for mut dropped in self
+                .all
+                .extract_if(.., |known| links.iter().all(|link| link.name != known.name))
+            {
+                dropped.clear()?;
+            }
+            let open = if links.len() == 1 {
+                KernelTc::open
+            } else {
+                KernelTc::open_one_of_several
+            };
+            for link in links {
+                if self.all.iter().all(|known| known.name != link.name) {
+                    let abilities = self
+                        .abilities
+                        .clone()
+                        .map(|abilities| longhaul_tc::beside_others(&link.name, abilities));
+                    self.all
+                        .push(ShapedInterface::new(link.name, open, abilities));
+                }
+            }
+        }
+        self.adopt_exemptions();
+        Ok(())
+    }
+
+    fn adopt_exemptions(&mut self) {
+        for interface in &mut self.all {
+            interface.exemptions = Exemptions::new(&interface.name, &self.settings);
+        }
+    }
+
+    pub(super) fn applied(&self) -> Option<(Row, BackendChoice)> {
+        self.all.first()?.applied()
+    }
+
     /// Runs `work` on each interface until one fails, and combines the results with `join`.
     fn each<T>(
         &mut self,
@@ -126,6 +173,9 @@ impl NodeInterfaces {
         if self.name == ALL_INTERFACES && (has_uplink || row.downlink.is_some()) {
             return Err(NodeError::SharedLink);
         }
+        if self.all.len() > 1 && (has_uplink || row.downlink.is_some()) {
+            return Err(NodeError::SeveralInterfaces);
+        }
         Ok(())
     }
 
@@ -134,7 +184,7 @@ impl NodeInterfaces {
         row: &Row,
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
-        self.refresh()?;
+        self.adopt_settings()?;
         self.check(row)?;
         self.each(|interface| interface.apply(row, backend), merge_applied)
     }
@@ -143,9 +193,10 @@ impl NodeInterfaces {
     pub(super) fn set_overlay(
         &mut self,
         row: &Row,
-        rules: ReplayRules,
+        rules: NodeRules,
     ) -> Result<ApplyOutcome, NodeError> {
         self.check(row)?;
+        self.adopt_exemptions();
         let applied = self.each(|interface| interface.overlay(&rules), merge_applied);
         if applied.is_ok() {
             self.rules = Some(rules);
@@ -174,6 +225,9 @@ impl NodeInterfaces {
 
     pub(super) fn status(&mut self) -> Result<NodeStatus, NodeError> {
         self.refresh()?;
+        if self.name == ROUTED_INTERFACES && self.all.iter().all(ShapedInterface::is_unused) {
+            return Ok(NodeStatus::default());
+        }
         self.each(ShapedInterface::status, merge_statuses)
     }
 
@@ -182,7 +236,9 @@ impl NodeInterfaces {
         row: &Row,
         backend: BackendChoice,
     ) -> Result<RowDiff, NodeError> {
-        self.refresh()?;
+        if self.all.iter().all(ShapedInterface::is_unused) {
+            self.adopt_settings()?;
+        }
         self.check(row)?;
         self.each(
             |interface| interface.compare(row, backend),
@@ -196,7 +252,7 @@ impl NodeInterfaces {
 
     /// Checks a timeline and prepares for its first step.
     pub(super) fn accept(&mut self, order: &ReplayRequest) -> Result<Response, NodeError> {
-        self.refresh()?;
+        self.adopt_settings()?;
         self.rules = order.rules()?;
         self.next_step = None;
         order
@@ -221,7 +277,7 @@ impl NodeInterfaces {
     }
 
     pub(super) fn take_up(&mut self, taken: &ReplayResumption) -> Result<(), NodeError> {
-        self.refresh()?;
+        self.adopt_settings()?;
         self.rules = taken.order.rules()?;
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
@@ -267,6 +323,9 @@ fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
     if let Some((a, b)) = first.traffic.zip(second.traffic) {
         first.traffic = Some(BackendCounters {
             packets: a.packets + b.packets,
+            impaired: a.impaired + b.impaired,
+            impaired_incoming: a.impaired_incoming + b.impaired_incoming,
+            held: a.held + b.held,
             dropped: a.dropped + b.dropped,
             queue_drops: a.queue_drops + b.queue_drops,
             early_drops: a.early_drops + b.early_drops,

@@ -92,8 +92,8 @@ pub(super) fn redacted(command: &Command, is_detailed: bool) -> String {
     words.join(" ")
 }
 
-/// Joins the arguments from an opening quote to the closing one. A variable such as `LONGHAUL_SSH`
-/// is split at every space, which separates a quoted secret from the name of its option.
+/// Joins the arguments from an opening quote to the closing one. Splitting a variable at every
+/// space separates a quoted secret from the name of its option.
 fn join_quoted<'a>(arguments: impl Iterator<Item = Cow<'a, str>>) -> Vec<String> {
     let mut joined: Vec<String> = Vec::new();
     for argument in arguments {

@@ -4,7 +4,8 @@
 ///
 /// A struct names one of three ways back to the engine's type: `exact` if that has the same fields,
 /// `extended` if further fields take their defaults, and `output` if there is none. Except with
-/// `exact`, `= name` after a field's type gives its name in the engine.
+/// `exact`, `= name` after a field's type gives its name in the engine. After an enum, `else`
+/// gives the value for variants that the engine has gained.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! compat_mirror {
@@ -60,6 +61,7 @@ macro_rules! compat_mirror {
             $(($($item:ident: $item_type:ty),*))?
             $({ $($field:ident: $type:ty),* $(,)? })?,
         )*}
+        $(else $fallback:expr)?
     ) => {
         $(#[$attribute])*
         pub enum $name {
@@ -79,7 +81,7 @@ macro_rules! compat_mirror {
                         Engine::$variant $(($($item),*))? $({ $($field),* })? => Self::$variant
                             $(($(field_from_engine($item)),*))?
                             $({ $($field: field_from_engine($field)),* })?,
-                    )*}
+                    )* $(_ => $fallback,)?}
                 }
             }
 

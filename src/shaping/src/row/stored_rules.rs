@@ -15,6 +15,9 @@ pub struct StoredRules {
     /// The testbed's nodes, if the agent is to apply the rules to the steps of a replay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,
+    /// The testbed's nodes, if the agent is to end some of the rules at their times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
 }
 
 impl Row {

@@ -47,7 +47,7 @@ pub fn interface_toward(
                 address: *address,
                 source,
             })?;
-        let index = index.ok_or(InterfaceDetectionError::Own { address: *address })?;
+        let (index, _) = index.ok_or(InterfaceDetectionError::Own { address: *address })?;
         found.entry(index).or_insert(*address);
     }
     match found.iter().collect::<Vec<_>>().as_slice() {
@@ -100,8 +100,12 @@ pub fn only_interface(connection: &mut Connection) -> Result<Link, InterfaceDete
     }
 }
 
-/// Returns the index of the outgoing interface, or `None` if the address is local.
-fn outgoing(connection: &mut Connection, address: IpAddr) -> Result<Option<u32>, NetlinkError> {
+/// Returns the index of the outgoing interface and any gateway, or `None` if the address is local.
+#[doc(hidden)]
+pub fn outgoing(
+    connection: &mut Connection,
+    address: IpAddr,
+) -> Result<Option<(u32, Option<IpAddr>)>, NetlinkError> {
     let mut message = RouteMessage::default();
     let (family, length, destination) = match address {
         IpAddr::V4(v4) => (AddressFamily::Inet, 32, RouteAddress::Inet(v4)),
@@ -128,7 +132,15 @@ fn outgoing(connection: &mut Connection, address: IpAddr) -> Result<Option<u32>,
             RouteAttribute::Oif(index) => Some(*index),
             _ => None,
         });
+    let gateway = route
+        .attributes
+        .iter()
+        .find_map(|attribute| match attribute {
+            RouteAttribute::Gateway(RouteAddress::Inet(v4)) => Some(IpAddr::V4(*v4)),
+            RouteAttribute::Gateway(RouteAddress::Inet6(v6)) => Some(IpAddr::V6(*v6)),
+            _ => None,
+        });
     index
-        .map(Some)
+        .map(|index| Some((index, gateway)))
         .ok_or_else(|| NetlinkError::Malformed("the kernel's route has no interface".to_owned()))
 }

@@ -325,6 +325,7 @@ impl TestbedAdapter for ComposeAdapter {
             None => WatchTarget::Inventory {
                 inventory,
                 ssh: Vec::new(),
+                listed: Vec::new(),
             },
         };
         container_watcher::start(target, stay)?;

@@ -40,7 +40,8 @@ pub(crate) enum WatchTarget {
     /// The containers of an inventory, which get their previous impairments back after a restart.
     Inventory {
         inventory: Inventory,
-        /// The ssh command for the inventory's hosts that are not containers.
+        /// The ssh command for the inventory's hosts that are not containers. It is empty for a
+        /// Compose project, whose agents keep no members.
         ssh: Vec<String>,
         listed: Vec<ListedContainer>,
     },
@@ -116,10 +117,11 @@ impl ContainerWatcher {
                 listed,
             } => Ok(Self {
                 record: hold_record(&inventory, None, listed, stay)?,
-                testbed: Box::new(HostTestbed::connect_as_members(
-                    &inventory,
-                    &RemoteShell::Ssh(ssh),
-                )?),
+                testbed: Box::new(if ssh.is_empty() {
+                    HostTestbed::connect(&inventory, &RemoteShell::Here, version(), false)?
+                } else {
+                    HostTestbed::connect_as_members(&inventory, &RemoteShell::Ssh(ssh))?
+                }),
                 reconciler: None,
                 until,
             }),
@@ -199,6 +201,10 @@ impl ContainerWatcher {
                 }
             }
         }
+        // The time that this process has asked for would otherwise begin now.
+        self.testbed
+            .keep_for(Duration::ZERO)
+            .or_log("cannot end the leases");
         self.record.expire();
     }
 

@@ -3,10 +3,12 @@
 use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
+use std::time::SystemTime;
 
+use super::member_state::MemberState;
+use super::membership::has_network;
 use super::{HostTestbed, RemoteShell, clean_all};
-use crate::containers::container_watcher::{self, WatchTarget};
-use crate::containers::delay_record::DelayRecord;
+use crate::containers::followed_lists;
 use crate::inventory::{HostAccess, Inventory};
 use crate::port::{
     AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, OperationReport,
@@ -17,7 +19,7 @@ use crate::reachability::is_this_machine;
 use crate::{Testbed, TestbedError};
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
 
 /// Environment variable that overrides the `ssh` program, with optional arguments.
 const SSH_VARIABLE: &str = "LONGHAUL_SSH";
@@ -28,6 +30,8 @@ pub struct InventorySelection {
     pub inventory: Inventory,
     /// True if this program is first copied to the hosts to serve as their agent.
     pub push: bool,
+    /// The only interfaces to impair on the hosts of a list; empty for all that they share.
+    pub interfaces: Vec<String>,
 }
 
 impl InventorySelection {
@@ -44,7 +48,7 @@ impl InventorySelection {
                 if std::path::Path::new(&command).exists() {
                     return vec![command];
                 }
-                command.split_whitespace().map(str::to_owned).collect()
+                super::ssh::split_command(&command)
             })
             .or_else(|| self.inventory.ssh_command.clone())
             .unwrap_or_else(|| vec!["ssh".to_owned()])
@@ -58,6 +62,7 @@ impl InventorySelection {
     }
 
     /// Fails if one of the `cut` paths carries an ssh session of this machine, which `heal` needs.
+    /// Only agents before 0.6.0 would cut it.
     fn refuse_lockout(
         &self,
         nodes: &[Node],
@@ -91,6 +96,17 @@ impl InventorySelection {
         Ok(())
     }
 
+    fn connect_hosts(&self, purpose: ConnectPurpose) -> Result<HostTestbed, TestbedError> {
+        let members = MemberState::new(purpose, self.inventory.hosts.len(), &self.interfaces);
+        HostTestbed::connect_with(
+            &self.inventory,
+            &self.shell(),
+            version(),
+            self.push,
+            Some(members),
+        )
+    }
+
     fn regional_members(&self) -> Option<Vec<LookupNode>> {
         let hosts = &self.inventory.hosts;
         hosts.iter().any(|host| host.region.is_some()).then(|| {
@@ -111,7 +127,7 @@ impl TestbedSelection for InventorySelection {
         Ok(self.regional_members())
     }
 
-    fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
+    fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         let mut hosts = self.inventory.hosts.iter();
         if hosts.all(|host| host.reach == HostAccess::Address) {
             return Err(mismatch(
@@ -126,9 +142,21 @@ impl TestbedSelection for InventorySelection {
             option: "--hosts …",
             noun: "host",
         };
-        connect_target(identity, &self.inventory, self.shell(), self.push, |_| {
-            Box::new(self.clone())
-        })
+        let hosts = self.connect_hosts(purpose)?;
+        // A change is checked once it is known, as nothing may keep delays from being removed.
+        if purpose != ConnectPurpose::Change {
+            check_layout(&hosts)?;
+        }
+        let selection = self.clone();
+        let connector = Arc::new(move || {
+            Ok(Box::new(selection.connect_hosts(ConnectPurpose::Inspect)?) as Box<dyn Testbed>)
+        });
+        Ok(ConnectedTestbed::new(
+            identity,
+            Box::new(hosts),
+            connector,
+            Box::new(self.clone()),
+        ))
     }
 
     fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
@@ -136,13 +164,13 @@ impl TestbedSelection for InventorySelection {
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {
-        DelayRecord::end(&self.inventory.testbed)?;
-        self.connect(ConnectPurpose::Inspect)?.clear()
+        followed_lists::forget(&self.inventory)?;
+        self.connect(ConnectPurpose::Change)?.clear()
     }
 
     fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
         if !dry_run {
-            DelayRecord::end(&self.inventory.testbed)?;
+            followed_lists::forget(&self.inventory)?;
         }
         sweep_hosts(&self.inventory, &self.shell(), self.push, dry_run).map(Some)
     }
@@ -160,6 +188,14 @@ impl TestbedAdapter for InventorySelection {
         true
     }
 
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        let scope = NameScope::new(nodes, &Regions::default());
+        NameScope {
+            members: self.regional_members().unwrap_or(scope.members),
+            ..scope
+        }
+    }
+
     fn regions(&self) -> Regions {
         regions_of(&self.regional_members().unwrap_or_default())
     }
@@ -171,7 +207,7 @@ impl TestbedAdapter for InventorySelection {
     ) -> Result<(), TestbedError> {
         wait_for_hold(testbed, holder)?;
         // Stop the follower of any earlier command, as it would restore that command's delays.
-        DelayRecord::end(&self.inventory.testbed)?;
+        followed_lists::forget(&self.inventory)?;
         Ok(())
     }
 
@@ -183,19 +219,42 @@ impl TestbedAdapter for InventorySelection {
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        super::standalone_rules::check(testbed, &scope, change, regions)?;
-        if change.cuts() {
-            // `change_rules` reports an invalid partition.
+        if !change.only_removes() {
+            check_layout(testbed)?;
+        }
+        let is_outdated = testbed
+            .layout()
+            .is_none_or(|layout| !layout.outdated.is_empty());
+        if is_outdated && change.cuts() {
+            // An invalid partition is reported below.
             let paths = self.rules(testbed)?.record(change, &scope, regions, &[]);
             self.refuse_lockout(&scope.nodes, &paths.unwrap_or_default())?;
         }
-        change_rules(testbed, identity, &RuleEdit::new(change, regions, scope))
+        let edit = RuleEdit::new(change, regions, scope);
+        // Versions before 0.4.0 changed rows without storing rules.
+        if testbed
+            .statuses()?
+            .iter()
+            .flatten()
+            .any(|status| status.row.applied.is_some() && status.row.rules.is_none())
+        {
+            return change_rules(testbed, identity, &edit);
+        }
+        let outcome = super::rule_changes::change(testbed, &edit, self.survey()?.expects_delays)?;
+        let left = outcome
+            .rules
+            .last_expiry()
+            .and_then(|end| end.time().duration_since(SystemTime::now()).ok());
+        if let Some(left) = left.filter(|_| change.is_standalone() && self.has_containers()) {
+            followed_lists::follow(&self.inventory, self.ssh(), left, false)?;
+        }
+        Ok(outcome)
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         Ok(AdapterStatus {
             expects_delays: self.has_containers()
-                && DelayRecord::read(&self.inventory.testbed).is_some(),
+                && followed_lists::expects_delays(&self.inventory),
             ..AdapterStatus::default()
         })
     }
@@ -209,18 +268,21 @@ impl TestbedAdapter for InventorySelection {
     ) -> Result<OperationReport, TestbedError> {
         let report = keep_for(testbed, identity, stay)?;
         if self.has_containers() {
-            let target = WatchTarget::Inventory {
-                inventory: self.inventory.clone(),
-                ssh: self.ssh(),
-            };
-            container_watcher::start(target, stay)?;
+            let has_network = testbed.statuses()?.iter().flatten().any(has_network);
+            followed_lists::follow(&self.inventory, self.ssh(), stay, has_network)?;
         }
         Ok(report)
     }
 }
 
-/// Connects to the agents on an inventory's hosts. All testbed kinds except labs reach their nodes
-/// this way.
+fn check_layout(testbed: &dyn Testbed) -> Result<(), TestbedError> {
+    testbed
+        .layout()
+        .and_then(|layout| layout.obstacle.as_ref())
+        .map_or(Ok(()), |obstacle| Err(mismatch(obstacle)))
+}
+
+/// Connects to the agents of a cluster or a Compose project, which looks up its members itself.
 pub fn connect_target(
     identity: TestbedIdentity,
     inventory: &Inventory,

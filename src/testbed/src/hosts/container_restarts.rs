@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::local_namespaces::LocalNamespaces;
-use super::{HostConnection, HostTestbed, RESPONSE_TIMEOUT, node_list};
+use super::{HostConnection, HostTestbed, RESPONSE_TIMEOUT};
 use crate::apply::same_backend;
 use crate::{ContainerChange, Testbed, TestbedError};
+use longhaul_agent::host_protocol;
 use longhaul_agent::protocol::{
     ALL_INTERFACES, InterfaceInfo, NodeStatus, ReplayPhase, Request, Response,
 };
@@ -261,7 +262,7 @@ impl HostTestbed {
         events: &mut ContainerChanges,
     ) -> Result<(), TestbedError> {
         let joined = self.rejoin(back, outage, events)?;
-        self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
+        self.discover()?;
         // The lock keeps the rules from changing between reading and applying them.
         self.reserve()?;
         let restored = self.restore_rows(&joined, outage, events);
@@ -374,12 +375,24 @@ impl HostTestbed {
         outage: &ContainerOutage,
     ) -> Result<Vec<(NodeIndex, Request)>, TestbedError> {
         let known = outage.rows.values().chain(current.values());
-        let rules = Rules::newest(known.map(|(row, _)| row)).map_err(|error| error.to_string())?;
-        let scope = self.scope();
+        let read = |row| Rules::stored_in(row).map_err(|error| error.to_string());
+        let copies = known
+            .map(|(row, _)| read(row))
+            .collect::<Result<Vec<_>, _>>()?;
         let mut requests = Vec::new();
         for (node, (row, backend)) in &outage.rows {
             let base = row.as_applied().readdressed(&outage.before, &self.nodes);
-            let now = rules.row(&scope, *node, &base);
+            let own = read(current.get(node).map_or(row, |(row, _)| row))?;
+            let base = if own.is_standalone() {
+                Row::default()
+            } else {
+                base
+            };
+            let now = own.caught_up(&self.nodes[*node].name, &copies).row(
+                &self.scope_of(*node),
+                *node,
+                &base,
+            );
             let is_new =
                 joined.contains(node) || current.get(node).is_some_and(|(row, _)| *row != now);
             if is_new && !outage.is_missing(*node) {
@@ -387,13 +400,17 @@ impl HostTestbed {
                 requests.push((*node, Request::Apply { row: now, backend }));
             }
         }
-        for node in joined {
+        // Only a holder's session keeps the delays. Any other leaves them their own time.
+        let is_holder = self.reboots.holder.is_some();
+        let changed: Vec<NodeIndex> = requests.iter().map(|(node, _)| *node).collect();
+        for node in &changed {
             let left = outage
                 .expiry
                 .get(node)
                 .map(|until| until.saturating_duration_since(Instant::now()));
             let seconds = left.map_or(0, |left| left.as_secs());
-            if seconds > 0 {
+            let is_member = self.members.is_some() && self.speaks(*node, host_protocol::PROTOCOL);
+            if is_member && !is_holder || !is_member && seconds > 0 && joined.contains(node) {
                 requests.push((*node, Request::Detach { seconds }));
             }
         }

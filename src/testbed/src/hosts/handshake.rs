@@ -6,8 +6,10 @@ use serde_json::Value;
 use super::{HostTestbed, RESPONSE_TIMEOUT, TimedResponse};
 use crate::inventory::InterfaceChoice;
 use crate::{NodeResponses, TestbedError, request_timeouts};
+use longhaul_agent::host_protocol::ROUTED_INTERFACES;
 use longhaul_agent::peer_version::{PeerVersion, ProtocolRange};
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
+use longhaul_agent::replay::now_ns;
 use longhaul_agent::request_failure::{FailureCode, RequestFailure};
 use longhaul_core::topology::NodeIndex;
 
@@ -21,6 +23,9 @@ pub(super) struct Handshake {
     pub(super) boot: String,
     pub(super) place: InterfaceInfo,
 }
+
+/// The time that a response may take to arrive. A host's clock counts as right within it.
+const MAX_TRANSIT_MS: i64 = 200;
 
 /// Advice on replacing an outdated agent.
 const UPGRADE_ADVICE: &str = "update the agent with --push";
@@ -55,9 +60,28 @@ impl HostTestbed {
             .into_iter()
             .zip(nodes)
             .map(|(answer, node)| {
-                read(answer?.value).inspect(|hello| self.log_handshake(*node, hello))
+                let answer = answer?;
+                self.note_clock(*node, &answer);
+                read(answer.value).inspect(|hello| self.log_handshake(*node, hello))
             })
             .collect())
+    }
+
+    fn note_clock(&mut self, node: NodeIndex, hello: &TimedResponse) {
+        let (Some(members), Some(theirs_ns)) = (
+            &mut self.members,
+            hello.value["hello"]["now_realtime_ns"].as_u64(),
+        ) else {
+            return;
+        };
+        let ours_ns =
+            now_ns().saturating_sub(self.clock.now_ns().saturating_sub(hello.answered_ns));
+        let lead_ms = theirs_ns.wrapping_sub(ours_ns).cast_signed() / 1_000_000;
+        members.clock_leads_ms[node] = if (-MAX_TRANSIT_MS..0).contains(&lead_ms) {
+            0
+        } else {
+            lead_ms
+        };
     }
 
     fn log_handshake(&self, node: NodeIndex, hello: &Handshake) {
@@ -67,6 +91,8 @@ impl HostTestbed {
             .iter()
             .any(|peer| peer.name != host.name && !peer.addresses.is_empty());
         let reason = match host.interface {
+            // Its interfaces follow from the routes, which are logged later.
+            _ if hello.place.interface == ROUTED_INTERFACES => return,
             _ if hello.place.interface == ALL_INTERFACES => "the container may use any network",
             InterfaceChoice::Named(_) => "it was named",
             InterfaceChoice::Auto if host.pod.is_some() => "it has the pod's address",
@@ -96,6 +122,10 @@ impl HostTestbed {
                 .refusal(node, &request)
                 .or_else(|| self.undelayed_network(node, &request));
             if refusal.is_none() {
+                // An agent handles requests in order, so the settings need no round trip.
+                if let Some(settings) = self.settings_for(node, &request) {
+                    self.send(node, serde_json::to_value(settings)?)?;
+                }
                 values.push((node, serde_json::to_value(request)?));
             }
             refusals.push((node, refusal));
@@ -108,7 +138,12 @@ impl HostTestbed {
                     return Err(why);
                 }
                 let answer = answers.next().ok_or("the agent did not respond")??;
-                self.read(node, answer)
+                let mut response = self.read(node, answer)?;
+                if let Response::Status(status) = &mut response {
+                    self.adopt_status(node, status);
+                    self.reboots.note_status(node, status);
+                }
+                Ok(response)
             })
             .collect())
     }

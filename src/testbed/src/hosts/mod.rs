@@ -9,28 +9,35 @@
 //! requests to its own node.
 
 mod adapter;
+mod address_choice;
 mod agent_push;
 mod agent_upgrade;
 mod agentless_hosts;
 mod clock;
 mod container_host;
 mod container_restarts;
+mod discovery;
+mod exchange;
 mod handshake;
 mod host_locking;
+pub(crate) mod layout;
 mod local_namespaces;
+mod member_state;
+pub(crate) mod membership;
 mod node_list;
 mod panic_cleanup;
 mod reboot_recovery;
 mod remote_programs;
+mod rule_changes;
 mod session;
 mod ssh;
 mod ssh_diagnosis;
+mod ssh_login;
 mod ssh_scripts;
-mod standalone_rules;
+mod stderr_tail;
 mod trial_nodes;
 
-use std::collections::BTreeMap;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -40,8 +47,12 @@ pub use self::adapter::{InventorySelection, connect_target, sweep_hosts};
 pub use self::panic_cleanup::{CleanupOutcome, clean_all};
 pub use self::remote_programs::RemoteProgramConnections;
 pub use self::ssh::RemoteShell;
+#[doc(hidden)]
+pub use self::ssh_login::{BackgroundLogin, Login};
 pub use self::ssh_scripts::MARK;
 pub use self::trial_nodes::{AgentLauncher, starts};
+#[doc(hidden)]
+pub use self::{layout::HostLayout, member_state::PathBaselines, stderr_tail::StderrTail};
 
 pub(crate) use self::container_restarts::is_replaying;
 pub(crate) use self::host_locking::own_name;
@@ -51,19 +62,17 @@ use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
 use self::container_restarts::ContainerOutage;
 use self::local_namespaces::LocalNamespaces;
+use self::member_state::MemberState;
 use self::reboot_recovery::RebootRecovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
 use super::{ContainerChange, NodeResponses, OperationError, Reachability, Testbed, TestbedError};
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::node_loss::{LossKind, NodeLoss};
+use crate::port::ConnectPurpose;
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::peer_version::PeerVersion;
-use longhaul_agent::protocol::{
-    CancelMessage, InterfaceInfo, Request, RequestMessage, Response, ResponseMessage,
-};
-use longhaul_core::log::{self, Verbosity};
-use longhaul_core::sanitize::excerpt;
+use longhaul_agent::protocol::{InterfaceInfo, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
 use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
@@ -122,6 +131,8 @@ pub struct HostTestbed {
     /// State for restoring delays; set from a container's exit until all containers run again.
     outage: Option<ContainerOutage>,
     reboots: RebootRecovery,
+    /// `None` if something else keeps the members, such as a cluster or a Compose project.
+    members: Option<MemberState>,
     /// Time of the last check of the containers' interfaces.
     checked_at: Instant,
 }
@@ -138,6 +149,31 @@ impl HostTestbed {
         version: &str,
         push: bool,
     ) -> Result<Self, TestbedError> {
+        Self::connect_with(inventory, shell, version, push, None)
+    }
+
+    /// Connects to hosts that keep their members, in order to maintain their delays.
+    pub(crate) fn connect_as_members(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+    ) -> Result<Self, TestbedError> {
+        let members = MemberState::new(ConnectPurpose::Change, inventory.hosts.len(), &[]);
+        Self::connect_with(
+            inventory,
+            shell,
+            longhaul_core::program::version(),
+            false,
+            Some(members),
+        )
+    }
+
+    fn connect_with(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+        version: &str,
+        push: bool,
+        members: Option<MemberState>,
+    ) -> Result<Self, TestbedError> {
         let ssh = SshCommandBuilder::new(shell);
         let mut found = inventory.clone();
         let local = LocalNamespaces::find(&mut found)?;
@@ -149,10 +185,11 @@ impl HostTestbed {
         let (sender, incoming) = channel();
         let mut hosts = Self {
             nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
-            interfaces: Vec::new(),
+            interfaces: vec![None; found.hosts.len()],
+            members,
             connections: Vec::new(),
-            boot_ids: Vec::new(),
-            agent_versions: Vec::new(),
+            boot_ids: vec![String::new(); found.hosts.len()],
+            agent_versions: vec![None; found.hosts.len()],
             incoming,
             clock: MonotonicClock::start(),
             last_id: 0,
@@ -169,6 +206,7 @@ impl HostTestbed {
             reboots: RebootRecovery::default(),
             checked_at: Instant::now(),
         };
+        let mut reached = Vec::new();
         for (node, pushed) in pushed.into_iter().enumerate() {
             let is_reached = if hosts.has_agent(node) {
                 pushed
@@ -177,34 +215,37 @@ impl HostTestbed {
             } else {
                 Err(NO_AGENT.to_owned().into())
             };
-            let link = match is_reached {
-                Ok(()) => HostConnection::Up(hosts.starter.start(node, false, hosts.clock)?),
-                Err(why) => HostConnection::Lost(why),
-            };
-            hosts.connections.push(link);
+            reached.extend(is_reached.is_ok().then_some(node));
+            hosts
+                .connections
+                .push(HostConnection::Lost(is_reached.err().unwrap_or_default()));
         }
-        hosts.interfaces = hosts.handshake_all()?;
-        hosts.nodes = node_list::build(&hosts.starter.inventory, &hosts.interfaces)?;
+        hosts.log_in(&reached)?;
+        hosts.discover()?;
         Ok(hosts)
     }
 
-    /// Performs the handshake with all hosts. Returns the interface and addresses of each.
-    fn handshake_all(&mut self) -> Result<Vec<Option<InterfaceInfo>>, TestbedError> {
-        let mut places = Vec::new();
-        let all: Vec<NodeIndex> = (0..self.connections.len()).collect();
-        for (node, hello) in self.handshake(&all)?.into_iter().enumerate() {
-            let (boot, agent, place) = match hello {
-                Ok(hello) => (hello.boot, Some(hello.program), Some(hello.place)),
-                Err(why) => {
-                    self.lose(node, &why);
-                    (String::new(), None, None)
-                }
-            };
-            self.boot_ids.push(boot);
-            self.agent_versions.push(agent);
-            places.push(place);
+    /// Starts sessions with hosts that have none. Those whose handshake fails remain lost.
+    fn log_in(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+        // The end of an earlier session must not be taken for that of the new one.
+        self.newly_lost();
+        for (node, session) in nodes
+            .iter()
+            .zip(self.starter.start_all(nodes, false, self.clock)?)
+        {
+            self.connections[*node] = HostConnection::Up(session);
         }
-        Ok(places)
+        for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
+            match hello {
+                Ok(hello) => {
+                    self.boot_ids[node] = hello.boot;
+                    self.agent_versions[node] = Some(hello.program);
+                    self.interfaces[node] = Some(hello.place);
+                }
+                Err(why) => self.lose(node, &why),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the unreachable hosts, each with the reason.
@@ -241,83 +282,6 @@ impl HostTestbed {
         tracing::debug!("[{}] no session: {}", self.nodes[node].name, loss.message);
         loss.message
     }
-
-    /// Sends a request if the host is connected. Returns the request's ID and send time.
-    fn send(&mut self, node: NodeIndex, request: Value) -> Result<(u64, u64), TestbedError> {
-        self.last_id += 1;
-        let id = self.last_id;
-        let log = Verbosity::current();
-        let line = serde_json::to_string(&RequestMessage { id, request, log })?;
-        let asked_ns = self.clock.now_ns();
-        if let HostConnection::Up(session) = &self.connections[node] {
-            tracing::trace!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
-            session.send(line);
-        }
-        Ok((id, asked_ns))
-    }
-
-    /// Sends requests concurrently and waits up to `timeout`. Answers are in request order.
-    fn ask_values(
-        &mut self,
-        requests: Vec<(NodeIndex, Value)>,
-        timeout: Duration,
-    ) -> Result<Vec<Result<TimedResponse, String>>, TestbedError> {
-        let mut answers = BTreeMap::new();
-        // Maps each request ID to the index of its answer, the host, and the send time.
-        let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
-        for (index, (node, request)) in requests.into_iter().enumerate() {
-            if let HostConnection::Lost(loss) = &self.connections[node] {
-                answers.insert(index, Err(loss.message.clone()));
-                continue;
-            }
-            let (id, asked_ns) = self.send(node, request)?;
-            waiting.insert(id, (index, node, asked_ns));
-        }
-        let deadline = Instant::now() + timeout;
-        while !waiting.is_empty() {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match self.incoming.recv_timeout(left) {
-                Ok((node, SessionEvent::Line { line, at_ns })) => {
-                    // Lines that are not answers come from the host's shell; late answers have no
-                    // waiting request.
-                    let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(&line)
-                    else {
-                        continue;
-                    };
-                    log::show(self.nodes[node].name.as_str(), &line.log);
-                    let asked = waiting.get(&line.id).filter(|(_, asked, _)| *asked == node);
-                    let Some((index, _, asked_ns)) = asked.copied() else {
-                        continue;
-                    };
-                    waiting.remove(&line.id);
-                    let ms = at_ns.saturating_sub(asked_ns) as f64 / 1e6;
-                    tracing::trace!(host = %self.nodes[node].name, id = line.id, ms, "answer");
-                    let response = TimedResponse {
-                        value: line.response,
-                        asked_ns,
-                        answered_ns: at_ns,
-                    };
-                    answers.insert(index, Ok(response));
-                }
-                Ok((node, SessionEvent::Ended)) => {
-                    let why = self.remove(node);
-                    for (index, ..) in waiting.values().filter(|(_, asked, _)| *asked == node) {
-                        answers.insert(*index, Err(why.clone()));
-                    }
-                    waiting.retain(|_, (_, asked, _)| *asked != node);
-                }
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
-            }
-        }
-        for (cancel, (index, node, _)) in waiting {
-            let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
-            answers.insert(index, Err(why));
-            if let HostConnection::Up(session) = &self.connections[node] {
-                session.send(serde_json::to_string(&CancelMessage { cancel })?);
-            }
-        }
-        Ok(answers.into_values().collect())
-    }
 }
 
 impl Testbed for HostTestbed {
@@ -337,6 +301,24 @@ impl Testbed for HostTestbed {
         Some(&self.interfaces.get(node)?.as_ref()?.interface)
     }
 
+    fn layout(&self) -> Option<&HostLayout> {
+        Some(&self.members.as_ref()?.layout)
+    }
+
+    fn keep_baselines(&mut self, baselines: PathBaselines) {
+        if let Some(members) = &mut self.members {
+            members.new_baselines = baselines;
+        }
+    }
+
+    fn reconnect(&mut self) {
+        self.reconnect_observer();
+    }
+
+    fn may_return(&self, node: NodeIndex) -> bool {
+        self.is_reconnected(node) && !self.is_stopped(node)
+    }
+
     fn machine(&self) -> Option<NodeIndex> {
         self.starter
             .inventory
@@ -350,6 +332,16 @@ impl Testbed for HostTestbed {
     }
 
     fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Reachability {
+        let mut routed = self
+            .layout()
+            .map_or_else(Vec::new, |layout| layout.destinations((from, to)));
+        routed.retain(|address| address.is_ipv6() == ipv6);
+        if let Some(first) = routed
+            .first()
+            .filter(|first| self.nodes[to].address(ipv6) != Some(**first))
+        {
+            return Reachability::By(*first);
+        }
         if self.has_agent(to) {
             return self.local.way(from, to, ipv6);
         }

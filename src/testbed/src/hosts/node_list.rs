@@ -67,7 +67,7 @@ pub(super) fn nearest(from: &Node, to: &Node, ipv6: bool) -> Option<IpAddr> {
         .min_by_key(|address| own.iter().map(|own| bits(*own) ^ bits(*address)).min())
 }
 
-fn host_addresses(node: &Node, ipv6: bool) -> Vec<IpAddr> {
+pub(super) fn host_addresses(node: &Node, ipv6: bool) -> Vec<IpAddr> {
     node.prefixes()
         .into_iter()
         .filter(|net| net.prefix_len() == net.max_prefix_len() && net.addr().is_ipv6() == ipv6)

@@ -1,55 +1,50 @@
-//! Gives a host its delays back after a reboot, or after the connection to it was lost.
+//! Reconnects to hosts after a reboot or a lost connection, and gives them their held delays back.
 //!
-//! A host whose agent has ended is left alone until it has been down, because `longhaul panic` ends
-//! agents too.
+//! A host on which `longhaul panic` has run is left alone until it has been down.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
-use std::os::unix::process::CommandExt;
-use std::process::Stdio;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::{HostConnection, HostTestbed, node_list};
+use nix::sys::signal::SigSet;
+
+use super::membership::has_network;
+use super::{HostConnection, HostTestbed};
+use crate::inventory::HostAccess;
 use crate::node_loss::LossKind;
 use crate::node_operations::failure_of;
+use crate::port::mismatch;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::hold_request::DelayHolder;
-use longhaul_agent::protocol::{Request, Response};
-use longhaul_core::child::{Child, Start};
+use longhaul_agent::protocol::{NodeStatus, Request, Response};
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_network::intended::{Expiry, Rules};
 use longhaul_shaping::{BackendChoice, Row};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-const READ_BOOT_ID: &str = "cat /proc/sys/kernel/random/boot_id";
+/// The pause between logins to a lost host. It grows to a tenth of the outage.
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The delays that this command holds, and the hosts that have lost them.
 #[derive(Default)]
 pub(super) struct RebootRecovery {
     pub(super) holder: Option<DelayHolder>,
-    /// The last row that this command has sent to each host.
+    /// The last row that this command has sent to each host, with the last rules seen there.
     rows: BTreeMap<NodeIndex, (Row, BackendChoice)>,
     /// The nodes with the addresses that `rows` refers to.
     nodes: Vec<Node>,
     lost_hosts: BTreeMap<NodeIndex, LostHost>,
 }
 
-/// A lost host.
 struct LostHost {
+    since: Instant,
     was_unreachable: bool,
-    /// The ssh process that reads the host's boot ID. It starts no agent.
-    poll: Option<Child>,
+    has_rebooted: bool,
+    /// The login that reads the host's boot ID. It starts no agent.
+    poll: Option<JoinHandle<Option<String>>>,
     next_poll: Instant,
     reported: Option<String>,
-}
-
-impl Drop for LostHost {
-    fn drop(&mut self) {
-        if let Some(poll) = &mut self.poll {
-            poll.stop();
-        }
-    }
 }
 
 impl RebootRecovery {
@@ -68,151 +63,212 @@ impl RebootRecovery {
             }
         }
     }
+
+    /// Records the rules that other commands have given to a host.
+    pub(super) fn note_status(&mut self, node: NodeIndex, status: &NodeStatus) {
+        if let Some((row, _)) = self.rows.get_mut(&node)
+            && row.rules != status.row.rules
+            && has_network(status)
+        {
+            row.rules.clone_from(&status.row.rules);
+        }
+    }
+
+    /// Returns the rules that a host should have, given the `statuses` of all that answer.
+    fn rules(
+        &self,
+        node: NodeIndex,
+        statuses: &BTreeMap<NodeIndex, NodeStatus>,
+        copies: &BTreeMap<NodeIndex, Rules>,
+    ) -> Result<Rules, TestbedError> {
+        let mut rules = Rules::stored_in(&self.rows[&node].0).map_err(mismatch)?;
+        let has_rebooted = self
+            .lost_hosts
+            .get(&node)
+            .is_some_and(|lost| lost.has_rebooted);
+        if statuses[&node].backend.is_some() && copies[&node].history() != rules.history() {
+            rules.clone_from(&copies[&node]);
+        } else if !has_rebooted
+            && copies
+                .values()
+                .all(|copy| copy.history() != rules.history())
+        {
+            // Temporary rules outlast a lost connection, so these have been removed meanwhile.
+            rules.expire(Expiry(u64::MAX), None);
+        }
+        rules.set_standalone(false);
+        Ok(rules.caught_up(&self.nodes[node].name, copies.values()))
+    }
 }
 
 impl HostTestbed {
+    pub(super) fn is_reconnected(&self, node: NodeIndex) -> bool {
+        self.starter.ssh.is_ssh() && self.starter.inventory.hosts[node].reach == HostAccess::Program
+    }
+
+    /// Returns `true` if `longhaul panic` has run on a host, which has been up since.
+    pub(super) fn is_stopped(&self, node: NodeIndex) -> bool {
+        matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind == LossKind::Stopped)
+            && !self
+                .reboots
+                .lost_hosts
+                .get(&node)
+                .is_some_and(|lost| lost.was_unreachable || lost.has_rebooted)
+    }
+
+    /// Reconnects a command that holds no delays, and follows the addresses that others choose.
+    pub(super) fn reconnect_observer(&mut self) {
+        if self.members.is_none() || self.reboots.holder.is_some() {
+            return;
+        }
+        self.statuses_without(&BTreeSet::new())
+            .or_log("cannot ask the hosts");
+        let back = self.poll_lost_hosts((0..self.nodes.len()).collect());
+        if !back.is_empty()
+            || self
+                .members
+                .as_ref()
+                .is_some_and(|members| members.is_stale)
+        {
+            self.log_in(&back)
+                .and_then(|()| self.discover())
+                .or_log("cannot reconnect");
+        }
+        for node in back {
+            if !self.is_lost(node) {
+                self.reboots.lost_hosts.remove(&node);
+            }
+        }
+    }
+
     /// Polls the lost hosts without blocking, and restores the delays of those that are back.
     pub(super) fn follow_reboots(&mut self) -> Vec<(NodeIndex, ContainerChange)> {
-        let lost: Vec<(NodeIndex, bool)> = self
-            .lost()
-            .filter(|(node, _)| self.reboots.rows.contains_key(node))
-            .filter(|(node, _)| !self.starter.inventory.hosts[*node].reach.is_local())
-            .map(|(node, _)| (node, !self.has_agent_ended(node)))
-            .collect();
-        let mut events = Vec::new();
-        for (node, was_unreachable) in lost {
-            let mut lost_hosts = self.reboots.lost_hosts.remove(&node).unwrap_or(LostHost {
-                was_unreachable,
-                poll: None,
-                next_poll: Instant::now() + POLL_INTERVAL,
-                reported: None,
-            });
-            if self.is_back(node, &mut lost_hosts) {
-                let Err(error) = self.readmit(node) else {
-                    events.push((node, ContainerChange::Reconnected));
-                    continue;
-                };
-                self.end_sessions(&[node]);
-                let why = error.to_string();
-                self.lose(node, &why);
-                if lost_hosts.reported.replace(why.clone()).as_ref() != Some(&why) {
-                    events.push((node, ContainerChange::Failed(why)));
-                }
+        let back = self.poll_lost_hosts(self.reboots.rows.keys().copied().collect());
+        if !back.is_empty()
+            && let Err(error) = self.readmit(&back)
+        {
+            for node in &back {
+                self.lose(*node, &error.to_string());
             }
-            self.reboots.lost_hosts.insert(node, lost_hosts);
+        }
+        let mut events = Vec::new();
+        for node in back {
+            let HostConnection::Lost(loss) = &self.connections[node] else {
+                self.reboots.lost_hosts.remove(&node);
+                events.push((node, ContainerChange::Reconnected));
+                continue;
+            };
+            if let Some(lost) = self.reboots.lost_hosts.get_mut(&node)
+                && lost.reported.replace(loss.message.clone()).as_ref() != Some(&loss.message)
+            {
+                events.push((node, ContainerChange::Failed(loss.message.clone())));
+            }
         }
         events
     }
 
-    fn has_agent_ended(&self, node: NodeIndex) -> bool {
-        match &self.connections[node] {
-            HostConnection::Lost(loss) => loss.kind == LossKind::AgentEnded,
-            HostConnection::Up(_) => false,
-        }
-    }
-
-    fn is_back(&self, node: NodeIndex, lost_hosts: &mut LostHost) -> bool {
-        let Some(poll) = &mut lost_hosts.poll else {
-            if Instant::now() >= lost_hosts.next_poll {
-                let mut command = self
-                    .starter
-                    .ssh
-                    .command(&self.starter.inventory.hosts[node], READ_BOOT_ID);
-                command
-                    .stdin(Stdio::null())
-                    .stdout(Stdio::piped())
-                    .stderr(Stdio::null());
-                lost_hosts.poll = command.process_group(0).start().ok();
-            }
-            return false;
-        };
-        let Ok(Some(status)) = poll.try_wait() else {
-            return false;
-        };
-        let stdout = poll.stdout.take().filter(|_| status.success());
-        lost_hosts.poll = None;
-        lost_hosts.next_poll = Instant::now() + POLL_INTERVAL;
-        let Some(mut stdout) = stdout else {
-            lost_hosts.was_unreachable = true;
-            return false;
-        };
-        // A single read, as a lingering ssh master connection may keep the pipe open.
-        let mut output = vec![0; 1 << 16];
-        let has_rebooted = stdout.read(&mut output).is_ok_and(|length| {
-            length > 0 && !String::from_utf8_lossy(&output[..length]).contains(&self.boot_ids[node])
+    /// Returns those of the `nodes` that are lost, but have accepted a login.
+    fn poll_lost_hosts(&mut self, mut nodes: Vec<NodeIndex>) -> Vec<NodeIndex> {
+        nodes.retain(|node| {
+            self.is_lost(*node)
+                && self.is_reconnected(*node)
+                && self.has_answered(*node)
+                && !self.is_stopped(*node)
         });
-        lost_hosts.was_unreachable |= has_rebooted;
-        lost_hosts.was_unreachable
+        nodes
     }
 
-    fn readmit(&mut self, node: NodeIndex) -> Result<(), TestbedError> {
-        self.connections[node] = HostConnection::Up(self.starter.start(node, false, self.clock)?);
-        for hello in self.handshake(&[node])? {
-            let hello = hello?;
-            self.boot_ids[node] = hello.boot;
-            self.agent_versions[node] = Some(hello.program);
-            self.interfaces[node] = Some(hello.place);
+    fn has_answered(&mut self, node: NodeIndex) -> bool {
+        let now = Instant::now();
+        let lost = self.reboots.lost_hosts.entry(node).or_insert(LostHost {
+            since: now,
+            was_unreachable: false,
+            has_rebooted: false,
+            poll: None,
+            next_poll: now,
+            reported: None,
+        });
+        if let Some(poll) = lost.poll.take_if(|poll| poll.is_finished()) {
+            if let Ok(Some(boot)) = poll.join() {
+                lost.has_rebooted |= boot != self.boot_ids[node];
+                return true;
+            }
+            lost.was_unreachable = true;
         }
-        self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
+        if lost.poll.is_none() && now >= lost.next_poll {
+            lost.next_poll =
+                now + ((now - lost.since) / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+            let ssh = self.starter.ssh.clone();
+            let host = self.starter.inventory.hosts[node].clone();
+            let poll = thread::Builder::new().spawn(move || {
+                // Leave signals to the main thread, which may wait for them.
+                SigSet::all().thread_block().or_log("cannot block signals");
+                ssh.read_boot_id(&host)
+            });
+            lost.poll = poll.or_log("cannot start a thread to poll a host");
+        }
+        false
+    }
+
+    fn readmit(&mut self, back: &[NodeIndex]) -> Result<(), TestbedError> {
+        self.log_in(back)?;
+        if back.iter().all(|node| self.is_lost(*node)) {
+            return Ok(());
+        }
+        self.discover()?;
+        // A host may accept logins before all its interfaces are up.
+        if let Some(obstacle) = self.layout().and_then(|layout| layout.obstacle.clone()) {
+            return Err(obstacle.into());
+        }
         self.reserve()?;
-        let restored = self.restore_host(node);
+        let restored = self.restore_hosts(back);
         self.release();
         restored
     }
 
-    /// Applies the held delays with the current rules. The other hosts get them too, as `back` may
-    /// have a new address, or may have been named by a rule while its address was unknown.
-    fn restore_host(&mut self, back: NodeIndex) -> Result<(), TestbedError> {
+    /// Applies the held delays with the current rules. The other hosts get them too, as those that
+    /// are `back` may have new addresses.
+    fn restore_hosts(&mut self, back: &[NodeIndex]) -> Result<(), TestbedError> {
         let mut statuses = self.statuses_without(&BTreeSet::new())?;
-        statuses.retain(|_, status| status.backend.is_some());
-        if statuses.is_empty() {
-            return Err(
-                "cannot restore this host's delays, because those of the other hosts have been \
-                 cleared"
-                    .to_owned()
-                    .into(),
-            );
+        let has_witnesses = statuses.keys().any(|node| !back.contains(node));
+        if has_witnesses && !statuses.values().any(has_network) {
+            return Err("cannot restore this host's delays, because those of the other hosts have been cleared".to_owned().into());
         }
+        statuses.retain(|node, status| back.contains(node) || has_network(status));
         if let Some(holder) = self.reboots.holder.clone() {
             self.hold_all(&holder)?;
         }
-        let rules = Rules::newest(statuses.values().map(|status| &status.row))
-            .map_err(|error| error.to_string())?;
-        let scope = self.scope();
+        let copies = statuses
+            .iter()
+            .map(|(node, status)| Ok((*node, Rules::stored_in(&status.row).map_err(mismatch)?)))
+            .collect::<Result<_, TestbedError>>()?;
         let mut requests = Vec::new();
-        for (&node, (row, backend)) in &self.reboots.rows {
-            if node == back || statuses.contains_key(&node) {
-                let base = row
-                    .as_applied()
-                    .readdressed(&self.reboots.nodes, &self.nodes);
-                let row = rules.row(&scope, node, &base);
-                requests.push((
-                    node,
-                    Request::Apply {
-                        row,
-                        backend: *backend,
-                    },
-                ));
-            }
+        for (&node, (row, backend)) in self
+            .reboots
+            .rows
+            .iter()
+            .filter(|(node, _)| statuses.contains_key(node))
+        {
+            let base = row
+                .as_applied()
+                .readdressed(&self.reboots.nodes, &self.nodes);
+            let row = self.reboots.rules(node, &statuses, &copies)?.row(
+                &self.scope_of(node),
+                node,
+                &base,
+            );
+            requests.push((
+                node,
+                Request::Apply {
+                    row,
+                    backend: *backend,
+                },
+            ));
         }
         let mut responses = self.ask_agents(requests)?.into_iter();
         match responses.find(|answer| !matches!(answer, Ok(Response::Applied(_)))) {
             Some(failed) => Err(failure_of(failed).message.into()),
             None => Ok(()),
-        }
-    }
-
-    /// Returns the hosts as rules select them.
-    pub(super) fn scope(&self) -> NameScope {
-        let members = self.starter.inventory.hosts.iter().map(|host| LookupNode {
-            name: host.name.clone(),
-            service: None,
-            region: host.region.clone(),
-        });
-        NameScope {
-            nodes: self.nodes.clone(),
-            members: members.collect(),
-            ..NameScope::default()
         }
     }
 }

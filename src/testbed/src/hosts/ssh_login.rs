@@ -8,9 +8,9 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
-use std::process::{ChildStderr, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,9 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::SigSet;
 
 use super::ssh_diagnosis::{LOGIN_TIMED_OUT, describe, is_dropped_login};
+use super::ssh_scripts::starts_session;
 use super::ssh_scripts::{CONNECTION_PREFIX, MARK, prints_mark};
+use super::stderr_tail::{STDERR_TIMEOUT, StderrTail};
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::OneLine;
@@ -29,6 +31,10 @@ const MAX_ATTEMPTS: u32 = 5;
 /// The pause before the second attempt. It doubles with each further one.
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 
+/// A request without effect. Its reply shows the login where a forced command replaces the script.
+const GREETING: &str = r#"{"id":0,"request":"release"}"#;
+const GREETING_REPLY: &str = r#"{"id":0,"response":"#;
+
 /// Timeout for one attempt. ssh's `ConnectTimeout` covers neither authentication nor the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -36,13 +42,7 @@ const INITIAL_STALL_TIME: Duration = Duration::from_secs(2);
 const MIN_STALL_TIME: Duration = Duration::from_secs(1);
 const MAX_STALL_TIME: Duration = Duration::from_secs(5);
 
-/// Timeout for the end of standard error, which a proxy or a master connection may keep open.
-const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
-
 const POLL_INTERVAL_MS: u8 = 20;
-
-/// Number of trailing bytes of standard error that are kept.
-const MAX_STDERR: usize = 8 * 1024;
 
 /// Number of bytes that are kept of a line before [`MARK`], and that are read in one step.
 const MAX_LINE: usize = 1024;
@@ -125,50 +125,6 @@ impl SshConnection {
 fn canonical_address(text: &str) -> Option<IpAddr> {
     let without_zone: IpAddr = text.split('%').next()?.parse().ok()?;
     Some(without_zone.to_canonical())
-}
-
-/// The end of a process's standard error.
-#[derive(Default)]
-pub struct StderrTail {
-    bytes: Mutex<Vec<u8>>,
-    is_closed: Mutex<bool>,
-    closed: Condvar,
-}
-
-impl StderrTail {
-    /// Waits briefly for the stream to end, and returns its last part.
-    pub fn text(&self) -> String {
-        let guard = lock(&self.is_closed);
-        drop(
-            self.closed
-                .wait_timeout_while(guard, STDERR_TIMEOUT, |is_closed| !*is_closed),
-        );
-        String::from_utf8_lossy(&lock(&self.bytes)).into_owned()
-    }
-
-    fn collect(&self, mut stderr: ChildStderr, mut copy: Option<File>) {
-        let mut chunk = [0; 1024];
-        while let Ok(length @ 1..) = stderr.read(&mut chunk) {
-            self.append(&chunk[..length]);
-            if let Some(file) = &mut copy {
-                file.write_all(&chunk[..length])
-                    .or_log("cannot store a program's error output");
-            }
-        }
-        self.close();
-    }
-
-    fn append(&self, chunk: &[u8]) {
-        let mut bytes = lock(&self.bytes);
-        bytes.extend_from_slice(chunk);
-        let surplus = bytes.len().saturating_sub(MAX_STDERR);
-        bytes.drain(..surplus);
-    }
-
-    fn close(&self) {
-        *lock(&self.is_closed) = true;
-        self.closed.notify_all();
-    }
 }
 
 /// A process whose login has completed, or which has exited because its login failed.
@@ -317,8 +273,15 @@ impl PendingLogin {
                 return self.start_process().map(Some);
             }
             if self.try_pass_gate() {
+                let mut login = self.start_process()?;
+                let remote = self.command.get_args().last().unwrap_or_default();
+                if let Some(stdin) = &mut login.child.stdin
+                    && remote.to_str().is_some_and(starts_session)
+                {
+                    writeln!(stdin, "{GREETING}").or_log("cannot greet the agent");
+                }
                 self.attempt = Some(LoginAttempt {
-                    login: self.start_process()?,
+                    login,
                     started_at: Instant::now(),
                     output_ended_at: None,
                     line: Vec::new(),
@@ -444,7 +407,7 @@ impl LoginAttempt {
             }
             let bytes = std::mem::take(&mut self.line);
             let line = String::from_utf8_lossy(&bytes);
-            if line.trim_end() == MARK {
+            if line.trim_end() == MARK || line.starts_with(GREETING_REPLY) {
                 return true;
             }
             if let Some(value) = line.strip_prefix(CONNECTION_PREFIX) {

@@ -46,6 +46,12 @@ pub(super) fn prints_mark(remote: &str) -> bool {
     remote.starts_with(by_sh("").trim_end_matches('\''))
 }
 
+/// Returns `true` if a remote command starts a session with an agent.
+pub(super) fn starts_session(remote: &str) -> bool {
+    // The arguments are quoted twice.
+    remote.contains(r"'\''session'\'' '\''--interface'\''")
+}
+
 /// Shell expression for the folder that `--push` copies agents into.
 const PUSH_DIR: &str = "${XDG_CACHE_HOME:-$HOME/.cache}/longhaul";
 

@@ -1,15 +1,16 @@
 //! A connected testbed, and the operations that are common to all kinds.
 
+mod members;
 mod replacement;
 mod timed_change;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
-pub use self::timed_change::{ChangeRequest, STANDALONE_LEASE};
+pub use self::timed_change::{ChangeEnd, ChangeRequest};
 use super::delay_monitor::{DelayMonitor, has_delays};
-use super::rule_edit::{RuleEditOutcome, UNDELAYED, replace_base};
+use super::rule_edit::{RuleEditOutcome, replace_base};
 use super::{
     AdapterStatus, DelayGap, DelayHolder, MonitorEvent, OperationReport, TestbedAdapter,
     TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
@@ -92,25 +93,6 @@ impl ConnectedTestbed {
     /// testbed cannot end as a whole.
     pub fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
         self.testbed.end_waiter()
-    }
-
-    /// Describes the addresses and interfaces of hosts or containers that were given only by name.
-    pub fn discovered(&self) -> Vec<String> {
-        let nodes = self.nodes().iter().enumerate();
-        let lines = nodes.filter_map(|(index, node)| {
-            let interface = self.testbed.interface(index)?;
-            let addresses: Vec<String> = node
-                .prefixes()
-                .iter()
-                .map(|net| net.addr().to_string())
-                .collect();
-            Some(format!(
-                "{}: {} on {interface}",
-                node.name,
-                addresses.join(", ")
-            ))
-        });
-        lines.collect()
     }
 
     /// Returns the nodes that have no agent and are only destination addresses.
@@ -248,39 +230,6 @@ impl ConnectedTestbed {
         self.adapter.evidence()
     }
 
-    /// Finds the nodes that lack delays although the testbed should have some, each with the
-    /// reason. A node that did not answer has no status.
-    pub fn undelayed<'a>(
-        &self,
-        adapter_status: &AdapterStatus,
-        statuses: impl IntoIterator<Item = Option<&'a NodeStatus>>,
-    ) -> BTreeMap<NodeIndex, String> {
-        let statuses: Vec<Option<&NodeStatus>> = statuses.into_iter().collect();
-        let rows = statuses.iter().flatten().map(|status| &status.row);
-        let rules = Rules::newest(rows).unwrap_or_default();
-        // Without a network, only the nodes that a rule changes need to have anything.
-        let is_needed = |node: NodeIndex| {
-            !rules.is_standalone()
-                || rules
-                    .row(&self.scope(), node, &Row::default())
-                    .applied
-                    .is_some()
-        };
-        let delayed: Vec<(NodeIndex, bool)> = (0..)
-            .zip(statuses)
-            .filter(|(node, _)| self.testbed.has_agent(*node))
-            .filter_map(|(node, status)| Some((node, has_delays(status?))))
-            .collect();
-        if !adapter_status.expects_delays && delayed.iter().all(|(_, is_delayed)| !is_delayed) {
-            return BTreeMap::new();
-        }
-        delayed
-            .into_iter()
-            .filter(|(node, is_delayed)| !is_delayed && is_needed(*node))
-            .map(|(node, _)| (node, UNDELAYED.to_owned()))
-            .collect()
-    }
-
     /// Lists all nodes that match the selection. A node that lacks its delays is listed as
     /// differing from its intended state.
     pub fn list(&mut self) -> Result<NodeListing, TestbedError> {
@@ -378,7 +327,12 @@ impl ConnectedTestbed {
         if has_lost_nodes || Instant::now() >= self.next_check {
             events = self.check()?;
         }
-        events.extend(self.adapter.maintain(&mut self.testbed)?);
+        let repairs = self.adapter.maintain(&mut self.testbed)?;
+        let is_recovering = !repairs.is_empty() && self.monitor.all_fail();
+        events.extend(repairs);
+        if is_recovering {
+            events.extend(self.check()?);
+        }
         Ok(self.record(events))
     }
 
@@ -433,9 +387,11 @@ impl ConnectedTestbed {
         std::mem::take(&mut self.gaps)
     }
 
-    /// Returns `true` if all nodes have lost their delays.
+    /// Returns `true` if all nodes have lost their delays, other than by an outage that may end.
     pub fn has_lost_all_delays(&self) -> bool {
-        self.monitor.all_fail()
+        let is_outage = self.monitor.are_all_unreachable()
+            && (0..self.nodes().len()).any(|node| self.testbed.may_return(node));
+        self.monitor.all_fail() && !is_outage
     }
 
     /// Takes a lab down. For other testbeds, only clears the nodes.
@@ -474,9 +430,19 @@ pub fn keep_for(
         }
         kept => kept?,
     }
-    let until = humantime::format_rfc3339_seconds(SystemTime::now() + stay);
+    // An earlier command may have given a later end.
+    let statuses = if testbed.layout().is_some() {
+        testbed.statuses()?
+    } else {
+        Vec::new()
+    };
+    let (bound, end) = match members::network_ends(&statuses).into_values().max() {
+        Some(end) => ("until", end),
+        None => ("at least until", SystemTime::now() + stay),
+    };
+    let until = humantime::format_rfc3339_seconds(end);
     Ok(OperationReport::success(format!(
-        "{identity} keeps its delays at least until {until}, or until `longhaul clear {}`",
+        "{identity} keeps its delays {bound} {until}, or until `longhaul clear {}`",
         identity.option
     )))
 }

@@ -63,6 +63,7 @@ struct NodeHealth {
     /// True if the node is unreachable, or its delays are missing or differ from the intended ones,
     /// and that has been reported.
     is_failing: bool,
+    is_reachable: bool,
 }
 
 impl DelayMonitor {
@@ -87,6 +88,7 @@ impl DelayMonitor {
                 let state = NodeHealth {
                     last_restart: last_restart.cloned(),
                     is_failing: problem.is_some(),
+                    is_reachable: true,
                 };
                 self.nodes.insert(node.clone(), state);
                 return problem;
@@ -99,6 +101,7 @@ impl DelayMonitor {
         if status.is_ok() {
             state.last_restart = last_restart.cloned();
         }
+        state.is_reachable = status.is_ok();
         let was_failing = std::mem::replace(&mut state.is_failing, problem.is_some());
         restart.or(problem).filter(|_| !was_failing)
     }
@@ -106,6 +109,10 @@ impl DelayMonitor {
     /// Discards the state of all nodes except `nodes`, as the containers of the others have exited.
     pub(super) fn retain(&mut self, nodes: &BTreeSet<&NodeName>) {
         self.nodes.retain(|node, _| nodes.contains(node));
+    }
+
+    pub(super) fn are_all_unreachable(&self) -> bool {
+        self.nodes.values().all(|state| !state.is_reachable)
     }
 
     /// Returns `true` if there is at least one node and all nodes have lost their delays.

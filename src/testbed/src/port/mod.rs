@@ -19,9 +19,9 @@ mod network_partition;
 mod node_matching;
 mod program_launcher;
 mod proof;
-mod rule_edit;
+pub(crate) mod rule_edit;
 mod testbed_lock;
-mod unreachable_nodes;
+pub(crate) mod unreachable_nodes;
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 pub use self::connected_testbed::{
-    ChangeRequest, ConnectedTestbed, NodeListing, STANDALONE_LEASE, keep_for, writes,
+    ChangeEnd, ChangeRequest, ConnectedTestbed, NodeListing, keep_for, writes,
 };
 pub(crate) use self::delay_monitor::{CLEARED, follow_restarts};
 pub use self::delay_monitor::{DelayGap, MonitorEvent};

@@ -21,7 +21,7 @@ use longhaul_network::intended::{
 use longhaul_shaping::{Row, Topology};
 
 /// The message for a node without delays in a testbed that should have some.
-pub(super) const UNDELAYED: &str =
+pub(crate) const UNDELAYED: &str =
     "no delays: it was started or connected after they were applied; apply them again";
 
 /// A change of the rules, with everything that its names refer to.
@@ -52,7 +52,7 @@ pub struct RuleEditOutcome {
     pub backend_note: Option<String>,
     /// The paths of a partition that `paths` omits, as one of their ends does not run.
     pub pending: Vec<[NodeName; 2]>,
-    /// Known ways across a partition, other than its paths.
+    /// Known ways across a partition, other than its paths. After `heal`, the cuts that remain.
     pub leaks: Vec<String>,
     /// Describes the nodes and the traffic that the change does not reach.
     pub notes: Vec<String>,
@@ -335,7 +335,7 @@ fn require_delays(
 }
 
 /// Applies `rows` to the nodes of `previous`, and restores that state if one of them fails.
-fn write(
+pub(crate) fn write(
     testbed: &mut dyn Testbed,
     previous: &[(NodeIndex, NodeStatus)],
     rows: &[Row],

@@ -10,7 +10,7 @@ use longhaul_shaping::{PacketSelector, Row, RowPath};
 
 /// Makes `row` keep its paths to addresses that none of `nodes` has, such as those of a host that
 /// is down. Rules cannot select them, so they would otherwise fall back to the base.
-pub(super) fn keep_other_paths(row: &mut Row, before: &Row, nodes: &[Node]) {
+pub(crate) fn keep_other_paths(row: &mut Row, before: &Row, nodes: &[Node]) {
     let known: BTreeSet<_> = nodes.iter().flat_map(Node::prefixes).collect();
     let is_other = |path: &RowPath| {
         path.selectors

@@ -90,6 +90,7 @@ pub fn measure_in_force(
             format!("{testbed} has only one available node, so there is no path to measure");
         return Err(TestbedError::new(ErrorKind::NoNodes, message));
     }
+    testbed.testbed().reconnect();
     let mut before = TestbedStatus::query(testbed.testbed())?;
     let status = testbed.survey()?;
     let undelayed = testbed.undelayed(&status, before.answers());
@@ -105,7 +106,7 @@ pub fn measure_in_force(
     let options = pacing.allow_for_slow_links(options);
     let has_delays = !lacks_delays(&before.statuses);
     let real = if has_delays {
-        RealDelays::recorded(testbed)
+        RealDelays::recorded(testbed, &before.statuses)
     } else {
         RealDelays::default()
     };
@@ -137,6 +138,13 @@ pub fn measure_in_force(
         notes.push(format!("missing: `{node}`: {why}"));
     }
     let mut details = Vec::from_iter(drops_note(&measurement.known.statuses));
+    let other_networks =
+        super::other_networks::check(testbed.testbed(), &mut comparison, options.ipv6)?;
+    if comparison.verdict == Verdict::Pass {
+        details.extend(other_networks);
+    } else {
+        notes.extend(other_networks);
+    }
     details.extend(status.notes);
     let stopped = status.stopped.iter();
     details.extend(stopped.map(|(node, why)| format!("note: `{node}` is left out: {why}")));
@@ -275,9 +283,8 @@ impl LiveJudge<'_> {
         }
         if has_real_network && self.real.is_empty() && comparison.paths.iter().any(is_too_slow) {
             notes.push(
-                "note: if the hosts have a latency of their own, it is subtracted only on the \
-                 machine and by the user that applied the delays"
-                    .to_owned(),
+                "note: no latency of the hosts' own is subtracted, as none was recorded before the \
+                 delays were applied".to_owned(),
             );
         }
         notes

@@ -6,6 +6,7 @@ mod link_rates;
 mod links;
 mod live_measurement;
 mod measurement_batches;
+mod other_networks;
 mod pacing;
 mod path_subset;
 mod probe_interval;

@@ -1,8 +1,8 @@
 //! [`RealDelays`]: the latency that the network between hosts has by itself, to which applied
 //! delays add.
 //!
-//! It can only be measured before they are applied, so `apply` and `replay` keep it in a file next
-//! to the lab directories, for `measure` and `watch`.
+//! It can only be measured before they are applied, so each agent keeps that of its paths. For
+//! agents before 0.6.0, it is in a file next to the lab directories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,9 +10,12 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::hosts::PathBaselines;
+use crate::hosts::membership::Membership;
 use crate::lab::registry::{check_root, make_root, remove_root, root};
 use crate::port::ConnectedTestbed;
 use crate::{MeasureOptions, TestbedError};
+use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::storage;
 use longhaul_core::topology::Node;
 use longhaul_core::units::{Rtt, Span};
@@ -57,9 +60,16 @@ impl RealDelays {
         }
     }
 
-    /// Measures and stores the latency between hosts, unless they have delays already.
+    /// Measures the latency of the paths between hosts that have no delays yet. The agents get it
+    /// with the next change.
     pub fn record(testbed: &mut ConnectedTestbed) -> Result<(), TestbedError> {
-        if !testbed.has_real_network() || testbed.has_delays()? {
+        if !testbed.has_real_network() {
+            return Ok(());
+        }
+        let statuses = testbed.testbed().statuses()?;
+        let mut baselines = unmeasured_paths(testbed.nodes(), &statuses);
+        let needs_file = !testbed.has_members();
+        if baselines.is_empty() || needs_file && testbed.has_delays()? {
             return Ok(());
         }
         Self::forget(testbed);
@@ -72,7 +82,13 @@ impl RealDelays {
             return Ok(());
         };
         let found = Self::from_samples(testbed.nodes(), &measured.collected.samples);
-        if !found.is_empty() {
+        for sample in &found.samples {
+            if let Some(samples) = baselines.get_mut(&(sample.from, sample.to)) {
+                samples.push(*sample);
+            }
+        }
+        testbed.testbed().keep_baselines(baselines);
+        if needs_file && !found.is_empty() {
             make_root()?;
             storage::write(&path_of(testbed), serde_json::json!(found).to_string())
                 .map_err(|error| format!("{error}: {}", error.error))?;
@@ -80,8 +96,40 @@ impl RealDelays {
         Ok(())
     }
 
-    /// Returns what [`record`](Self::record) has stored for the same hosts.
-    pub fn recorded(testbed: &ConnectedTestbed) -> Self {
+    /// Returns what [`record`](Self::record) has stored for the hosts with these `statuses`.
+    pub fn recorded(testbed: &ConnectedTestbed, statuses: &[NodeStatus]) -> Self {
+        let nodes = testbed.nodes();
+        let stored: Vec<_> = statuses.iter().map(Membership::read).collect();
+        let baseline = |from: usize, to: usize| {
+            stored[from]
+                .as_ref()?
+                .find(&nodes[to].name)?
+                .baseline
+                .as_ref()
+        };
+        // A host that has restarted depends on the round trips that its peers remember.
+        let known: Vec<_> = paths(nodes.len())
+            .filter_map(|(from, to)| {
+                Some((from, to, baseline(from, to).or_else(|| baseline(to, from))?))
+            })
+            .collect();
+        if known.is_empty() {
+            return Self::from_file(testbed);
+        }
+        let samples = known.into_iter().flat_map(|(from, to, samples)| {
+            samples.iter().map(move |sample| ProbeSample {
+                from,
+                to,
+                ..*sample
+            })
+        });
+        Self {
+            nodes: nodes.to_vec(),
+            samples: samples.collect(),
+        }
+    }
+
+    fn from_file(testbed: &ConnectedTestbed) -> Self {
         let is_trusted = testbed.has_real_network() && check_root(&root()).is_ok();
         let bytes = fs::read(path_of(testbed)).ok().filter(|_| is_trusted);
         let stored = bytes.and_then(|bytes| longhaul_core::json::from_slice::<Self>(&bytes).ok());
@@ -116,6 +164,35 @@ impl RealDelays {
             longest.as_millis_f64()
         ))
     }
+}
+
+fn paths(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..nodes)
+        .flat_map(move |from| (0..nodes).map(move |to| (from, to)))
+        .filter(|(from, to)| from != to)
+}
+
+/// Returns an empty entry for each path that has neither a baseline nor impairments.
+fn unmeasured_paths(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> PathBaselines {
+    let stored: Vec<_> = statuses
+        .iter()
+        .map(|status| Membership::read(status.as_ref().ok()?))
+        .collect();
+    let is_plain = |from: usize, to: usize| {
+        statuses[from].as_ref().is_ok_and(|status| {
+            status.replay.is_none() && status.row.to_node(&nodes[to]).pings().is_nothing()
+        })
+    };
+    let is_known = |from: usize, to: usize| {
+        stored[from]
+            .as_ref()
+            .and_then(|stored| stored.find(&nodes[to].name))
+            .is_some_and(|member| member.baseline.is_some())
+    };
+    paths(nodes.len())
+        .filter(|&(from, to)| !is_known(from, to) && is_plain(from, to) && is_plain(to, from))
+        .map(|path| (path, Vec::new()))
+        .collect()
 }
 
 /// The `@` keeps the file distinct from any lab name.

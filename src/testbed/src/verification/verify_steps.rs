@@ -87,6 +87,11 @@ pub fn verify<E: From<TestbedError>>(
     let status = testbed.survey()?;
     let mut notes = status.notes;
     notes.extend(bare.real.note());
+    notes.extend(super::other_networks::check(
+        testbed.testbed(),
+        &mut outcome.comparison,
+        settings.probes.ipv6,
+    )?);
     if outcome.comparison.verdict != Verdict::Pass && intended.beyond_delay().is_some() {
         let pacing = Pacing {
             network: &intended.to_network(),

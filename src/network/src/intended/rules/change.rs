@@ -48,6 +48,16 @@ impl RuleChange {
         }
     }
 
+    /// Returns `true` if the change only takes back earlier ones.
+    pub fn only_removes(&self) -> bool {
+        match self {
+            Self::Set(rule) => rule.puts_back(),
+            Self::Several { changes, .. } => changes.iter().all(Self::only_removes),
+            Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => true,
+            Self::Profile { .. } | Self::Partition(_) | Self::Tagged(..) => false,
+        }
+    }
+
     /// Returns the names of nodes, regions and services that must exist for this change.
     fn required_names(&self) -> Vec<String> {
         match self {

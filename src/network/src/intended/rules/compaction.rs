@@ -1,6 +1,7 @@
 //! Drops the settings that a later one makes redundant, for any base and any set of nodes. The list
 //! thus grows with the number of different selectors, and not with the number of commands.
 
+use super::tags::UNDECIDED;
 use super::{PathSetting, SettingEffect};
 use crate::intended::rule_fields::Rule;
 use longhaul_core::units::{Probability, Span};
@@ -8,8 +9,9 @@ use longhaul_core::units::{Probability, Span};
 /// Appends `new` to `settings`.
 pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
     match &new.effect {
-        // The earlier settings count again when this one ends.
-        _ if new.until.is_some() => {}
+        // The earlier settings count again when this one ends, unless they end first.
+        SettingEffect::Profile(_) | SettingEffect::Reset | SettingEffect::Shift(_)
+            if new.until.is_some() => {}
         SettingEffect::Profile(_) | SettingEffect::WithoutProfile(_) => settings.retain(|old| {
             !(matches!(old.effect, SettingEffect::Profile(_)) && old.paths == new.paths)
         }),
@@ -18,7 +20,7 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
             !(matches!(
                 old.effect,
                 SettingEffect::Delay(_) | SettingEffect::Shift(_)
-            ) && new.covers(old))
+            ) && new.replaces(old))
         }),
         SettingEffect::Shift(_) => return push_shift(settings, &new),
         SettingEffect::Fields(fields) => drop_overwritten(settings, &new, &fields.0),
@@ -32,6 +34,13 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
 impl PathSetting {
     fn covers(&self, other: &Self) -> bool {
         self.service == other.service && self.paths.covers(&other.paths)
+    }
+
+    fn replaces(&self, other: &Self) -> bool {
+        let outlasts = self
+            .until
+            .is_none_or(|until| until != UNDECIDED && !until.spares(other.until));
+        outlasts && self.covers(other)
     }
 }
 
@@ -63,7 +72,7 @@ fn drop_overwritten(settings: &mut Vec<PathSetting>, new: &PathSetting, fields: 
         let SettingEffect::Fields(old) = &settings[index].effect else {
             continue;
         };
-        let is_overwritten = new.covers(&settings[index])
+        let is_overwritten = new.replaces(&settings[index])
             && old.0.fields().eq(fields.fields())
             && switches(&old.0) == switches(fields);
         if !is_overwritten {

@@ -42,7 +42,7 @@ impl Rules {
     pub fn rows(&self, scope: &NameScope, base: &[Row]) -> Vec<Row> {
         let stored = self.stored();
         let rows = base.iter().enumerate().map(|(from, base)| Row {
-            rules: stored.clone(),
+            rules: self.scheduled(stored.clone(), scope, from),
             ..self.evaluate(scope, from, base)
         });
         rows.collect()
@@ -51,7 +51,7 @@ impl Rules {
     /// Returns the row of node `from`. It remembers `base`, and carries a copy of the rules.
     pub fn row(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
         Row {
-            rules: self.stored(),
+            rules: self.scheduled(self.stored(), scope, from),
             ..self.evaluate(scope, from, base)
         }
     }

@@ -12,9 +12,12 @@ mod apply_to_network;
 mod change;
 mod compaction;
 mod evaluate;
+mod expiry;
+mod host_copies;
 mod link_faults;
 mod link_rules;
 mod node_selection;
+mod partition;
 mod profiles;
 mod serialization;
 mod setting;
@@ -23,7 +26,6 @@ mod tags;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -34,23 +36,14 @@ pub use self::change::{Expiry, RuleChange};
 use self::link_rules::{LinkRules, rerouted_paths};
 pub use self::node_selection::NameScope;
 use self::node_selection::{PathSelection, RuleEndpoint};
-pub use self::serialization::ReplayRules;
+pub use self::partition::Partition;
+pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
 use super::{AccessProfile, ImpairmentFileErrorKind, IntendedNetwork, PathRule, Regions};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::Row;
-
-/// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Partition {
-    pub a: Vec<String>,
-    /// The other side; `None` means all nodes outside `a`.
-    pub b: Option<Vec<String>>,
-    /// True if only packets from `a` to `b` are lost.
-    pub one_way: bool,
-}
 
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
@@ -87,9 +80,11 @@ pub struct Rules {
     /// True if no network was applied before the first rule.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_standalone: bool,
-    /// Without a network, the nodes of the last change. Each of them keeps a copy of the rules.
+    /// The hosts that the last change named. Each of them keeps a copy of the rules.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     members: BTreeSet<NodeName>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lineage: Option<host_copies::Lineage>,
 }
 
 /// A partition with its names resolved.
@@ -99,32 +94,6 @@ struct ResolvedPartition {
     paths: PathSelection,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     until: Option<Expiry>,
-}
-
-impl Partition {
-    /// Returns `true` if both partitions name the same sides, in any order that means the same.
-    fn is_same(&self, other: &Self) -> bool {
-        let [(a, b), theirs] = [self, other].map(|partition| {
-            let a = Some(partition.a.iter().collect::<BTreeSet<_>>());
-            (a, partition.b.as_ref().map(BTreeSet::from_iter))
-        });
-        self.one_way == other.one_way
-            && ((&a, &b) == (&theirs.0, &theirs.1) || !self.one_way && (b, a) == theirs)
-    }
-}
-
-/// Formats the sides, as in `between eu and us,ap` or `from db to all others`.
-impl fmt::Display for Partition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let a = OneLine(self.a.join(","));
-        let b = self.b.as_ref().map(|names| names.join(","));
-        let b = OneLine(b.as_deref().unwrap_or("all others"));
-        if self.one_way {
-            write!(f, "from {a} to {b}")
-        } else {
-            write!(f, "between {a} and {b}")
-        }
-    }
 }
 
 fn list(partitions: &[Partition]) -> String {
@@ -199,17 +168,6 @@ impl Rules {
     /// Describes each partition, with its end if it has one.
     pub fn partition_list(&self) -> impl Iterator<Item = String> {
         (self.cuts.iter()).map(|cut| format!("{}{}", cut.stated, until_suffix(cut.until)))
-    }
-
-    /// Returns the earliest end of a temporary rule.
-    pub fn next_expiry(&self) -> Option<Expiry> {
-        let settings = self.settings.iter().map(|setting| setting.until);
-        let cuts = self.cuts.iter().map(|cut| cut.until);
-        settings
-            .chain(cuts)
-            .flatten()
-            .chain(self.links.expiries())
-            .min()
     }
 
     /// Returns `true` if no network is applied beneath the rules.
@@ -307,9 +265,7 @@ impl Rules {
             }
             RuleChange::RemoveTagged(tag) => self.remove_tagged(*tag),
             RuleChange::Expire(now) => {
-                self.settings.retain(|setting| now.spares(setting.until));
-                self.cuts.retain(|cut| now.spares(cut.until));
-                self.links.expire(*now, topology);
+                self.expire(*now, topology);
                 Vec::new()
             }
             RuleChange::Profile {
@@ -348,7 +304,7 @@ impl Rules {
             RuleChange::Partition(partition) => self.partition(partition, until, scope, regions)?,
             RuleChange::Heal(None) => paths_cut_by(&std::mem::take(&mut self.cuts), scope),
             RuleChange::Heal(Some(partition)) => {
-                paths_cut_by(&[self.heal(partition, scope, regions)?], scope)
+                paths_cut_by(&self.heal(partition, scope, regions)?, scope)
             }
         };
         if let Some((before, base)) = links_before.zip(topology).filter(|_| paths.is_empty()) {
@@ -373,7 +329,9 @@ impl Rules {
             from: scope.resolve(&from, regions, &self.regions)?,
             to: scope.resolve(&to, regions, &self.regions)?,
             both_ways: rule.0.between.is_some(),
+            among: None,
         };
+        let paths = self.confined(paths, scope);
         let selected = select(&paths, scope)?;
         self.check(rule, &selected, scope, base)?;
         for effect in effects(rule) {
@@ -410,11 +368,15 @@ impl Rules {
         // A temporary partition must not end one that was meant to last longer.
         let outlasts =
             |known: &ResolvedPartition| until.is_some_and(|until| until.spares(known.until));
+        let is_same = |known: &ResolvedPartition| {
+            known.stated.is_same(partition) && known.paths.among == cut.paths.among
+        };
         let mut known = self.cuts.iter();
-        if known.any(|known| known.stated.is_same(partition) && outlasts(known)) {
+        if self.concerns_holder(&cut.paths) && known.any(|known| is_same(known) && outlasts(known))
+        {
             return Err(RuleError::LastsLonger(cut.stated));
         }
-        self.cuts.retain(|known| !known.stated.is_same(partition));
+        self.cuts.retain(|known| !is_same(known));
         self.cuts.push(cut);
         Ok(selected)
     }
@@ -439,23 +401,25 @@ impl Rules {
         scope: &NameScope,
         regions: &Regions,
     ) -> Result<PathSelection, ImpairmentFileErrorKind> {
-        Ok(PathSelection {
+        let paths = PathSelection {
             from: scope.resolve(nodes, regions, &self.regions)?,
             to: match peers {
                 Some(names) => scope.resolve(names, regions, &self.regions)?,
                 None => RuleEndpoint::everyone(),
             },
             both_ways: true,
-        })
+            among: None,
+        };
+        Ok(self.confined(paths, scope))
     }
 
-    /// Removes and returns the cut of `partition`, whose sides may be spelled differently.
+    /// Removes and returns the cuts of `partition`, whose sides may be spelled differently.
     fn heal(
         &mut self,
         partition: &Partition,
         scope: &NameScope,
         regions: &Regions,
-    ) -> Result<ResolvedPartition, RuleError> {
+    ) -> Result<Vec<ResolvedPartition>, RuleError> {
         let as_stated = self.partitions().position(|known| known.is_same(partition));
         let index = as_stated.or_else(|| {
             let sides = self.sides(partition, scope, regions).ok()?;
@@ -468,7 +432,12 @@ impl Rules {
             let known = self.partitions().cloned().collect();
             return Err(RuleError::NoSuchPartition(partition.clone(), known));
         };
-        Ok(self.cuts.remove(index))
+        // Overlapping lists of hosts may each have stated it.
+        let stated = self.cuts[index].stated.clone();
+        Ok(self
+            .cuts
+            .extract_if(.., |cut| cut.stated.is_same(&stated))
+            .collect())
     }
 }
 

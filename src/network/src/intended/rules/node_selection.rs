@@ -43,6 +43,9 @@ pub(super) struct PathSelection {
     pub(super) from: RuleEndpoint,
     pub(super) to: RuleEndpoint,
     pub(super) both_ways: bool,
+    /// The only nodes that can be ends, if the rule must not extend to hosts that are named later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) among: Option<BTreeSet<NodeName>>,
 }
 
 impl NameScope {
@@ -220,6 +223,15 @@ impl RuleEndpoint {
         }
     }
 
+    /// Selects the same nodes by their new names.
+    pub(super) fn rename(&mut self, nodes: &[(LookupNode, NodeName)]) {
+        if !self.is_everyone() {
+            let selected = nodes.iter().filter(|(old, _)| self.contains(old));
+            self.names = selected.map(|(_, new)| new.to_string()).collect();
+            self.regions.clear();
+        }
+    }
+
     pub(super) fn is_everyone(&self) -> bool {
         self.names.contains("*")
     }
@@ -265,11 +277,27 @@ impl PathSelection {
     /// Returns `true` if a selected path can start at `from`.
     pub(super) fn starts_at(&self, scope: &NameScope, from: NodeIndex) -> bool {
         let from = &scope.members[from];
-        self.from.contains(from) || self.both_ways && self.to.contains(from)
+        self.admits(&from.name)
+            && (self.from.contains(from) || self.both_ways && self.to.contains(from))
+    }
+
+    pub(super) fn admits(&self, node: &NodeName) -> bool {
+        self.among.as_ref().is_none_or(|among| among.contains(node))
+    }
+
+    /// Returns the names of those `nodes` that are on either side.
+    pub(super) fn ends(&self, nodes: &[LookupNode]) -> BTreeSet<NodeName> {
+        let ends = nodes
+            .iter()
+            .filter(|node| self.from.contains(node) || self.to.contains(node));
+        ends.map(|node| node.name.clone()).collect()
     }
 
     /// Returns whether the sides select a path in the stated direction, and in the reverse one.
     fn directions(&self, scope: &NameScope, (from, to): NodePair) -> [bool; 2] {
+        if !self.admits(&scope.members[from].name) || !self.admits(&scope.members[to].name) {
+            return [false; 2];
+        }
         [(from, to), (to, from)].map(|(first, second)| {
             self.from.contains(&scope.members[first]) && self.to.contains(&scope.members[second])
         })
@@ -288,6 +316,14 @@ impl PathSelection {
 
     /// Returns `true` if these paths include those of `other` for any set of nodes.
     pub(super) fn covers(&self, other: &Self) -> bool {
+        if let Some(among) = &self.among
+            && !other
+                .among
+                .as_ref()
+                .is_some_and(|theirs| theirs.is_subset(among))
+        {
+            return false;
+        }
         let forward = self.from.covers(&other.from) && self.to.covers(&other.to);
         let reverse = self.from.covers(&other.to) && self.to.covers(&other.from);
         if self.both_ways {

@@ -8,9 +8,21 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Row, StoredRules};
 
 impl Rules {
-    /// Returns the most recent rules that any of `rows` carries.
+    /// Returns the most recent rules that any of `rows` carries. Hosts keep their own rules, so
+    /// for them the result has those of all.
     pub fn newest<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Result<Self, RuleError> {
-        Self::default().or_newer(rows)
+        let rows = Vec::from_iter(rows);
+        let newest = Self::default().or_newer(rows.iter().copied())?;
+        if newest.lineage.is_none() {
+            return Ok(newest);
+        }
+        let copies = rows.into_iter().map(Self::stored_in);
+        Ok(newest.with_rules_of(copies.collect::<Result<_, _>>()?))
+    }
+
+    /// Returns the copy that `row` carries.
+    pub fn stored_in(row: &Row) -> Result<Self, RuleError> {
+        Self::default().or_newer([row])
     }
 
     /// Returns these rules, unless one of `rows` carries more recent ones.
@@ -32,7 +44,7 @@ impl Rules {
         }
     }
 
-    /// Returns the nodes that keep a copy of rules which have no network beneath them.
+    /// Returns the hosts that the last change named.
     pub const fn members(&self) -> &BTreeSet<NodeName> {
         &self.members
     }
@@ -41,12 +53,32 @@ impl Rules {
         (*self != Self::default()).then(|| Box::new(self.encode()))
     }
 
+    /// Adds what the agent of node `from` needs to end temporary rules.
+    pub(super) fn scheduled(
+        &self,
+        stored: Option<Box<StoredRules>>,
+        scope: &NameScope,
+        from: NodeIndex,
+    ) -> Option<Box<StoredRules>> {
+        let mut stored = stored?;
+        if self.next_expiry().is_some() || self.links.converging().next().is_some() {
+            stored.schedule = Some(serde_json::json!((scope, from)).to_string());
+        }
+        Some(stored)
+    }
+
+    /// Replaces the copy that the `row` of node `from` carries, and leaves its paths as they are.
+    pub fn store_in(&self, row: &mut Row, scope: &NameScope, from: NodeIndex) {
+        row.rules = self.scheduled(self.stored(), scope, from);
+    }
+
     fn encode(&self) -> StoredRules {
         StoredRules {
             version: self.version,
             json: serde_json::json!(self).to_string(),
             is_required: !self.cuts.is_empty() || !self.links.is_empty(),
             scope: None,
+            schedule: None,
         }
     }
 
@@ -61,23 +93,36 @@ impl Rules {
     }
 }
 
-/// The rules that an agent applies to each step of a replay.
-#[derive(Debug)]
-pub struct ReplayRules {
-    rules: Rules,
+/// The rules that an agent evaluates itself: for each step of a replay, and when one of them ends.
+#[derive(Debug, Clone)]
+pub struct NodeRules {
+    pub rules: Rules,
     scope: NameScope,
     from: NodeIndex,
 }
 
-impl ReplayRules {
+impl NodeRules {
     /// Reads the result of [`Rules::for_replay`] from a row, if it carries one.
     pub fn read(row: &Row) -> Result<Option<Self>, RuleError> {
+        if row.has_replay_rules() {
+            Self::read_any(row)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Like [`read`](Self::read), but also for a row with temporary rules.
+    pub fn read_any(row: &Row) -> Result<Option<Self>, RuleError> {
         let Some(StoredRules {
             json,
-            scope: Some(scope),
+            scope,
+            schedule,
             ..
         }) = row.rules.as_deref()
         else {
+            return Ok(None);
+        };
+        let Some(scope) = scope.as_ref().or(schedule.as_ref()) else {
             return Ok(None);
         };
         let (scope, from): (NameScope, NodeIndex) = longhaul_core::json::from_str(scope)?;
@@ -90,7 +135,10 @@ impl ReplayRules {
     }
 
     pub fn on(&self, step: &Row) -> Row {
-        self.rules.row(&self.scope, self.from, step)
+        let mut row = self.rules.row(&self.scope, self.from, step);
+        // A stopped node has no address.
+        row.paths.retain(|path| !path.selectors.is_empty());
+        row
     }
 }
 

@@ -5,7 +5,7 @@ use crate::intended::Regions;
 use longhaul_shaping::Row;
 
 /// The end of a tagged setting while it is recorded. Temporary settings keep those beneath them.
-const UNDECIDED: Expiry = Expiry(u64::MAX);
+pub(super) const UNDECIDED: Expiry = Expiry(u64::MAX);
 
 impl Rules {
     pub(super) fn record_tagged(

@@ -7,8 +7,7 @@ use crate::port::OperationReport;
 use crate::verification::RealDelays;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState, Rules};
+use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState};
 use longhaul_shaping::Row;
 
 impl ConnectedTestbed {
@@ -29,17 +28,30 @@ impl ConnectedTestbed {
         Ok(changes)
     }
 
-    /// Removes the delays of all nodes. Fails unless every node responds.
+    /// Removes the delays of all nodes that respond, and then fails if any does not.
     pub fn clear(&mut self) -> Result<OperationReport, TestbedError> {
         let [removed, ..] = self.changes_to(&[])?.lists();
-        let remainder = self.remainder_elsewhere()?;
+        let remainder = self.unnamed_members()?.map(|names| {
+            format!("{names} may still hold delays or rules; repeat this command with that list")
+        });
         let rejections = self.rejection_notes()?;
-        let operations = self.testbed.clear()?;
+        let operations = self
+            .testbed
+            .clear()
+            .map_err(TestbedError::from)
+            .map_err(|error| match &remainder {
+                Some(remainder) => error.with_advice(remainder),
+                None => error,
+            })?;
         RealDelays::forget(self);
         let mut report = OperationReport::success(self.cleared_line(operations));
         report.is_success = remainder.is_none();
         let removed = removed.map(|removed| format!("removed: {removed}"));
-        report.lines.extend(remainder.or(removed));
+        report.lines.extend(
+            remainder
+                .map(|remainder| format!("FAIL: {remainder}"))
+                .or(removed),
+        );
         report
             .lines
             .extend(rejections.iter().map(|note| format!("note: {note}")));
@@ -52,19 +64,6 @@ impl ConnectedTestbed {
         Ok(rules
             .map(|rule| format!("still rejecting {rule}; repeat that `reject` with --clear"))
             .collect())
-    }
-
-    /// Returns a line if the rules are also in force on hosts that this command does not name.
-    fn remainder_elsewhere(&mut self) -> Result<Option<String>, TestbedError> {
-        let statuses = self.testbed.statuses()?;
-        let rows = statuses.iter().flatten().map(|status| &status.row);
-        let (rules, named) = (Rules::newest(rows).unwrap_or_default(), self.names());
-        let is_partial = rules.members().iter().any(|name| !named.contains(name));
-        let all: Vec<&str> = rules.members().iter().map(NodeName::as_str).collect();
-        let all = all.join(",");
-        Ok((is_partial && !rules.is_empty() && self.has_real_network()).then(|| {
-            format!("FAIL: the changes were made with more hosts, which keep theirs; clear all of {all}")
-        }))
     }
 
     /// Ends this command's use of the nodes: removes the delays of those that respond, and reports

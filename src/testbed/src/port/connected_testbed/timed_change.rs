@@ -1,56 +1,90 @@
 //! Changes of the rules that end by themselves, or that have no applied network beneath them.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
+use crate::ErrorKind;
 use crate::TestbedError;
+use crate::hosts::membership::has_network;
+use crate::node_operations::failure_of;
 use crate::port::{RuleEditOutcome, this_command};
 use crate::verification::RealDelays;
+use longhaul_agent::host_protocol::SurveyRequest;
+use longhaul_agent::protocol::{Request, Response};
 use longhaul_network::intended::{Expiry, Regions, RuleChange, Rules};
 
 /// How long hosts keep a change that has neither a network beneath it nor an end.
-pub const STANDALONE_LEASE: Duration = Duration::from_secs(3_600);
+const STANDALONE_LEASE: Duration = Duration::from_secs(3_600);
 
 /// The changes of one command.
 #[derive(Debug)]
 pub struct ChangeRequest<'a> {
     pub changes: Vec<RuleChange>,
     pub regions: &'a Regions,
-    /// The duration and the end of temporary changes.
-    pub limit: Option<(Duration, Expiry)>,
+    /// The duration of temporary changes.
+    pub stay: Option<Duration>,
     /// The name of the command, if it may change nodes on which nothing is applied.
     pub standalone_command: Option<&'a str>,
 }
 
+/// The way in which a change ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChangeEnd {
+    /// It lasts until it is removed, or the network beneath it ends.
+    WithNetwork,
+    Requested(Expiry),
+    /// No network is applied and no time was given, so it ends after an hour.
+    Default(Expiry),
+    /// As `Default`, but a later change moves the end.
+    Lease(Expiry),
+}
+
+impl ChangeEnd {
+    pub const fn time(self) -> Option<Expiry> {
+        match self {
+            Self::WithNetwork => None,
+            Self::Requested(time) | Self::Default(time) | Self::Lease(time) => Some(time),
+        }
+    }
+}
+
 impl ConnectedTestbed {
-    /// Makes all changes or none. The caller must end temporary ones with
-    /// [`RuleChange::Expire`].
-    ///
-    /// Nodes without an applied network keep the changes under a lease, so that they clear
-    /// themselves in any case. The second result tells whether that is so.
+    /// Makes all changes or none. The agents end temporary ones.
     pub fn change_all(
         &mut self,
         request: ChangeRequest<'_>,
-    ) -> Result<(RuleEditOutcome, bool), TestbedError> {
+    ) -> Result<(RuleEditOutcome, ChangeEnd), TestbedError> {
         let ChangeRequest {
             mut changes,
             regions,
-            limit,
+            stay,
             standalone_command,
         } = request;
-        let mut is_standalone = false;
-        if let Some(command) = standalone_command.filter(|_| !self.testbed.keeps_delays()) {
-            is_standalone = self.lacks_network()?;
-            if is_standalone {
-                self.claim_to_detach(&this_command(command))?;
-                RealDelays::record(self)?;
-            }
+        if stay.is_some() {
+            self.require_timers()?;
         }
+        let command = standalone_command.filter(|_| !self.testbed.keeps_delays());
+        let is_standalone = command.is_some() && self.lacks_network()?;
+        // The members of a testbed of hosts keep temporary rules without a lease.
+        let needs_lease = is_standalone && !self.has_members();
+        if let Some(command) = command.filter(|_| needs_lease) {
+            self.claim_to_detach(&this_command(command))?;
+        }
+        if is_standalone {
+            RealDelays::record(self)?;
+        }
+        let length = stay.unwrap_or(STANDALONE_LEASE);
+        let time = Expiry::at(SystemTime::now() + length);
+        let (end, until) = match stay {
+            Some(_) => (ChangeEnd::Requested(time), Some(time)),
+            None if needs_lease => (ChangeEnd::Lease(time), None),
+            None if is_standalone => (ChangeEnd::Default(time), Some(time)),
+            None => (ChangeEnd::WithNetwork, None),
+        };
         // The holders of earlier versions know only single changes.
-        let change = if changes.len() == 1 && limit.is_none() && !is_standalone {
+        let change = if changes.len() == 1 && until.is_none() && !is_standalone {
             changes.remove(0)
         } else {
-            let until = limit.map(|(_, until)| until);
             RuleChange::Several {
                 changes,
                 until,
@@ -58,23 +92,52 @@ impl ConnectedTestbed {
             }
         };
         let outcome = self.change(&change, regions)?;
-        if is_standalone {
-            let stay = limit.map_or(STANDALONE_LEASE, |(stay, _)| stay);
+        if needs_lease {
             let mut reachable: Vec<_> = (0..self.nodes().len()).collect();
             reachable.retain(|node| !self.testbed.is_down(*node));
             if reachable.len() == self.nodes().len() {
-                self.detach(None, stay)?;
+                self.detach(None, length)?;
             } else {
                 // The outcome names the others.
-                self.testbed.keep_some_for(&reachable, stay)?;
+                self.testbed.keep_some_for(&reachable, length)?;
             }
         }
-        Ok((outcome, is_standalone))
+        Ok((outcome, end))
+    }
+
+    /// Fails if an agent is too old to end rules. With `--push`, the request replaces such agents.
+    fn require_timers(&mut self) -> Result<(), TestbedError> {
+        let answers = self
+            .testbed
+            .ask_everyone(&Request::Survey(SurveyRequest::default()))?;
+        let statuses = self.testbed.statuses()?;
+        for (node, (answer, status)) in answers.into_iter().zip(statuses).enumerate() {
+            // The change itself reports the nodes that do not answer at all.
+            if status.is_ok()
+                && self.testbed.has_agent(node)
+                && !matches!(answer, Ok(Response::Surveyed(_)))
+            {
+                let message = format!(
+                    "`{}` cannot end a change at its time: {}",
+                    self.nodes()[node].name,
+                    failure_of(answer)
+                );
+                return Err(TestbedError::new(ErrorKind::Unsupported, message));
+            }
+        }
+        Ok(())
     }
 
     /// Returns `true` if the nodes have at most rules, and nothing expects them to have more.
     fn lacks_network(&mut self) -> Result<bool, TestbedError> {
         let statuses = self.testbed.statuses()?;
+        if self.has_members() {
+            // The adapter refuses a host that has lost its network.
+            return Ok(statuses.iter().enumerate().any(|(node, status)| {
+                self.testbed.has_agent(node)
+                    && status.as_ref().is_ok_and(|status| !has_network(status))
+            }));
+        }
         let known = || statuses.iter().flatten();
         if known().any(super::has_delays) {
             let rules = Rules::newest(known().map(|status| &status.row)).unwrap_or_default();

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use self::probe_round::{ClockReading, CutEvidence, ProbeRound};
+use crate::hosts::layout::first_items;
 use crate::node_operations::failure_of;
 use crate::reachability::is_this_machine;
 use crate::{ErrorKind, Testbed, TestbedError, nanos};
@@ -71,6 +72,17 @@ impl PartitionCheck {
         self.count(&CutState::Crossed) == 0 && self.leaks.is_empty()
     }
 
+    /// Discounts the probes that have crossed, as the partition ended before its proof did.
+    pub fn allow_for_end(&mut self) {
+        for path in self
+            .paths
+            .iter_mut()
+            .filter(|path| path.state == CutState::Crossed)
+        {
+            path.state = CutState::not_probed("the partition ended before the probes did");
+        }
+    }
+
     /// Returns the number of paths in `state`.
     pub fn count(&self, state: &CutState) -> usize {
         self.paths
@@ -87,8 +99,74 @@ pub fn prove_cut(
     paths: &[PathOverride],
 ) -> Result<PartitionCheck, TestbedError> {
     let cut_at = Instant::now();
+    let usual = paths.iter().map(|path| (path, None)).collect();
+    let mut states = probe_until_decided(testbed, usual)?;
+    let mut leaks = Vec::new();
+    for round in further_rounds(testbed, paths) {
+        let further = probe_until_decided(testbed, round.clone())?;
+        for (path, address) in round {
+            let ends = (path.from, path.to);
+            if let Some(address) = address.filter(|_| further[&ends] == CutState::Crossed) {
+                states.insert(ends, CutState::Crossed);
+                leaks.push(address.to_string());
+            }
+        }
+    }
+    let remarks = Vec::from_iter((!leaks.is_empty()).then(|| {
+        format!(
+            "probes arrive at {}; for a tunnel, use --interface",
+            first_items(leaks)
+        )
+    }));
+    drain(testbed, paths, cut_at)?;
+    let nodes = testbed.nodes();
+    let paths = states.into_iter().map(|((from, to), state)| PathCutCheck {
+        from: nodes[from].name.to_string(),
+        to: nodes[to].name.to_string(),
+        state,
+    });
+    Ok(PartitionCheck {
+        paths: paths.collect(),
+        notes: remarks,
+        ..PartitionCheck::default()
+    })
+}
+
+/// A path, and the address to probe if that is not the usual one.
+type ProbeTarget<'a> = (&'a PathOverride, Option<IpAddr>);
+
+/// Groups the further addresses of hosts into rounds of one family, with one address per path.
+fn further_rounds<'a>(
+    testbed: &dyn Testbed,
+    paths: &'a [PathOverride],
+) -> Vec<Vec<ProbeTarget<'a>>> {
+    let Some(layout) = testbed.layout() else {
+        return Vec::new();
+    };
+    let mut rounds: BTreeMap<(bool, usize), Vec<ProbeTarget<'a>>> = BTreeMap::new();
+    for path in paths {
+        let usual = destination(testbed, (path.from, path.to));
+        let all = layout.destinations((path.from, path.to));
+        for ipv6 in [false, true] {
+            let further = all
+                .iter()
+                .filter(|address| address.is_ipv6() == ipv6 && usual != Some(**address));
+            for (index, address) in further.enumerate() {
+                rounds
+                    .entry((ipv6, index))
+                    .or_default()
+                    .push((path, Some(*address)));
+            }
+        }
+    }
+    rounds.into_values().collect()
+}
+
+fn probe_until_decided(
+    testbed: &mut dyn Testbed,
+    mut open: Vec<ProbeTarget<'_>>,
+) -> Result<BTreeMap<(NodeIndex, NodeIndex), CutState>, TestbedError> {
     let mut states = BTreeMap::new();
-    let mut open: Vec<&PathOverride> = paths.iter().collect();
     let mut obstacle = String::new();
     for margin in MARGINS_MS.map(Duration::from_millis) {
         if open.is_empty() {
@@ -99,17 +177,17 @@ pub fn prove_cut(
             thread::sleep(margin / 2);
         }
         let evidence = probe(testbed, &open, margin)?;
-        for (path, evidence) in std::mem::take(&mut open).into_iter().zip(evidence) {
+        for (target @ (path, _), evidence) in std::mem::take(&mut open).into_iter().zip(evidence) {
             match evidence {
                 Ok(state) => drop(states.insert((path.from, path.to), state)),
                 Err(why) => {
                     obstacle = why;
-                    open.push(path);
+                    open.push(target);
                 }
             }
         }
     }
-    if let Some(path) = open.last() {
+    if let Some((path, _)) = open.last() {
         let [from, to] = [path.from, path.to].map(|node| &testbed.nodes()[node].name);
         let message = format!(
             "the partition is set, but could not be verified from `{from}` to `{to}`: {obstacle}; \
@@ -117,17 +195,7 @@ pub fn prove_cut(
         );
         return Err(TestbedError::new(ErrorKind::Node, message));
     }
-    drain(testbed, paths, cut_at)?;
-    let nodes = testbed.nodes();
-    let paths = states.into_iter().map(|((from, to), state)| PathCutCheck {
-        from: nodes[from].name.to_string(),
-        to: nodes[to].name.to_string(),
-        state,
-    });
-    Ok(PartitionCheck {
-        paths: paths.collect(),
-        ..PartitionCheck::default()
-    })
+    Ok(states)
 }
 
 fn ends<'a>(paths: impl IntoIterator<Item = &'a PathOverride>) -> BTreeSet<NodeIndex> {
@@ -140,10 +208,10 @@ fn ends<'a>(paths: impl IntoIterator<Item = &'a PathOverride>) -> BTreeSet<NodeI
 /// Runs one round of probes, and returns the evidence for each path.
 fn probe(
     testbed: &mut dyn Testbed,
-    paths: &[&PathOverride],
+    paths: &[ProbeTarget<'_>],
     margin: Duration,
 ) -> Result<Vec<CutEvidence>, TestbedError> {
-    let nodes = ends(paths.iter().copied());
+    let nodes = ends(paths.iter().map(|(path, _)| *path));
     let asked = Instant::now();
     // Unlike `Ready`, this request does not wait for another command's measurement.
     let hello = Request::Handshake {
@@ -163,7 +231,7 @@ fn probe(
         .filter(|node| !testbed.has_agent(*node) && !can_probe_as(&testbed.nodes()[*node]))
         .collect();
     let mut planned = Vec::new();
-    for path in paths {
+    for (path, address) in paths {
         let mut ends = (path.from, path.to);
         // Pings to a node that cannot probe still cross its path with their replies.
         if passive.contains(&path.from) {
@@ -171,14 +239,16 @@ fn probe(
         }
         let legs = if passive.contains(&ends.1) { 2 } else { 1 };
         let absence = absent.get(&path.from).or(absent.get(&path.to));
-        planned.push(match (absence, destination(testbed, ends)) {
-            (Some(evidence), _) => Err(evidence.clone()),
-            (None, None) => Err(Ok(CutState::not_probed("the nodes share no network"))),
-            (None, Some(address)) => {
-                round.add(ends, address, legs * longest(&path.now, delay));
-                Ok(ends)
-            }
-        });
+        planned.push(
+            match (absence, address.or_else(|| destination(testbed, ends))) {
+                (Some(evidence), _) => Err(evidence.clone()),
+                (None, None) => Err(Ok(CutState::not_probed("the nodes share no network"))),
+                (None, Some(address)) => {
+                    round.add(ends, address, legs * longest(&path.now, delay));
+                    Ok(ends)
+                }
+            },
+        );
     }
     let mut orders = round.orders(now_ns());
     orders.retain(|(node, _)| !passive.contains(node));

@@ -1,0 +1,89 @@
+//! The messages by which a command learns a host's networks, and leaves its state with the agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use longhaul_shaping::PacketSelector;
+
+/// The first protocol version that has these messages, and whose agents end temporary rules.
+pub const PROTOCOL: u32 = 10;
+
+/// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
+pub const ROUTED_INTERFACES: &str = "auto:routes";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SurveyRequest {
+    /// Host names to resolve.
+    pub names: BTreeSet<String>,
+    /// Addresses whose routes to look up.
+    pub destinations: BTreeSet<IpAddr>,
+}
+
+/// The networks of a host, as it sees them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survey {
+    /// The interfaces that are up, by name.
+    pub interfaces: BTreeMap<String, HostInterface>,
+    /// The addresses of each name. A name is missing if the resolver did not answer in time.
+    pub names: BTreeMap<String, Vec<IpAddr>>,
+    /// The routes to the destinations, except for own and unreachable ones.
+    pub routes: BTreeMap<IpAddr, HostRoute>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostInterface {
+    /// The driver, such as `bridge`; empty for hardware.
+    pub kind: String,
+    /// The bridge or bond that this is a port of.
+    pub controller: Option<String>,
+    pub addresses: Vec<IpAddr>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostRoute {
+    pub interface: String,
+    pub gateway: Option<IpAddr>,
+}
+
+/// What a host needs beside its row. It takes effect with the next row.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostSettings {
+    /// The interfaces that lead to the peers.
+    pub interfaces: BTreeSet<String>,
+    /// Destinations that only this interface may impair, as their packets then pass a second one.
+    pub stacked: BTreeMap<IpAddr, String>,
+    /// The packets of longhaul's own ssh connections, which pass a path that is cut.
+    pub control: BTreeSet<PacketSelector>,
+    /// The lead of the host's clock over the one that the ends of new rules refer to.
+    pub clock_lead_ms: i64,
+    /// The testbed's members, in the encoding of `longhaul_testbed`; `None` in a dry run.
+    pub membership: Option<String>,
+    /// True if the interfaces and connections of earlier commands remain.
+    pub is_addition: bool,
+}
+
+impl HostSettings {
+    pub(crate) fn add(&mut self, earlier: &Self) {
+        self.interfaces.extend(earlier.interfaces.iter().cloned());
+        self.control.extend(&earlier.control);
+        for (address, interface) in &earlier.stacked {
+            self.stacked
+                .entry(*address)
+                .or_insert_with(|| interface.clone());
+        }
+    }
+}
+
+/// The part of a status that only the members of a testbed of hosts have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberStatus {
+    pub membership: String,
+    pub interfaces: BTreeSet<String>,
+    /// The end of the applied network, unless a running command holds it, in milliseconds since
+    /// the Unix epoch on the clock of the last command that changed the host.
+    pub end_ms: Option<u64>,
+}

@@ -1,0 +1,131 @@
+//! [`RuleTimer`]: the times at which a node's temporary rules end. Performs no I/O.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_network::intended::{Expiry, NodeRules};
+use longhaul_shaping::Row;
+
+/// The time since the kernel started. It runs during a suspend, and cannot be set.
+pub(super) type Uptime = Duration;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct RuleTimer {
+    pub(super) rules: Option<NodeRules>,
+    ends: BTreeMap<Expiry, Uptime>,
+    /// The links whose failure or repair has ended, by the time at which routes notice.
+    convergences: BTreeMap<Uptime, Vec<String>>,
+}
+
+impl RuleTimer {
+    /// Returns the timer for new `rules`, whose sender's clock shows `sender_time` at `now`. An end
+    /// that is known already stays, as it may have come from a machine with another clock.
+    pub(super) fn with_rules(
+        &self,
+        rules: Option<NodeRules>,
+        sender_time: Expiry,
+        now: Uptime,
+    ) -> Self {
+        let Some(rules) = rules else {
+            return Self::default();
+        };
+        let ends = rules.rules.expiries().map(|end| {
+            let local = (now + Duration::from_millis(end.0))
+                .saturating_sub(Duration::from_millis(sender_time.0));
+            (end, self.ends.get(&end).copied().unwrap_or(local))
+        });
+        Self {
+            ends: ends.collect(),
+            convergences: self.convergences.clone(),
+            rules: Some(rules),
+        }
+    }
+
+    pub(super) fn next(&self) -> Option<Uptime> {
+        self.ends
+            .values()
+            .chain(self.convergences.keys())
+            .min()
+            .copied()
+    }
+
+    pub(super) fn last(&self) -> Option<Uptime> {
+        self.ends.values().max().copied()
+    }
+
+    /// Ends the rules on top of `row` that are due. If any was, returns those that remain.
+    pub(super) fn advance(&mut self, now: Uptime, row: &Row) -> Option<&NodeRules> {
+        self.next().filter(|next| *next <= now)?;
+        let rules = &mut self.rules.as_mut()?.rules;
+        let topology = row.as_applied().topology.as_deref();
+        for (end, time) in self.ends.iter().filter(|(_, time)| **time <= now) {
+            let before = rules.converging();
+            rules.expire(*end, topology);
+            let mut links = rules.converging();
+            links.retain(|link| !before.contains(link));
+            if let Some(topology) = topology.filter(|_| !links.is_empty()) {
+                let time = *time + topology.convergence.as_duration();
+                self.convergences.entry(time).or_default().extend(links);
+            }
+        }
+        self.ends.retain(|_, time| *time > now);
+        for (_, links) in self.convergences.range(..=now) {
+            rules.converge(links);
+        }
+        self.convergences.retain(|time, _| *time > now);
+        self.rules.as_ref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use longhaul_core::topology::{Node, NodeName};
+    use longhaul_network::intended::{NameScope, Partition, Regions, RuleChange, Rules};
+
+    fn cut_until(end: Expiry) -> Row {
+        let nodes = [1, 2].map(|number| Node {
+            name: NodeName::numbered(number.into()),
+            ipv4: Some([10, 0, 0, number].into()),
+            ipv6: None,
+            networks: Vec::new(),
+        });
+        let scope = NameScope::new(&nodes, &Regions::default());
+        let cut = RuleChange::Partition(Partition {
+            a: vec!["n1".to_owned()],
+            b: None,
+            one_way: false,
+        });
+        let change = RuleChange::Several {
+            changes: vec![cut],
+            until: Some(end),
+            is_standalone: true,
+        };
+        let mut rules = Rules::default();
+        rules
+            .record(&change, &scope, &Regions::default(), &[])
+            .unwrap();
+        rules.row(&scope, 0, &Row::default())
+    }
+
+    #[test]
+    fn a_second_clock_does_not_move_an_end() {
+        let row = cut_until(Expiry(65_000));
+        let rules = NodeRules::read_any(&row).unwrap();
+        let mut timer = RuleTimer::default()
+            .with_rules(rules.clone(), Expiry(60_000), Uptime::from_secs(100))
+            .with_rules(rules, Expiry(900_000), Uptime::from_secs(101));
+        assert!(timer.advance(Uptime::from_millis(104_999), &row).is_none());
+        assert_eq!(row.paths.len(), 1);
+        assert_eq!(
+            timer
+                .advance(Uptime::from_secs(105), &row)
+                .unwrap()
+                .on(&row)
+                .paths,
+            []
+        );
+        assert_eq!(timer.next(), None);
+    }
+}

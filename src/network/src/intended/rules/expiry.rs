@@ -1,0 +1,45 @@
+//! The ends of temporary rules. Each agent ends them by itself, so the version stays the same.
+
+use super::link_rules::LinkRules;
+use super::setting::SettingEffect;
+use super::{Expiry, Rules};
+use longhaul_shaping::Topology;
+
+impl Rules {
+    /// Returns the end of each temporary rule.
+    pub fn expiries(&self) -> impl Iterator<Item = Expiry> {
+        let settings = self.settings.iter().map(|setting| setting.until);
+        let cuts = self.cuts.iter().map(|cut| cut.until);
+        settings.chain(cuts).flatten().chain(self.links.expiries())
+    }
+
+    pub fn next_expiry(&self) -> Option<Expiry> {
+        self.expiries().min()
+    }
+
+    pub fn last_expiry(&self) -> Option<Expiry> {
+        self.expiries().max()
+    }
+
+    /// Removes the rules that have ended by `now`. `topology` has the links of the base.
+    pub fn expire(&mut self, now: Expiry, topology: Option<&Topology>) {
+        self.settings.retain(|setting| now.spares(setting.until));
+        self.cuts.retain(|cut| now.spares(cut.until));
+        self.links.expire(now, topology);
+    }
+
+    /// Makes routes take notice of the failure or repair of these links.
+    pub fn converge(&mut self, links: &[String]) {
+        self.links.converge(links);
+    }
+
+    /// Keeps only the rules that outlast the applied network: those of paths with their own end.
+    pub fn end_network(&mut self) {
+        self.settings
+            .retain(|setting| setting.until.is_some() || setting.effect == SettingEffect::Reset);
+        self.cuts.retain(|cut| cut.until.is_some());
+        self.links = LinkRules::default();
+        self.profiles.clear();
+        self.is_standalone = true;
+    }
+}

@@ -1,0 +1,44 @@
+//! [`Partition`]: a cut as the user stated it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use longhaul_core::sanitize::OneLine;
+
+/// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Partition {
+    pub a: Vec<String>,
+    /// The other side; `None` means all nodes outside `a`.
+    pub b: Option<Vec<String>>,
+    /// True if only packets from `a` to `b` are lost.
+    pub one_way: bool,
+}
+
+impl Partition {
+    /// Returns `true` if both partitions name the same sides, in any order that means the same.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        let [(a, b), theirs] = [self, other].map(|partition| {
+            let a = Some(partition.a.iter().collect::<BTreeSet<_>>());
+            (a, partition.b.as_ref().map(BTreeSet::from_iter))
+        });
+        self.one_way == other.one_way
+            && ((&a, &b) == (&theirs.0, &theirs.1) || !self.one_way && (b, a) == theirs)
+    }
+}
+
+/// Formats the sides, as in `between eu and us,ap` or `from db to all others`.
+impl fmt::Display for Partition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let a = OneLine(self.a.join(","));
+        let b = self.b.as_ref().map(|names| names.join(","));
+        let b = OneLine(b.as_deref().unwrap_or("all others"));
+        if self.one_way {
+            write!(f, "from {a} to {b}")
+        } else {
+            write!(f, "between {a} and {b}")
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Sends requests through the hosts' sessions, and matches the responses to them.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::session::SessionEvent;
+use super::{HostConnection, HostTestbed, TimedResponse};
+use crate::TestbedError;
+use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
+use longhaul_core::log::{self, Verbosity};
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::topology::NodeIndex;
+
+impl HostTestbed {
+    /// Sends a request if the host is connected. Returns the request's ID and send time.
+    pub(super) fn send(
+        &mut self,
+        node: NodeIndex,
+        request: Value,
+    ) -> Result<(u64, u64), TestbedError> {
+        self.last_id += 1;
+        let id = self.last_id;
+        let log = Verbosity::current();
+        let line = serde_json::to_string(&RequestMessage { id, request, log })?;
+        let asked_ns = self.clock.now_ns();
+        if let HostConnection::Up(session) = &self.connections[node] {
+            tracing::trace!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
+            session.send(line);
+        }
+        Ok((id, asked_ns))
+    }
+
+    /// Sends requests concurrently and waits up to `timeout`. Answers are in request order.
+    pub(super) fn ask_values(
+        &mut self,
+        requests: Vec<(NodeIndex, Value)>,
+        timeout: Duration,
+    ) -> Result<Vec<Result<TimedResponse, String>>, TestbedError> {
+        let mut answers = BTreeMap::new();
+        // Maps each request ID to the index of its answer, the host, and the send time.
+        let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
+        for (index, (node, request)) in requests.into_iter().enumerate() {
+            if let HostConnection::Lost(loss) = &self.connections[node] {
+                answers.insert(index, Err(loss.message.clone()));
+                continue;
+            }
+            let (id, asked_ns) = self.send(node, request)?;
+            waiting.insert(id, (index, node, asked_ns));
+        }
+        let deadline = Instant::now() + timeout;
+        while !waiting.is_empty() {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match self.incoming.recv_timeout(left) {
+                Ok((node, SessionEvent::Line { line, at_ns })) => {
+                    // Lines that are not answers come from the host's shell; late answers have no
+                    // waiting request.
+                    let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(&line)
+                    else {
+                        continue;
+                    };
+                    log::show(self.nodes[node].name.as_str(), &line.log);
+                    let asked = waiting.get(&line.id).filter(|(_, asked, _)| *asked == node);
+                    let Some((index, _, asked_ns)) = asked.copied() else {
+                        continue;
+                    };
+                    waiting.remove(&line.id);
+                    let ms = at_ns.saturating_sub(asked_ns) as f64 / 1e6;
+                    tracing::trace!(host = %self.nodes[node].name, id = line.id, ms, "answer");
+                    let response = TimedResponse {
+                        value: line.response,
+                        asked_ns,
+                        answered_ns: at_ns,
+                    };
+                    answers.insert(index, Ok(response));
+                }
+                Ok((node, SessionEvent::Ended)) => {
+                    let why = self.remove(node);
+                    for (index, ..) in waiting.values().filter(|(_, asked, _)| *asked == node) {
+                        answers.insert(*index, Err(why.clone()));
+                    }
+                    waiting.retain(|_, (_, asked, _)| *asked != node);
+                }
+                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        for (cancel, (index, node, _)) in waiting {
+            let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
+            answers.insert(index, Err(why));
+            if let HostConnection::Up(session) = &self.connections[node] {
+                session.send(serde_json::to_string(&CancelMessage { cancel })?);
+            }
+        }
+        Ok(answers.into_values().collect())
+    }
+}

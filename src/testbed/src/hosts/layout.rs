@@ -1,0 +1,320 @@
+//! [`HostLayout`]: the networks between hosts, as their agents report them. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use super::ssh_login::SshConnection;
+use longhaul_agent::host_protocol::{HostSettings, Survey};
+use longhaul_core::topology::NodeIndex;
+use longhaul_shaping::{PacketSelector, PortRange, PortSide, ProtocolPorts, TransportProtocol};
+
+/// Interfaces whose packets also pass the interface beneath them, with the same destination.
+const STACKED: [&str; 4] = ["bridge", "ipvlan", "macvlan", "vlan"];
+
+/// Maximum number of items that one note lists.
+const SHOWN_ITEMS: usize = 6;
+
+type NodePair = (NodeIndex, NodeIndex);
+
+#[derive(Debug, Default)]
+pub(super) struct HostView {
+    pub(super) name: String,
+    /// The names by which ssh reaches the host.
+    pub(super) ssh_names: Vec<String>,
+    pub(super) ssh: Option<SshConnection>,
+    /// Empty for containers, and for hosts that are lost or have an older agent.
+    pub(super) survey: Survey,
+    /// The only interfaces that may be impaired; empty for any.
+    pub(super) allowed: Vec<String>,
+    /// Addresses that lead to the host, although it does not have them.
+    pub(super) public: Vec<IpAddr>,
+    /// The addresses that its peers impair.
+    pub(super) impaired: Vec<IpAddr>,
+}
+
+#[derive(Debug, Default)]
+pub struct HostLayout {
+    pub(super) hosts: Vec<HostView>,
+    /// The host that has each address; `None` if several have it.
+    pub(super) owners: BTreeMap<IpAddr, Option<NodeIndex>>,
+    /// The hosts whose agents are too old to look up networks or to keep members.
+    pub(crate) outdated: Vec<NodeIndex>,
+    /// The reason why delays must not be added.
+    pub(super) obstacle: Option<String>,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl HostView {
+    pub(super) fn is_surveyed(&self) -> bool {
+        !self.survey.interfaces.is_empty()
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = (IpAddr, &str)> {
+        self.survey.interfaces.iter().flat_map(|(name, interface)| {
+            interface
+                .addresses
+                .iter()
+                .map(move |address| (*address, name.as_str()))
+        })
+    }
+
+    pub(super) fn interface_of(&self, address: IpAddr) -> Option<&str> {
+        self.addresses()
+            .find_map(|(own, interface)| (own == address).then_some(interface))
+    }
+}
+
+impl HostLayout {
+    pub(super) fn new(hosts: Vec<HostView>) -> Self {
+        let mut owners = BTreeMap::new();
+        for (node, host) in hosts.iter().enumerate() {
+            for (address, _) in host.addresses() {
+                owners
+                    .entry(address)
+                    .or_insert(Some(node))
+                    .take_if(|owner| *owner != node);
+            }
+        }
+        let mut layout = Self {
+            hosts,
+            owners,
+            ..Self::default()
+        };
+        layout.find_public_addresses();
+        layout
+    }
+
+    pub(super) fn peers(&self, node: NodeIndex) -> impl Iterator<Item = (NodeIndex, &HostView)> {
+        self.hosts
+            .iter()
+            .enumerate()
+            .filter(move |(peer, host)| *peer != node && host.is_surveyed())
+    }
+
+    pub(super) fn owner(&self, address: IpAddr) -> Option<NodeIndex> {
+        self.owners.get(&address).copied().unwrap_or_else(|| {
+            self.hosts
+                .iter()
+                .position(|host| host.public.contains(&address) || host.impaired.contains(&address))
+        })
+    }
+
+    /// Returns the addresses that only `node` has, with their interfaces.
+    pub(super) fn own_addresses(&self, node: NodeIndex) -> impl Iterator<Item = (IpAddr, &str)> {
+        self.hosts[node]
+            .addresses()
+            .filter(move |(address, _)| self.owners[address] == Some(node))
+    }
+
+    pub(super) fn faces_peers(&self, node: NodeIndex, interface: &str) -> bool {
+        self.hosts[node]
+            .survey
+            .routes
+            .iter()
+            .any(|(address, route)| route.interface == interface && self.owner(*address).is_some())
+    }
+
+    /// Returns the routes from `node` to the impaired addresses: their host, address and interface.
+    fn routes(&self, node: NodeIndex) -> impl Iterator<Item = (&HostView, IpAddr, &String)> {
+        let routes = &self.hosts[node].survey.routes;
+        let others = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(move |(peer, _)| *peer != node);
+        others.flat_map(move |(_, peer)| {
+            peer.impaired
+                .iter()
+                .filter_map(move |address| Some((peer, *address, &routes.get(address)?.interface)))
+        })
+    }
+
+    /// Describes a route from `node` to a peer that passes none of the `interfaces`.
+    pub(super) fn missed_route(
+        &self,
+        node: NodeIndex,
+        interfaces: &[String],
+        is_relevant: impl Fn(IpAddr) -> bool,
+    ) -> Option<String> {
+        let host = &self.hosts[node];
+        let controller = |name: &String| host.survey.interfaces.get(name)?.controller.as_ref();
+        let (peer, address, actual) = self.routes(node).find(|(_, address, actual)| {
+            interfaces
+                .iter()
+                .all(|name| name != *actual && controller(name) != Some(actual))
+                && is_relevant(*address)
+        })?;
+        Some(format!(
+            "`{}` reaches `{}` ({address}) through {actual}, so delays on {} miss it",
+            host.name,
+            peer.name,
+            interfaces.join(", ")
+        ))
+    }
+
+    /// Returns the addresses of `to` at which packets from `from` should meet the impairments.
+    pub(crate) fn destinations(&self, (from, to): NodePair) -> Vec<IpAddr> {
+        let all = self.hosts[to]
+            .impaired
+            .iter()
+            .copied()
+            .chain(self.carried(to));
+        all.filter(|address| self.hosts[from].survey.routes.contains_key(address))
+            .collect()
+    }
+
+    /// Returns the addresses in tunnels, whose packets are impaired in the network beneath.
+    fn carried(&self, node: NodeIndex) -> impl Iterator<Item = IpAddr> {
+        let host = &self.hosts[node];
+        self.own_addresses(node)
+            .filter(move |(address, interface)| {
+                host.allowed.is_empty()
+                    && !host.impaired.contains(address)
+                    && host.is_tunnel(interface)
+                    && self.faces_peers(node, interface)
+            })
+            .map(|(address, _)| address)
+    }
+
+    /// Returns the member that the ssh connection to `node` comes from, or that forwards it.
+    fn ssh_origin(&self, node: NodeIndex) -> Option<(NodeIndex, SshConnection)> {
+        let host = &self.hosts[node];
+        let ssh = host.ssh?;
+        let origin = self
+            .owner(ssh.client)
+            .or_else(|| self.owner(host.survey.routes.get(&ssh.client)?.gateway?))?;
+        (origin != node).then_some((origin, ssh))
+    }
+
+    /// Returns the interfaces that `node` must impair, and the packets that it must let through.
+    pub(super) fn settings(&self, node: NodeIndex) -> HostSettings {
+        let own = &self.hosts[node];
+        let mut settings = HostSettings::default();
+        for (_, address, name) in self.routes(node) {
+            settings.interfaces.insert(name.clone());
+            if own
+                .survey
+                .interfaces
+                .get(name)
+                .is_some_and(|interface| STACKED.contains(&interface.kind.as_str()))
+            {
+                settings.stacked.insert(address, name.clone());
+            }
+        }
+        if !own.allowed.is_empty() {
+            settings
+                .stacked
+                .retain(|_, name| own.allowed.contains(name));
+            settings.interfaces = own.allowed.iter().cloned().collect();
+        }
+        for (server, host) in self.hosts.iter().enumerate() {
+            let Some((origin, ssh)) = self.ssh_origin(server) else {
+                continue;
+            };
+            let packets = |address: IpAddr, side| {
+                Some(PacketSelector {
+                    prefix: address.into(),
+                    service: ProtocolPorts::Port(
+                        TransportProtocol::Tcp,
+                        PortRange::one_sided(ssh.server.port(), side)?,
+                    ),
+                })
+            };
+            if node == server {
+                settings
+                    .control
+                    .extend(packets(ssh.client, PortSide::Source));
+            } else if node == origin {
+                let translated = host
+                    .impaired
+                    .iter()
+                    .copied()
+                    .filter(|address| host.interface_of(*address).is_none());
+                settings.control.extend(
+                    translated
+                        .chain([ssh.server.ip()])
+                        .filter_map(|address| packets(address, PortSide::Destination)),
+                );
+            }
+        }
+        settings
+    }
+
+    /// Describes what is impaired, as in `10.10.1.1 on eth1, 203.0.113.1 (public)`.
+    pub(crate) fn describe(&self, node: NodeIndex) -> Option<String> {
+        let host = Some(&self.hosts[node])
+            .filter(|host| host.is_surveyed() && !host.impaired.is_empty())?;
+        let place = |address| match host.interface_of(address) {
+            Some(interface) => format!("{address} on {interface}"),
+            None => format!("{address} (public)"),
+        };
+        let carried = self
+            .carried(node)
+            .map(|address| format!("{} (if tunnelled over these)", place(address)));
+        let parts: Vec<String> = host
+            .impaired
+            .iter()
+            .copied()
+            .map(place)
+            .chain(carried)
+            .collect();
+        Some(parts.join(", "))
+    }
+
+    /// Returns notes on the packets that can still take the `cut` paths.
+    pub(super) fn open_ways(&self, cut: &[NodePair]) -> Vec<String> {
+        let mut networks = BTreeSet::new();
+        let mut logins = BTreeSet::new();
+        for &(from, to) in cut {
+            let host = &self.hosts[to];
+            let covered = self.destinations((from, to));
+            for (address, interface) in self.own_addresses(to) {
+                if !covered.contains(&address)
+                    && self.hosts[from].survey.routes.contains_key(&address)
+                    && self.faces_peers(to, interface)
+                {
+                    let caveat = if host.is_tunnel(interface) {
+                        ", unless tunnelled over the cut"
+                    } else {
+                        ""
+                    };
+                    networks.insert(format!(
+                        "{interface} of `{}` ({address}{caveat})",
+                        host.name
+                    ));
+                }
+            }
+            for (client, server) in [(from, to), (to, from)] {
+                if let Some((_, ssh)) = self
+                    .ssh_origin(server)
+                    .filter(|(origin, _)| *origin == client)
+                {
+                    logins.insert(format!(
+                        "`{}` to port {} of `{}`",
+                        self.hosts[client].name,
+                        ssh.server.port(),
+                        self.hosts[server].name
+                    ));
+                }
+            }
+        }
+        [
+            ("another shared network stays open", networks),
+            ("ssh still passes where longhaul itself needs it", logins),
+        ]
+        .into_iter()
+        .filter(|(_, items)| !items.is_empty())
+        .map(|(heading, items)| format!("{heading}: {}", first_items(items)))
+        .collect()
+    }
+}
+
+/// Joins the first few `items`, and counts the rest.
+pub(crate) fn first_items(items: impl IntoIterator<Item = String>) -> String {
+    let mut items = Vec::from_iter(items);
+    if items.len() > SHOWN_ITEMS {
+        let more = items.split_off(SHOWN_ITEMS).len();
+        items.push(format!("and {more} more"));
+    }
+    items.join(", ")
+}

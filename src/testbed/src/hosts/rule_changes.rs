@@ -1,0 +1,326 @@
+//! Changes the rules of the hosts that a command names, and leaves their other rules as they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::membership::{Membership, has_network, list, network_members, unnamed_holders};
+use crate::apply::{backend_note, same_backend};
+use crate::node_operations::failure_of;
+use crate::port::rule_edit::{self, UNDELAYED};
+use crate::port::unreachable_nodes::keep_other_paths;
+use crate::port::{RuleEdit, RuleEditOutcome, mismatch};
+use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
+use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
+use longhaul_agent::replay::now_ns;
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_network::intended::{NameScope, RuleChange, RuleError, Rules};
+use longhaul_shaping::Row;
+
+type NodePair = (NodeIndex, NodeIndex);
+
+/// A host that takes part in a change.
+struct Host {
+    node: NodeIndex,
+    status: NodeStatus,
+    membership: Option<Membership>,
+    /// The named hosts, followed by the other members that this one knows.
+    scope: NameScope,
+    before: Rules,
+    after: Rules,
+}
+
+/// Makes a change on all hosts or none. One that only removes rules goes as far as it can.
+pub(super) fn change(
+    testbed: &mut dyn Testbed,
+    edit: &RuleEdit<'_>,
+    expects_network: bool,
+) -> Result<RuleEditOutcome, TestbedError> {
+    testbed.reserve()?;
+    let outcome = change_locked(testbed, edit, expects_network);
+    testbed.release();
+    outcome
+}
+
+fn change_locked(
+    testbed: &mut dyn Testbed,
+    edit: &RuleEdit<'_>,
+    expects_network: bool,
+) -> Result<RuleEditOutcome, TestbedError> {
+    let (mut hosts, mut absent) = read_hosts(testbed, edit)?;
+    let nodes = &edit.scope.nodes;
+    let mut before = vec![Row::default(); nodes.len()];
+    for host in &hosts {
+        before[host.node].clone_from(&host.status.row);
+    }
+    let paths = record(&mut hosts, edit, &before, !absent.is_empty())?;
+    let mut rows = before.clone();
+    if edit.change.only_removes() {
+        hosts.retain(|host| host.status.backend.is_some() || host.status.replay.is_some());
+    } else {
+        check_addition(testbed, &hosts, &paths, expects_network)?;
+    }
+    let mut previous = Vec::new();
+    for host in &hosts {
+        let (row, status) = host.new_row();
+        rows[host.node] = row;
+        previous.push((host.node, status));
+    }
+    let applied = if edit.change.only_removes() {
+        write_where_possible(testbed, &mut previous, &rows, &mut absent)?
+    } else {
+        rule_edit::write(testbed, &previous, &rows)?
+    };
+    for node in absent.keys() {
+        rows[*node].clone_from(&before[*node]);
+    }
+    let (paths, pending): (Vec<NodePair>, Vec<NodePair>) = paths
+        .into_iter()
+        .partition(|(from, to)| !absent.contains_key(from) && !absent.contains_key(to));
+    let rules = Rules::newest(&rows).map_err(mismatch)?;
+    let rows: Vec<(Row, Row)> = before.into_iter().zip(rows).collect();
+    let backends = previous
+        .iter()
+        .map(|(node, status)| (status.backend, &rows[*node]));
+    let mut outcome = RuleEditOutcome {
+        nodes: nodes.clone(),
+        operations: applied.iter().map(|applied| applied.operations).sum(),
+        backend_note: backend_note(backends, &applied),
+        notes: notes(testbed, edit, &hosts, &absent),
+        rows,
+        rules,
+        ..RuleEditOutcome::default()
+    };
+    if edit.change.cuts() {
+        outcome.pending = pending
+            .into_iter()
+            .map(|(from, to)| [from, to].map(|node| nodes[node].name.clone()))
+            .collect();
+        outcome.notes.extend(
+            testbed
+                .layout()
+                .into_iter()
+                .flat_map(|layout| layout.open_ways(&paths)),
+        );
+    } else if matches!(edit.change, RuleChange::Heal(_)) {
+        let is_missed =
+            |node| node >= nodes.len() || absent.contains_key(&node) && testbed.may_return(node);
+        outcome.leaks.extend(unhealed(&hosts, is_missed));
+    }
+    Ok(outcome.selecting(&paths))
+}
+
+/// Returns the hosts that answer, and the reason for each that does not.
+fn read_hosts(
+    testbed: &mut dyn Testbed,
+    edit: &RuleEdit<'_>,
+) -> Result<(Vec<Host>, BTreeMap<NodeIndex, String>), TestbedError> {
+    let mut hosts = Vec::new();
+    let mut absent = BTreeMap::new();
+    for (node, status) in testbed.statuses()?.into_iter().enumerate() {
+        match status {
+            _ if testbed.has_exited(node) => drop(absent.insert(node, "it has exited".to_owned())),
+            Err(why) => drop(absent.insert(node, why)),
+            Ok(status) => {
+                let membership = Membership::read(&status);
+                hosts.push(Host {
+                    node,
+                    scope: membership
+                        .as_ref()
+                        .map_or_else(|| edit.scope.clone(), |known| known.extend(&edit.scope)),
+                    membership,
+                    before: Rules::stored_in(&status.row).map_err(mismatch)?,
+                    after: Rules::default(),
+                    status,
+                });
+            }
+        }
+    }
+    let any_is_up = hosts.iter().any(|host| testbed.has_agent(host.node));
+    let is_skipped = |node| {
+        any_is_up
+            && (edit.change.only_removes() || testbed.is_down(node) || testbed.has_exited(node))
+    };
+    let failures: Vec<NodeFailure> = absent
+        .iter()
+        .filter(|(node, _)| !is_skipped(**node))
+        .map(|(node, why)| NodeFailure::new(&testbed.nodes()[*node], why.as_str()))
+        .collect();
+    if failures.is_empty() {
+        Ok((hosts, absent))
+    } else {
+        Err(OperationError::Nodes(failures).into())
+    }
+}
+
+/// Records the change in the rules of each host. Returns the paths that it selects.
+fn record(
+    hosts: &mut [Host],
+    edit: &RuleEdit<'_>,
+    base: &[Row],
+    has_absent: bool,
+) -> Result<BTreeSet<NodePair>, TestbedError> {
+    let id = now_ns();
+    let mut paths = BTreeSet::new();
+    let mut unknown = Vec::new();
+    for index in 0..hosts.len() {
+        let host = &hosts[index];
+        let name = &edit.scope.nodes[host.node].name;
+        // A host that was cleared, or has been given another network, must not get old rules back.
+        let peers = hosts.iter().filter(|peer| {
+            host.status.backend.is_some() && peer.member_count() == host.member_count()
+        });
+        let mut rules = host.before.caught_up(name, peers.map(|peer| &peer.before));
+        rules.begin_change(name, &edit.scope, id);
+        match rules.record(edit.change, &edit.scope, edit.regions, base) {
+            Ok(selected) => paths.extend(selected),
+            Err(error @ RuleError::NoSuchPartition(..)) => {
+                // The host may have missed an earlier `heal`, and have caught up just now.
+                if rules.partitions().eq(host.before.partitions()) {
+                    unknown.push(error);
+                }
+            }
+            Err(error) => return Err(mismatch(error)),
+        }
+        rules.set_standalone(!has_network(&host.status));
+        hosts[index].after = rules;
+    }
+    if unknown.len() == hosts.len()
+        && !has_absent
+        && let Some(error) = unknown.pop()
+    {
+        return Err(mismatch(error));
+    }
+    Ok(paths)
+}
+
+/// Fails if a new rule would hide lost delays, or would not take effect.
+fn check_addition(
+    testbed: &dyn Testbed,
+    hosts: &[Host],
+    paths: &BTreeSet<NodePair>,
+    expects_network: bool,
+) -> Result<(), TestbedError> {
+    let nodes = testbed.nodes();
+    let expected = network_members(nodes, hosts.iter().map(|host| &host.status));
+    let lacking: Vec<&NodeName> = hosts
+        .iter()
+        .filter(|host| testbed.has_agent(host.node) && !has_network(&host.status))
+        .map(|host| &nodes[host.node].name)
+        .collect();
+    let mut ends = paths.iter().copied().flat_map(<[_; 2]>::from);
+    let message = if let Some(name) = lacking
+        .iter()
+        .find(|name| expects_network || expected.contains(name))
+    {
+        format!("host `{name}` has {UNDELAYED}")
+    } else if let Some(node) = ends.find(|node| !lacking.is_empty() && testbed.is_down(*node)) {
+        format!(
+            "`{}` is down or unreachable, so its paths cannot be changed; name other paths",
+            nodes[node].name
+        )
+    } else {
+        return Ok(());
+    };
+    Err(TestbedError::new(ErrorKind::Node, message))
+}
+
+impl Host {
+    fn member_count(&self) -> Option<usize> {
+        Some(self.membership.as_ref()?.members.len())
+    }
+
+    /// Returns the row with the new rules, and the status that a rollback restores.
+    fn new_row(&self) -> (Row, NodeStatus) {
+        let mut status = self.status.clone();
+        if let Some(membership) = &self.membership {
+            status.row = membership.readdress(&status.row, &self.scope.nodes);
+        }
+        let mut row = self.after.row(&self.scope, self.node, &status.row);
+        keep_other_paths(&mut row, &status.row, &self.scope.nodes);
+        if super::is_replaying(&status) {
+            row.rules = Some(self.after.for_replay(&self.scope, self.node).into());
+            status.row.rules = Some(self.before.for_replay(&self.scope, self.node).into());
+        }
+        (row, status)
+    }
+}
+
+/// Applies `rows` to the `hosts`, and moves those that fail to `failed`.
+fn write_where_possible(
+    testbed: &mut dyn Testbed,
+    hosts: &mut Vec<(NodeIndex, NodeStatus)>,
+    rows: &[Row],
+    failed: &mut BTreeMap<NodeIndex, String>,
+) -> Result<Vec<ApplyOutcome>, TestbedError> {
+    let requests = hosts.iter().map(|(node, status)| {
+        (
+            *node,
+            Request::Apply {
+                row: rows[*node].clone(),
+                backend: same_backend(status),
+            },
+        )
+    });
+    let mut applied = Vec::new();
+    for ((node, _), answer) in hosts.iter().zip(testbed.ask(requests.collect())?) {
+        match answer {
+            Ok(Response::Applied(outcome)) => applied.push(outcome),
+            other => drop(failed.insert(*node, failure_of(other).message)),
+        }
+    }
+    hosts.retain(|(node, _)| !failed.contains_key(node));
+    Ok(applied)
+}
+
+/// Describes the members that the change has not reached.
+fn notes(
+    testbed: &dyn Testbed,
+    edit: &RuleEdit<'_>,
+    hosts: &[Host],
+    absent: &BTreeMap<NodeIndex, String>,
+) -> Vec<String> {
+    let mut notes: Vec<String> = absent
+        .iter()
+        .map(|(node, why)| {
+            let name = &edit.scope.nodes[*node].name;
+            let state = if testbed.is_down(*node) {
+                "is down or unreachable".to_owned()
+            } else {
+                format!("has failed ({why})")
+            };
+            let rest = if edit.change.only_removes() && testbed.may_return(*node) {
+                ", and may still hold earlier ones"
+            } else {
+                ""
+            };
+            format!("`{name}` {state}, so it did not receive this change{rest}")
+        })
+        .collect();
+    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.status).collect();
+    let others = unnamed_holders(&edit.scope, &statuses);
+    if !others.is_empty() {
+        notes.push(format!(
+            "further members keep what they have, as they were not named: {}",
+            list(&others)
+        ));
+    }
+    notes
+}
+
+/// Names the senders of healed paths that have missed the change.
+fn unhealed(hosts: &[Host], is_missed: impl Fn(NodeIndex) -> bool) -> Option<String> {
+    let mut names = BTreeSet::new();
+    for host in hosts {
+        let remaining = BTreeSet::from_iter(host.after.cut_paths(&host.scope));
+        for path @ (from, _) in host.before.cut_paths(&host.scope) {
+            if !remaining.contains(&path) && is_missed(from) {
+                names.insert(&host.scope.nodes[from].name);
+            }
+        }
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "{} may still hold a partition; repeat this command with that list",
+            list(names)
+        )
+    })
+}
