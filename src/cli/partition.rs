@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
-use std::time::SystemTime;
 
 use anyhow::Context;
 use clap::Args;
@@ -113,13 +112,7 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     let (outcome, end) =
         args.duration
             .change(&args.target, &mut testbed, cut, &regions, Some("partition"))?;
-    let mut check = testbed.prove_partition(&outcome)?;
-    if end
-        .time()
-        .is_some_and(|end| end.time() <= SystemTime::now())
-    {
-        check.allow_for_end();
-    }
+    let check = testbed.prove_partition(&outcome)?;
     let code = yes_or_no(check.holds());
     if json_instead(
         &args.json,

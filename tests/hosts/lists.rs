@@ -62,7 +62,7 @@ fn one_host_can_be_inspected_but_has_no_paths() {
             "measure",
             "watch",
             "partition a",
-            "set a --delay 1ms",
+            "set a b --delay 1ms",
             "apply aws:all",
             "verify aws:all",
             "replay --every 1s aws:all aws:all",

@@ -4,7 +4,7 @@ use std::io::BufReader;
 use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 
-use super::kernel_node::{KernelNode, links};
+use super::kernel_node::{KernelNode, RuleTimer, links};
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::keeper::{CleanupError, HostKernel};
 use crate::privilege;
@@ -33,6 +33,7 @@ pub(super) struct LinuxHostKernel {
     /// The interface's index at the last lookup, used to detect a rename.
     index: Option<u32>,
     settings: HostSettings,
+    timer: RuleTimer,
 }
 
 impl LinuxHostKernel {
@@ -44,6 +45,7 @@ impl LinuxHostKernel {
             monitor: None,
             index: None,
             settings: HostSettings::default(),
+            timer: RuleTimer::default(),
         }
     }
 
@@ -74,6 +76,10 @@ impl HostKernel for LinuxHostKernel {
         &mut self.settings
     }
 
+    fn timer(&mut self) -> &mut RuleTimer {
+        &mut self.timer
+    }
+
     fn prepare(&mut self) -> anyhow::Result<()> {
         // Probing needs privileges that are dropped below.
         let abilities = self.probed.take().unwrap_or_else(tc::abilities::probe);
@@ -94,7 +100,7 @@ impl HostKernel for LinuxHostKernel {
         };
         let prober = NodeProber { stop: stop.clone() };
         let mut node = KernelNode::new(self.interface.clone(), self.abilities.clone())
-            .with_settings(self.settings.clone());
+            .with_settings(self.settings.clone(), &self.timer);
         i32::from(
             serve(
                 BufReader::new(input),

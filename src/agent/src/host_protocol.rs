@@ -81,8 +81,7 @@ impl HostSettings {
 /// The part of a status that only the members of a testbed of hosts have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
-    pub membership: String,
-    pub interfaces: BTreeSet<String>,
+    pub settings: HostSettings,
     /// The end of the applied network, unless a running command holds it, in milliseconds since
     /// the Unix epoch on the clock of the last command that changed the host.
     pub end_ms: Option<u64>,

@@ -1,14 +1,18 @@
 //! What a keeper holds for absent commands: the host's settings, and the end of its delays.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{AgentDaemon, PendingRequest};
 use crate::host_protocol::{HostSettings, MemberStatus};
+use crate::kernel_node::{sender_time, uptime};
 use crate::lease::LeaseTime;
 use crate::protocol::{Request, Response};
-use longhaul_network::intended::Expiry;
+use longhaul_network::intended::{Expiry, NodeRules};
+use longhaul_shaping::Row;
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl AgentDaemon<'_> {
     pub(super) fn is_member(&mut self) -> bool {
@@ -39,18 +43,13 @@ impl AgentDaemon<'_> {
             .filter(|_| !self.leases.has_holder());
         let left = end.and_then(|end| end.checked_sub(self.now()));
         let settings = self.host.settings();
-        let end_ms = left.map(|left| {
-            Expiry::at(SystemTime::now() + left)
-                .0
-                .saturating_add_signed(settings.clock_lead_ms.saturating_neg())
-        });
+        let end_ms = left.map(|left| Expiry::at(sender_time(settings).time() + left).0);
         if self.reconciler.desired.is_some()
-            && let Some(membership) = &settings.membership
+            && settings.membership.is_some()
             && let Some(status) = response.get_mut("status")
         {
             status["member"] = json!(MemberStatus {
-                membership: membership.clone(),
-                interfaces: settings.interfaces.clone(),
+                settings: settings.clone(),
                 end_ms,
             });
         }
@@ -69,6 +68,10 @@ impl AgentDaemon<'_> {
         if self.reconciler.desired.is_none() || self.leases.keeps_delays(now) {
             return false;
         }
+        // A worker that lacks the row does not know its rules.
+        if self.reconciler.missing().is_some() && self.postpone_end(now) {
+            return false;
+        }
         if self.is_member() {
             self.send(PendingRequest::EndNetwork, json!(Request::EndNetwork));
         } else if self.leases.wanted(now) {
@@ -79,8 +82,31 @@ impl AgentDaemon<'_> {
         true
     }
 
+    /// Schedules another attempt to end the network, if clearing the node would end a rule early.
+    fn postpone_end(&mut self, now: LeaseTime) -> bool {
+        let has_rules = self.is_member() && self.host.timer().last() > Some(uptime());
+        if has_rules {
+            self.leases.keep_rules_until(now + RETRY_INTERVAL);
+        }
+        has_rules
+    }
+
+    /// Fixes the ends of the rules in a request, so that a new worker keeps to the same times.
+    pub(super) fn note_ends(&mut self, request: &Value) {
+        let stored = request
+            .pointer("/apply/row/rules")
+            .or_else(|| request.pointer("/replay/steps/0/change/whole/rules"));
+        // The worker rejects rules that cannot be read.
+        let row = Row {
+            rules: stored.and_then(|stored| longhaul_core::json::from_ref(stored).ok()),
+            ..Row::default()
+        };
+        let rules = NodeRules::read_any(&row).unwrap_or_default();
+        let now = sender_time(self.host.settings());
+        *self.host.timer() = self.host.timer().with_rules(rules, now, uptime());
+    }
+
     pub(super) fn handle_network_end(&mut self, response: Value, now: LeaseTime) {
-        self.reconciler.desired = None;
         match longhaul_core::json::from_value(response) {
             Ok(Response::HandedOver {
                 wanted: Some(rules),
@@ -90,8 +116,14 @@ impl AgentDaemon<'_> {
                 self.leases
                     .keep_rules_until(now + Duration::from_secs(seconds));
             }
-            Ok(Response::HandedOver { .. } | Response::Cleared { .. }) => {}
-            _ => self.clear_without_worker(),
+            Ok(Response::HandedOver { .. } | Response::Cleared { .. }) => {
+                self.reconciler.desired = None;
+            }
+            _ if self.postpone_end(now) => self.reconciler.needs_check = true,
+            _ => {
+                self.reconciler.desired = None;
+                self.clear_without_worker();
+            }
         }
         for session in self.sessions.keys().copied().collect::<Vec<_>>() {
             self.close_if_answered(session);

@@ -40,6 +40,7 @@ use super::lease::{LeaseTable, LeaseTime};
 use super::process_control::ready;
 use super::supervised_process::SupervisedProcess;
 use crate::host_protocol::HostSettings;
+use crate::kernel_node::RuleTimer;
 use longhaul_core::units::Delay;
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
@@ -60,6 +61,9 @@ pub(crate) trait HostKernel {
     fn probe_early(&mut self) {}
     /// Returns the settings that each new worker starts with.
     fn settings(&mut self) -> &mut HostSettings;
+
+    /// Returns the ends of rules that each new worker starts with.
+    fn timer(&mut self) -> &mut RuleTimer;
 
     /// Probes the kernel's capabilities, then drops the privileges that are no longer needed.
     fn prepare(&mut self) -> anyhow::Result<()>;

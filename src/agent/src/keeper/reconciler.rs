@@ -212,7 +212,7 @@ impl Reconciler {
     }
 
     /// Returns why the desired state is not in place, if it is not.
-    fn missing(&self) -> Option<&str> {
+    pub(super) fn missing(&self) -> Option<&str> {
         self.desired.as_ref()?.missing.as_deref()
     }
 

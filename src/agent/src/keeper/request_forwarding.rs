@@ -161,11 +161,9 @@ impl AgentDaemon<'_> {
             line.request = self.configure(settings);
         }
         let kind = RequestKind::classify(&line.request);
-        if matches!(
-            kind,
-            RequestKind::Apply(_) | RequestKind::Replay(_) | RequestKind::Begin(_)
-        ) {
+        if matches!(kind, RequestKind::Apply(_) | RequestKind::Replay(_)) {
             self.leases.hold(session);
+            self.note_ends(&line.request);
         }
         self.send_logged(
             PendingRequest::Forwarded { session, id, kind },

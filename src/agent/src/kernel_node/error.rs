@@ -47,6 +47,10 @@ pub(super) enum NodeError {
     )]
     SeveralInterfaces,
     #[error(
+        "a named host is behind {0}, which the running replay does not impair; name the replay's hosts, or restart it"
+    )]
+    NotReplayed(String),
+    #[error(
         "only the nodes of a lab can share links; add --unshared to emulate each path separately"
     )]
     NoCentralLine,

@@ -14,7 +14,8 @@ use nix::time::ClockId;
 use self::error::NodeError;
 use self::node_interfaces::NodeInterfaces;
 pub(crate) use self::node_interfaces::links;
-use self::rule_timer::{RuleTimer, Uptime};
+pub(crate) use self::rule_timer::RuleTimer;
+use self::rule_timer::Uptime;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::lab_link::LabLink;
 use crate::protocol::{
@@ -33,7 +34,16 @@ use longhaul_tc::netlink::{Connection, link};
 /// The longest wait for the end of a rule. The clock of a wait stands still during a suspend.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
-fn uptime() -> Uptime {
+/// Returns the time on the clock that the ends of new rules refer to.
+pub(crate) fn sender_time(settings: &HostSettings) -> Expiry {
+    Expiry(
+        Expiry::at(SystemTime::now())
+            .0
+            .saturating_add_signed(settings.clock_lead_ms.saturating_neg()),
+    )
+}
+
+pub(crate) fn uptime() -> Uptime {
     // Every supported kernel has this clock.
     ClockId::CLOCK_BOOTTIME
         .now()
@@ -90,7 +100,10 @@ impl KernelNode {
         }
     }
 
-    pub(crate) fn with_settings(self, settings: HostSettings) -> Self {
+    pub(crate) fn with_settings(mut self, settings: HostSettings, timer: &RuleTimer) -> Self {
+        self.timer.clone_from(timer);
+        // The rules come with the row.
+        self.timer.rules = None;
         self.kernel().settings = settings;
         self
     }
@@ -109,11 +122,8 @@ impl KernelNode {
     }
 
     fn timer_for(&self, rules: Option<NodeRules>) -> RuleTimer {
-        let lead_ms = self.kernel().settings.clock_lead_ms;
-        let sender_ms = Expiry::at(SystemTime::now())
-            .0
-            .saturating_add_signed(lead_ms.saturating_neg());
-        self.timer.with_rules(rules, Expiry(sender_ms), uptime())
+        self.timer
+            .with_rules(rules, sender_time(&self.kernel().settings), uptime())
     }
 
     /// Applies `row`, and ends any replay.
@@ -171,6 +181,7 @@ impl NodeControl for KernelNode {
         let is_replayed = matches!(phase, Some(ReplayPhase::Running | ReplayPhase::Finished));
         let applied = match &timer.rules {
             Some(rules) if row.has_replay_rules() && is_replayed => {
+                self.kernel().require_open_interfaces()?;
                 self.kernel().set_overlay(row, rules.clone())?
             }
             Some(rules) if row.has_replay_rules() || has_ended_rules => {

@@ -141,6 +141,14 @@ impl NodeInterfaces {
         Ok(())
     }
 
+    /// Fails if the settings have gained an interface, which a running replay cannot include.
+    pub(super) fn require_open_interfaces(&self) -> Result<(), NodeError> {
+        let added = self.settings.interfaces.iter().find(|name| {
+            self.name == ROUTED_INTERFACES && self.all.iter().all(|open| open.name != **name)
+        });
+        added.map_or(Ok(()), |name| Err(NodeError::NotReplayed(name.clone())))
+    }
+
     fn adopt_exemptions(&mut self) {
         for interface in &mut self.all {
             interface.exemptions = Exemptions::new(&interface.name, &self.settings);

@@ -7,11 +7,11 @@ use longhaul_network::intended::{Expiry, NodeRules};
 use longhaul_shaping::Row;
 
 /// The time since the kernel started. It runs during a suspend, and cannot be set.
-pub(super) type Uptime = Duration;
+pub(crate) type Uptime = Duration;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct RuleTimer {
-    pub(super) rules: Option<NodeRules>,
+pub(crate) struct RuleTimer {
+    pub(crate) rules: Option<NodeRules>,
     ends: BTreeMap<Expiry, Uptime>,
     /// The links whose failure or repair has ended, by the time at which routes notice.
     convergences: BTreeMap<Uptime, Vec<String>>,
@@ -20,7 +20,7 @@ pub(super) struct RuleTimer {
 impl RuleTimer {
     /// Returns the timer for new `rules`, whose sender's clock shows `sender_time` at `now`. An end
     /// that is known already stays, as it may have come from a machine with another clock.
-    pub(super) fn with_rules(
+    pub(crate) fn with_rules(
         &self,
         rules: Option<NodeRules>,
         sender_time: Expiry,
@@ -41,7 +41,8 @@ impl RuleTimer {
         }
     }
 
-    pub(super) fn next(&self) -> Option<Uptime> {
+    pub(crate) fn next(&self) -> Option<Uptime> {
+        self.rules.as_ref()?;
         self.ends
             .values()
             .chain(self.convergences.keys())
@@ -49,12 +50,12 @@ impl RuleTimer {
             .copied()
     }
 
-    pub(super) fn last(&self) -> Option<Uptime> {
+    pub(crate) fn last(&self) -> Option<Uptime> {
         self.ends.values().max().copied()
     }
 
     /// Ends the rules on top of `row` that are due. If any was, returns those that remain.
-    pub(super) fn advance(&mut self, now: Uptime, row: &Row) -> Option<&NodeRules> {
+    pub(crate) fn advance(&mut self, now: Uptime, row: &Row) -> Option<&NodeRules> {
         self.next().filter(|next| *next <= now)?;
         let rules = &mut self.rules.as_mut()?.rules;
         let topology = row.as_applied().topology.as_deref();

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use longhaul_core::child::Child;
 use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_core::topology::NodeIndex;
@@ -290,8 +291,9 @@ impl FileServerConnection {
     }
 
     fn ask(&mut self, request: &Value) -> anyhow::Result<Value> {
+        // If the server has exited, the end of its output gives the better message.
         writeln!(self.input()?, "{request}")
-            .context("cannot send a request to a node's file server")?;
+            .or_log("cannot send a request to a node's file server");
         self.receive()
     }
 

@@ -45,8 +45,8 @@ pub(super) struct PodTestbedAdapter {
     caveats: RefCell<Option<Vec<String>>>,
     new_nodes: NewNodeTracker,
     next_rule_check: Instant,
-    /// The earliest end of a rule for which the cluster IPs have yet to be rerouted.
-    pending_expiry: Option<Expiry>,
+    /// The rules for which the cluster IPs were last rerouted.
+    rerouted_rules: Rules,
 }
 
 impl PodTestbedAdapter {
@@ -67,7 +67,7 @@ impl PodTestbedAdapter {
             caveats: RefCell::default(),
             new_nodes: NewNodeTracker::default(),
             next_rule_check: Instant::now(),
-            pending_expiry: None,
+            rerouted_rules: Rules::default(),
         }
     }
 
@@ -148,30 +148,32 @@ impl PodTestbedAdapter {
             finalizer: Some(cluster_ip_delays::reroute),
             ..RuleEdit::new(change, regions, self.scope(testbed.nodes()))
         };
-        change_rules(testbed, identity, &edit)
+        let mut outcome = change_rules(testbed, identity, &edit)?;
+        let has_earlier_rules = outcome
+            .rows
+            .iter()
+            .any(|(before, _)| before.applied.is_some());
+        if has_earlier_rules && outcome.rules.next_expiry().is_some() {
+            outcome.notes.push(
+                "when a rule ends, the others briefly miss cluster IPs; `apply --for` avoids that"
+                    .to_owned(),
+            );
+        }
+        Ok(outcome)
     }
 
     /// Extends the remaining rules to cluster IPs again after the agents have ended one. No agent
     /// can do that, as it takes the rows of both directions.
     fn reroute_after_expiry(&mut self, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
         let rules = stored_rules(testbed)?;
-        let now = Expiry::at(SystemTime::now());
-        if let Some(end) = self.pending_expiry.filter(|end| *end <= now)
-            && !rules.is_empty()
-        {
-            if rules.next_expiry() == Some(end) || !rules.converging().is_empty() {
-                // The agents have not finished yet.
-                return Ok(());
-            }
+        // Any difference counts, as a rule may have come and gone since the last reading.
+        if rules != self.rerouted_rules && !rules.is_empty() && rules.converging().is_empty() {
             let identity = super::identity("--kube --pods …", "pod");
-            self.change_rows(
-                testbed,
-                &identity,
-                &RuleChange::Expire(end),
-                &Regions::default(),
-            )?;
+            let change = RuleChange::Expire(Expiry::at(SystemTime::now()));
+            self.rerouted_rules = self
+                .change_rows(testbed, &identity, &change, &Regions::default())?
+                .rules;
         }
-        self.pending_expiry = rules.next_expiry();
         Ok(())
     }
 

@@ -26,25 +26,26 @@ pub(crate) fn follow(
     stay: Duration,
     has_network: bool,
 ) -> Result<(), TestbedError> {
+    let until = SystemTime::now() + stay;
+    let own = inventory.hosts.iter().map(|host| ListedContainer {
+        host: host.clone(),
+        until,
+        has_network,
+    });
     if !is_list(&inventory.testbed) {
         let target = WatchTarget::Inventory {
             inventory: inventory.clone(),
             ssh,
-            listed: Vec::new(),
+            listed: own.filter(|_| !has_network).collect(),
         };
         return container_watcher::start(target, stay);
     }
-    let until = SystemTime::now() + stay;
     locked(|| {
         let mut listed = stop_overlapping(inventory)?.concat();
         listed.retain(|old| {
             !old.is_in(inventory) || old.has_network != has_network || old.until > until
         });
-        listed.extend(inventory.hosts.iter().map(|host| ListedContainer {
-            host: host.clone(),
-            until,
-            has_network,
-        }));
+        listed.extend(own);
         start_follower(listed)
     })
 }
@@ -68,7 +69,7 @@ pub(crate) fn forget(inventory: &Inventory) -> Result<(), TestbedError> {
 
 /// Returns `true` if all the containers should have an applied network.
 pub(crate) fn expects_delays(inventory: &Inventory) -> bool {
-    // Only the records of lists have entries, and none of those that 0.5.0 wrote.
+    // The record of an inventory with a network has no entries, nor has any that 0.5.0 wrote.
     if DelayRecord::read(&inventory.testbed).is_some_and(|record| record.listed.is_empty()) {
         return true;
     }
@@ -88,7 +89,7 @@ pub(crate) fn expects_delays(inventory: &Inventory) -> bool {
         .all(|host| delayed.contains(&host.name))
 }
 
-fn is_list(testbed: &str) -> bool {
+pub(crate) fn is_list(testbed: &str) -> bool {
     testbed
         .strip_prefix(LIST_PREFIX)
         .is_some_and(|hash| hash.len() == 8 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))

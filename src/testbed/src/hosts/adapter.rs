@@ -232,15 +232,20 @@ impl TestbedAdapter for InventorySelection {
         }
         let edit = RuleEdit::new(change, regions, scope);
         // Versions before 0.4.0 changed rows without storing rules.
-        if testbed
-            .statuses()?
+        let statuses = testbed.statuses()?;
+        if statuses
             .iter()
             .flatten()
             .any(|status| status.row.applied.is_some() && status.row.rules.is_none())
         {
             return change_rules(testbed, identity, &edit);
         }
-        let outcome = super::rule_changes::change(testbed, &edit, self.survey()?.expects_delays)?;
+        // Lists may overlap, whereas an inventory describes one network.
+        let is_list =
+            self.inventory.is_name_list() || followed_lists::is_list(&self.inventory.testbed);
+        let expects_network =
+            self.survey()?.expects_delays || !is_list && statuses.iter().flatten().any(has_network);
+        let outcome = super::rule_changes::change(testbed, &edit, expects_network)?;
         let left = outcome
             .rules
             .last_expiry()

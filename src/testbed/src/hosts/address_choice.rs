@@ -85,16 +85,23 @@ impl HostLayout {
         }
     }
 
-    /// Returns the addresses to impair, with the best one for probes first. The public addresses
-    /// among `answering` reply to pings.
+    /// Returns the addresses to impair, with the best one for probes first. For a host behind
+    /// NAT, `answering` has those that reply to pings.
     pub(super) fn choose_addresses(
         &self,
         node: NodeIndex,
         answering: &BTreeSet<IpAddr>,
     ) -> Vec<IpAddr> {
         let host = &self.hosts[node];
-        let mut named = self.resolved(node, &host.ssh_names);
-        named.extend(self.resolved(node, std::slice::from_ref(&host.name)));
+        // The name that the user typed is the one that programs use. `HostName` is only for ssh.
+        let typed: Vec<String> = host
+            .ssh_names
+            .iter()
+            .take(1)
+            .chain([&host.name])
+            .cloned()
+            .collect();
+        let named = self.resolved(node, &typed);
         let ssh = host.ssh_address();
         let mut chosen: Vec<IpAddr> = self
             .own_addresses(node)
@@ -137,13 +144,14 @@ impl HostLayout {
                 .map(|(_, peer)| peer.survey.routes.get(address))
                 .collect();
             let is_public = host.public.contains(address);
-            let is_usable =
-                routes.iter().all(Option::is_some) && (!is_public || answering.contains(address));
+            let is_usable = routes.iter().all(Option::is_some)
+                && (host.public.is_empty() || answering.contains(address));
             let is_direct = routes.iter().flatten().all(|route| route.gateway.is_none());
             (
                 !is_usable,
-                !named.contains(address),
+                // Programs cannot listen on a public address.
                 is_public,
+                !named.contains(address),
                 !is_direct,
                 ssh != Some(*address),
             )

@@ -161,15 +161,19 @@ impl HostTestbed {
         Ok(())
     }
 
-    /// Returns the public addresses that answer a peer. Some clouds do not turn such packets back.
-    fn answering_public_addresses(&mut self, members: &MemberState) -> BTreeSet<IpAddr> {
+    /// Returns those addresses of hosts behind NAT that answer a peer. The private ones may be in
+    /// another cloud, and a firewall may close the public ones.
+    fn answering_addresses(&mut self, members: &MemberState) -> BTreeSet<IpAddr> {
         let mut targets = ping::Targets::new();
         for (node, host) in members.layout.hosts.iter().enumerate() {
             if let Some((peer, _)) = members.layout.peers(node).next()
                 && !host.public.is_empty()
                 && members.stored[node].is_none()
             {
-                targets.entry(peer).or_default().extend(&host.public);
+                targets
+                    .entry(peer)
+                    .or_default()
+                    .extend(members.layout.choose_addresses(node, &BTreeSet::new()));
             }
         }
         let replies =
@@ -182,7 +186,7 @@ impl HostTestbed {
     }
 
     fn build_nodes(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
-        let answering = self.answering_public_addresses(members);
+        let answering = self.answering_addresses(members);
         let mut inventory = self.starter.inventory.clone();
         let is_name_list = inventory.is_name_list();
         let mut reported = self.interfaces.clone();
@@ -225,6 +229,9 @@ impl HostTestbed {
             }
         }
         layout.obstacle = obstacle;
+        layout.ssh_origins = (0..self.nodes.len())
+            .filter_map(|node| Some((node, layout.find_ssh_origin(node)?)))
+            .collect();
         members.is_stale = false;
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Locks all hosts before any is changed, so that two commands never leave a mix of their
 //! impairments.
 //!
-//! Hosts are locked in name order, and a waiting client holds only the locks before the contended
+//! Hosts are locked in one order, and a waiting client holds only the locks before the contended
 //! one, so there is no deadlock. All remaining locks are tried at once, and those after the first
 //! contended one are released again. Without contention, locking takes one round trip regardless of
 //! the number of hosts.
@@ -47,7 +47,19 @@ impl HostTestbed {
     /// Locks every connected host.
     pub(super) fn lock_all(&mut self) -> Result<(), TestbedError> {
         let mut order: Vec<NodeIndex> = (0..self.connections.len()).collect();
-        order.sort_by(|a, b| self.nodes[*a].name.cmp(&self.nodes[*b].name));
+        // Lists may give the same host different names.
+        let is_list = self.starter.inventory.is_name_list();
+        order.sort_by_cached_key(|node| {
+            (
+                is_list.then(|| {
+                    (
+                        self.boot_ids[*node].clone(),
+                        self.nodes[*node].addresses().next(),
+                    )
+                }),
+                self.nodes[*node].name.clone(),
+            )
+        });
         let deadline = Instant::now() + TIMEOUT;
         let mut held = 0;
         let mut tried = order.len();

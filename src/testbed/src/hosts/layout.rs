@@ -37,6 +37,8 @@ pub struct HostLayout {
     pub(super) hosts: Vec<HostView>,
     /// The host that has each address; `None` if several have it.
     pub(super) owners: BTreeMap<IpAddr, Option<NodeIndex>>,
+    /// The member that the ssh connection to each host comes from, or that forwards it.
+    pub(super) ssh_origins: BTreeMap<NodeIndex, (NodeIndex, SshConnection)>,
     /// The hosts whose agents are too old to look up networks or to keep members.
     pub(crate) outdated: Vec<NodeIndex>,
     /// The reason why delays must not be added.
@@ -176,8 +178,7 @@ impl HostLayout {
             .map(|(address, _)| address)
     }
 
-    /// Returns the member that the ssh connection to `node` comes from, or that forwards it.
-    fn ssh_origin(&self, node: NodeIndex) -> Option<(NodeIndex, SshConnection)> {
+    pub(super) fn find_ssh_origin(&self, node: NodeIndex) -> Option<(NodeIndex, SshConnection)> {
         let host = &self.hosts[node];
         let ssh = host.ssh?;
         let origin = self
@@ -208,7 +209,7 @@ impl HostLayout {
             settings.interfaces = own.allowed.iter().cloned().collect();
         }
         for (server, host) in self.hosts.iter().enumerate() {
-            let Some((origin, ssh)) = self.ssh_origin(server) else {
+            let Some((origin, ssh)) = self.ssh_origins.get(&server).copied() else {
                 continue;
             };
             let packets = |address: IpAddr, side| {
@@ -286,7 +287,9 @@ impl HostLayout {
             }
             for (client, server) in [(from, to), (to, from)] {
                 if let Some((_, ssh)) = self
-                    .ssh_origin(server)
+                    .ssh_origins
+                    .get(&server)
+                    .copied()
                     .filter(|(origin, _)| *origin == client)
                 {
                     logins.insert(format!(

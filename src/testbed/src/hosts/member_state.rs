@@ -14,7 +14,7 @@ use longhaul_agent::protocol::{NodeStatus, Request};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_measure::ProbeSample;
 use longhaul_network::intended::{LookupNode, NameScope, Rules};
-use longhaul_shaping::Row;
+use longhaul_shaping::{Row, RowPath};
 
 /// Probes without delays, by sender and receiver.
 pub type PathBaselines = BTreeMap<(NodeIndex, NodeIndex), Vec<ProbeSample>>;
@@ -32,6 +32,14 @@ pub(super) struct MemberState {
     pub(super) layout: HostLayout,
     pub(super) new_baselines: PathBaselines,
     pub(super) clock_leads_ms: Vec<i64>,
+    rollbacks: BTreeMap<NodeIndex, Rollback>,
+}
+
+/// A host's state at its last status. If it gets these paths back, it needs their settings too.
+struct Rollback {
+    paths: Vec<RowPath>,
+    settings: HostSettings,
+    is_replaced: bool,
 }
 
 impl MemberState {
@@ -48,6 +56,7 @@ impl MemberState {
             layout: HostLayout::default(),
             new_baselines: PathBaselines::new(),
             clock_leads_ms: vec![0; hosts],
+            rollbacks: BTreeMap::new(),
         }
     }
 
@@ -159,6 +168,9 @@ impl HostTestbed {
 
     /// Rewrites a status in this command's names, and adds any route that misses the delays.
     pub(super) fn adopt_status(&mut self, node: NodeIndex, status: &mut NodeStatus) {
+        if let Some(members) = &mut self.members {
+            members.rollbacks.remove(&node);
+        }
         let Some(mut stored) = Membership::read(status) else {
             return;
         };
@@ -167,17 +179,24 @@ impl HostTestbed {
             return;
         };
         let hosts = &self.starter.inventory.hosts;
+        // A holder follows its hosts to new addresses.
+        let are_labels = self.starter.inventory.is_name_list() && !self.reboots.has_rows();
         // Engines give a container's address to the next one.
-        if let Some(names) = stored.translate(&scope, node, |peer| !hosts[peer].reach.is_local()) {
-            member.membership = json!(stored).to_string();
+        if let Some(names) = stored.translate(
+            &scope,
+            node,
+            |peer| !hosts[peer].reach.is_local(),
+            are_labels,
+        ) {
+            member.settings.membership = Some(json!(stored).to_string());
             // Unreadable rules are reported where they are needed.
             if let Ok(mut rules) = Rules::stored_in(&status.row) {
                 rules.rename(&names);
                 rules.store_in(&mut status.row, &stored.extend(&scope), node);
             }
         }
-        if node < members.layout.hosts.len() && !member.interfaces.is_empty() {
-            let interfaces: Vec<String> = member.interfaces.iter().cloned().collect();
+        if node < members.layout.hosts.len() && !member.settings.interfaces.is_empty() {
+            let interfaces: Vec<String> = member.settings.interfaces.iter().cloned().collect();
             let missed = members
                 .layout
                 .missed_route(node, &interfaces, |address| impairs(&status.row, address));
@@ -188,10 +207,28 @@ impl HostTestbed {
         let own = |known: &Membership| known.members[known.own].node.clone();
         members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
         members.stored[node] = Some(stored);
+        members.rollbacks.insert(
+            node,
+            Rollback {
+                paths: status.row.paths.clone(),
+                settings: HostSettings {
+                    is_addition: false,
+                    ..member.settings.clone()
+                },
+                is_replaced: false,
+            },
+        );
     }
 
     /// Returns the request that must precede `request`, if any.
-    pub(super) fn settings_for(&self, node: NodeIndex, request: &Request) -> Option<Request> {
+    pub(super) fn settings_for(&mut self, node: NodeIndex, request: &Request) -> Option<Request> {
+        if let Request::Apply { row, .. } = request
+            && let Some(earlier) = self.members.as_mut()?.rollbacks.get_mut(&node)
+            && std::mem::replace(&mut earlier.is_replaced, true)
+            && earlier.paths == row.paths
+        {
+            return Some(Request::Configure(Box::new(earlier.settings.clone())));
+        }
         let members = self
             .members
             .as_ref()

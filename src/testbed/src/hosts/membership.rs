@@ -44,7 +44,7 @@ impl Member {
 
 impl Membership {
     pub(crate) fn read(status: &NodeStatus) -> Option<Self> {
-        let text = &status.member.as_ref()?.membership;
+        let text = status.member.as_ref()?.settings.membership.as_ref()?;
         let membership: Self =
             longhaul_core::json::from_str(text).or_log("cannot read a host's members")?;
         (membership.own < membership.members.len()).then_some(membership)
@@ -86,11 +86,13 @@ impl Membership {
     /// `own`. Returns the old and new name of every member, if any differs.
     ///
     /// A member is recognised by its address if that is `is_stable`, and otherwise by its name.
+    /// Names that `are_labels` may have gone to other machines, so they count only without an address.
     pub(super) fn translate(
         &mut self,
         scope: &NameScope,
         own: NodeIndex,
         is_stable: impl Fn(NodeIndex) -> bool,
+        are_labels: bool,
     ) -> Option<Vec<(LookupNode, NodeName)>> {
         let owners: BTreeMap<_, NodeIndex> = (0..scope.nodes.len())
             .filter(|node| *node != own && is_stable(*node))
@@ -121,7 +123,14 @@ impl Membership {
                     .iter()
                     .position(|node| node.name == member.node.name)
             }) {
-                Some(node) if found.is_some() || !matches.contains(&Some(node)) => {
+                Some(node)
+                    if found.is_some()
+                        || !(matches.contains(&Some(node))
+                            || are_labels
+                                && [&member.node, &scope.nodes[node]]
+                                    .iter()
+                                    .all(|node| node.addresses().next().is_some())) =>
+                {
                     member.node.name.clone_from(&scope.nodes[node].name);
                     member.region.clone_from(&scope.members[node].region);
                 }
@@ -181,7 +190,11 @@ pub(crate) fn unnamed_holders(scope: &NameScope, statuses: &[&NodeStatus]) -> BT
             _ if rules.is_empty() => {}
             Some(membership) => {
                 let all = membership.extend(scope);
-                let senders = (scope.nodes.len()..all.nodes.len())
+                let unknown: Vec<_> = (scope.nodes.len()..all.nodes.len())
+                    .filter(|node| !names.contains(&all.nodes[*node].name))
+                    .collect();
+                let senders = unknown
+                    .into_iter()
                     .filter(|node| rules.row(&all, *node, &Row::default()).applied.is_some());
                 names.extend(senders.map(|node| all.nodes[node].name.clone()));
             }

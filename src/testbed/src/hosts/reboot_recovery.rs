@@ -48,6 +48,10 @@ struct LostHost {
 }
 
 impl RebootRecovery {
+    pub(super) fn has_rows(&self) -> bool {
+        !self.rows.is_empty()
+    }
+
     /// Records the rows among `requests`.
     pub(super) fn note(&mut self, nodes: &[Node], requests: &[(NodeIndex, Request)]) {
         for (node, request) in requests.iter().filter(|_| self.holder.is_some()) {
@@ -86,17 +90,12 @@ impl RebootRecovery {
             .lost_hosts
             .get(&node)
             .is_some_and(|lost| lost.has_rebooted);
-        if statuses[&node].backend.is_some() && copies[&node].history() != rules.history() {
+        if has_network(&statuses[&node]) {
             rules.clone_from(&copies[&node]);
-        } else if !has_rebooted
-            && copies
-                .values()
-                .all(|copy| copy.history() != rules.history())
-        {
+        } else if !has_rebooted && copies.values().all(|copy| copy.next_expiry().is_none()) {
             // Temporary rules outlast a lost connection, so these have been removed meanwhile.
             rules.expire(Expiry(u64::MAX), None);
         }
-        rules.set_standalone(false);
         Ok(rules.caught_up(&self.nodes[node].name, copies.values()))
     }
 }
@@ -217,6 +216,20 @@ impl HostTestbed {
         }
         self.discover()?;
         // A host may accept logins before all its interfaces are up.
+        while let Some(node) = (0..self.nodes.len()).find(|node| {
+            !self.is_lost(*node)
+                && self.nodes[*node].prefixes().len() < self.reboots.nodes[*node].prefixes().len()
+        }) {
+            let why = format!(
+                "`{}` has fewer addresses than before; if they are gone for good, restart this command",
+                self.nodes[node].name
+            );
+            if !back.contains(&node) {
+                return Err(why.into());
+            }
+            self.lose(node, &why);
+            self.discover()?;
+        }
         if let Some(obstacle) = self.layout().and_then(|layout| layout.obstacle.clone()) {
             return Err(obstacle.into());
         }

@@ -58,6 +58,11 @@ fn change_locked(
     } else {
         check_addition(testbed, &hosts, &paths, expects_network)?;
     }
+    let is_heal = matches!(edit.change, RuleChange::Heal(_));
+    let mut unhealed = BTreeSet::new();
+    if is_heal {
+        unhealed = note_unhealed(testbed, &mut hosts, &absent);
+    }
     let mut previous = Vec::new();
     for host in &hosts {
         let (row, status) = host.new_row();
@@ -69,6 +74,17 @@ fn change_locked(
     } else {
         rule_edit::write(testbed, &previous, &rows)?
     };
+    let failed = absent
+        .iter()
+        .filter(|(node, _)| !testbed.is_down(**node) && !testbed.has_exited(**node));
+    let failures: Vec<NodeFailure> = failed
+        .map(|(node, why)| NodeFailure::new(&nodes[*node], why.as_str()))
+        .collect();
+    if !is_heal && !failures.is_empty() {
+        return Err(TestbedError::from(OperationError::Nodes(failures))
+            .with_advice("the other hosts have the change"));
+    }
+    unhealed.extend(failures.into_iter().map(|failure| failure.node));
     for node in absent.keys() {
         rows[*node].clone_from(&before[*node]);
     }
@@ -100,10 +116,11 @@ fn change_locked(
                 .into_iter()
                 .flat_map(|layout| layout.open_ways(&paths)),
         );
-    } else if matches!(edit.change, RuleChange::Heal(_)) {
-        let is_missed =
-            |node| node >= nodes.len() || absent.contains_key(&node) && testbed.may_return(node);
-        outcome.leaks.extend(unhealed(&hosts, is_missed));
+    } else if !unhealed.is_empty() {
+        outcome.leaks.push(format!(
+            "{} may still hold a partition; repeat this command with that list",
+            list(&unhealed)
+        ));
     }
     Ok(outcome.selecting(&paths))
 }
@@ -158,19 +175,39 @@ fn record(
     base: &[Row],
     has_absent: bool,
 ) -> Result<BTreeSet<NodePair>, TestbedError> {
-    let id = now_ns();
+    let number = hosts
+        .iter()
+        .map(|host| host.before.last_change() + 1)
+        .fold(now_ns() / 1_000_000, u64::max);
+    let present = hosts
+        .iter()
+        .map(|host| &edit.scope.nodes[host.node].name)
+        .collect();
     let mut paths = BTreeSet::new();
     let mut unknown = Vec::new();
+    // The distinct copies so far, each with a host that has recorded the change in it.
+    let mut recorded: Vec<(Rules, usize)> = Vec::new();
     for index in 0..hosts.len() {
         let host = &hosts[index];
         let name = &edit.scope.nodes[host.node].name;
         // A host that was cleared, or has been given another network, must not get old rules back.
-        let peers = hosts.iter().filter(|peer| {
-            host.status.backend.is_some() && peer.member_count() == host.member_count()
-        });
+        let peers = hosts
+            .iter()
+            .filter(|peer| host.knows(&edit.scope.nodes[peer.node].name));
         let mut rules = host.before.caught_up(name, peers.map(|peer| &peer.before));
-        rules.begin_change(name, &edit.scope, id);
-        match rules.record(edit.change, &edit.scope, edit.regions, base) {
+        rules.begin_change(name, &edit.scope, &present, number);
+        let selected =
+            if let Some((_, peer)) = recorded.iter().find(|(known, _)| known.is_alike(&rules)) {
+                rules
+                    .repeat_change(&hosts[*peer].after)
+                    .map(|()| Vec::new())
+            } else {
+                let before = rules.clone();
+                rules
+                    .record(edit.change, &edit.scope, edit.regions, base)
+                    .inspect(|_| recorded.push((before, index)))
+            };
+        match selected {
             Ok(selected) => paths.extend(selected),
             Err(error @ RuleError::NoSuchPartition(..)) => {
                 // The host may have missed an earlier `heal`, and have caught up just now.
@@ -224,8 +261,12 @@ fn check_addition(
 }
 
 impl Host {
-    fn member_count(&self) -> Option<usize> {
-        Some(self.membership.as_ref()?.members.len())
+    fn knows(&self, peer: &NodeName) -> bool {
+        self.status.backend.is_some()
+            && self
+                .membership
+                .as_ref()
+                .is_none_or(|known| known.find(peer).is_some())
     }
 
     /// Returns the row with the new rules, and the status that a rollback restores.
@@ -306,21 +347,41 @@ fn notes(
     notes
 }
 
-/// Names the senders of healed paths that have missed the change.
-fn unhealed(hosts: &[Host], is_missed: impl Fn(NodeIndex) -> bool) -> Option<String> {
+/// Returns the senders of healed paths that miss the change. The `hosts` remember the unreachable
+/// ones, so that a second `heal` does not succeed without them.
+fn note_unhealed(
+    testbed: &dyn Testbed,
+    hosts: &mut [Host],
+    absent: &BTreeMap<NodeIndex, String>,
+) -> BTreeSet<NodeName> {
+    let nodes = testbed.nodes();
+    // A stopped container has nothing left.
+    let unreachable: BTreeSet<NodeName> = absent
+        .keys()
+        .filter(|node| testbed.may_return(**node))
+        .map(|node| nodes[*node].name.clone())
+        .collect();
+    if hosts.is_empty() {
+        return unreachable;
+    }
     let mut names = BTreeSet::new();
-    for host in hosts {
-        let remaining = BTreeSet::from_iter(host.after.cut_paths(&host.scope));
-        for path @ (from, _) in host.before.cut_paths(&host.scope) {
-            if !remaining.contains(&path) && is_missed(from) {
-                names.insert(&host.scope.nodes[from].name);
+    for alike in hosts.chunk_by(|a, b| a.before.is_alike(&b.before) && a.scope == b.scope) {
+        let Host {
+            before,
+            after,
+            scope,
+            ..
+        } = &alike[0];
+        for (from, _) in after.healed_paths(before, scope) {
+            let name = &scope.nodes[from].name;
+            if from >= nodes.len() || unreachable.contains(name) {
+                names.insert(name.clone());
             }
         }
     }
-    (!names.is_empty()).then(|| {
-        format!(
-            "{} may still hold a partition; repeat this command with that list",
-            list(names)
-        )
-    })
+    let missed = &names & &unreachable;
+    for host in hosts {
+        names.extend(&host.after.note_unhealed(&missed) & &unreachable);
+    }
+    names
 }

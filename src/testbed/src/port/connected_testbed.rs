@@ -436,13 +436,13 @@ pub fn keep_for(
     } else {
         Vec::new()
     };
-    let (bound, end) = match members::network_ends(&statuses).into_values().max() {
-        Some(end) => ("until", end),
-        None => ("at least until", SystemTime::now() + stay),
-    };
+    let end = members::network_ends(&statuses)
+        .into_values()
+        .max()
+        .unwrap_or_else(|| SystemTime::now() + stay);
     let until = humantime::format_rfc3339_seconds(end);
     Ok(OperationReport::success(format!(
-        "{identity} keeps its delays {bound} {until}, or until `longhaul clear {}`",
+        "{identity} keeps its delays at least until {until}, or until `longhaul clear {}`",
         identity.option
     )))
 }

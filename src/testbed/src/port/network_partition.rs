@@ -1,6 +1,6 @@
 //! Sets a partition and proves it.
 
-use super::{ConnectedTestbed, CutState, PartitionCheck, PathCutCheck, RuleEditOutcome, prove_cut};
+use super::{ConnectedTestbed, CutState, PartitionCheck, PathCutCheck, RuleEditOutcome};
 use crate::{Testbed, TestbedError};
 use longhaul_network::intended::{Partition, PathOverride, RuleChange};
 
@@ -43,7 +43,7 @@ fn prove(
             _ => pending.push(ends.map(Clone::clone)),
         }
     }
-    let mut check = prove_cut(testbed, &paths)?;
+    let mut check = super::proof::prove_cut_until(testbed, &paths, outcome.end)?;
     check.leaks.clone_from(&outcome.leaks);
     check
         .notes

@@ -47,6 +47,8 @@ pub struct RuleEditOutcome {
     pub rows: Vec<(Row, Row)>,
     /// The rules after the change.
     pub rules: Rules,
+    /// The end of a temporary change.
+    pub end: Option<SystemTime>,
     pub operations: usize,
     /// Says why a node has left netem, or how netem deviates from the new impairments.
     pub backend_note: Option<String>,
@@ -244,6 +246,7 @@ pub fn change_rules(
         };
         paths.retain(|(from, to)| is_present(from) && is_present(to));
         let outcome = RuleEditOutcome {
+            end: None,
             leaks: Vec::new(),
             nodes: edit.scope.nodes.clone(),
             paths: Vec::new(),

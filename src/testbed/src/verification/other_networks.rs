@@ -3,6 +3,7 @@
 //! Their own latency is unknown, so a round trip is judged only against the shortest that the
 //! delays allow.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -74,6 +75,7 @@ pub(super) fn check(
         ]);
     }
     let replies = replies?;
+    let mut failed = BTreeSet::new();
     let [mut bypassed, mut silent, mut slow] = [const { Vec::new() }; 3];
     for target in &targets {
         let [from, to] = [target.path.0, target.path.1].map(|node| &testbed.nodes()[node].name);
@@ -91,17 +93,18 @@ pub(super) fn check(
         {
             bypassed.push(name);
             comparison.verdict = Verdict::Fail;
-            for path in comparison
-                .paths
-                .iter_mut()
-                .filter(|path| (path.from, path.to) == target.path)
-            {
-                path.verdict = Verdict::Fail;
-                path.cause = Some(VerdictReason::Delay);
-            }
+            failed.insert(target.path);
         } else if longest >= MIN_NOTED_DELAY && *rtt >= 2 * longest {
             slow.push(name);
         }
+    }
+    for path in comparison
+        .paths
+        .iter_mut()
+        .filter(|path| failed.contains(&(path.from, path.to)))
+    {
+        path.verdict = Verdict::Fail;
+        path.cause = Some(VerdictReason::Delay);
     }
     let confirmed = targets.len() - bypassed.len() - silent.len();
     let mut notes = vec![format!(

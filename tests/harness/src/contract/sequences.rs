@@ -98,6 +98,8 @@ struct Model {
     /// The arguments of each partition, and its paths.
     partitions: BTreeMap<String, BTreeSet<Path>>,
     stopped: Option<usize>,
+    /// True if the stopped node has missed a `heal` of its cut.
+    has_missed_heal: bool,
 }
 
 impl Model {
@@ -265,12 +267,12 @@ impl Sequence<'_> {
             }
             Step::Partition => self.partition(),
             Step::HealOne => {
-                let (sides, _) = self.model.partitions.pop_first().expect("a partition");
-                self.heal(&format!("heal {sides}"));
+                let (sides, paths) = self.model.partitions.pop_first().expect("a partition");
+                self.heal(&format!("heal {sides}"), &paths);
             }
             Step::HealAll => {
-                self.heal("heal");
-                self.model.partitions.clear();
+                let healed = std::mem::take(&mut self.model.partitions);
+                self.heal("heal", &healed.into_values().flatten().collect());
             }
             Step::Timeline => self.timeline(),
             Step::Deadline => self.deadline(),
@@ -300,18 +302,20 @@ impl Sequence<'_> {
                 let node = self.model.stopped.take().expect("a stopped node");
                 self.history.push(format!("(node {node} starts)"));
                 self.mesh.set_running(node, true);
+                self.model.has_missed_heal = false;
                 self.wait_for_status(|_| true);
             }
         }
     }
 
-    /// Runs a `heal` command. It may fail only to name a node that it cannot reach.
-    fn heal(&mut self, command: &str) {
+    /// Runs a `heal` command. It fails if it cannot reach the sender of one of its `paths`.
+    fn heal(&mut self, command: &str, paths: &BTreeSet<Path>) {
         let (code, output) = self.start(command).finish();
-        let names_stopped_node = self.model.stopped.is_some_and(|node| {
-            output.contains("may still") && output.contains(self.mesh.nodes()[node].0)
-        });
-        let expected = i32::from(names_stopped_node && self.mesh.stopped_nodes_may_hold_cuts());
+        self.model.has_missed_heal |= paths
+            .iter()
+            .any(|(from, _)| self.model.stopped == Some(*from));
+        let expected =
+            i32::from(self.model.has_missed_heal && self.mesh.stopped_nodes_may_hold_cuts());
         assert_eq!(code, expected, "{}\n{output}", self.history.join("\n"));
     }
 

@@ -14,6 +14,7 @@ mod compaction;
 mod evaluate;
 mod expiry;
 mod host_copies;
+mod journal;
 mod link_faults;
 mod link_rules;
 mod node_selection;
@@ -33,6 +34,7 @@ pub use self::active_faults::{ActiveFault, FaultCommand};
 pub use self::affected_services::{AffectedServices, PacketClass};
 use self::change::until_suffix;
 pub use self::change::{Expiry, RuleChange};
+use self::journal::{Journal, Operation};
 use self::link_rules::{LinkRules, rerouted_paths};
 pub use self::node_selection::NameScope;
 use self::node_selection::{PathSelection, RuleEndpoint};
@@ -84,7 +86,7 @@ pub struct Rules {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     members: BTreeSet<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    lineage: Option<host_copies::Lineage>,
+    journal: Option<Journal>,
 }
 
 /// A partition with its names resolved.
@@ -94,6 +96,12 @@ struct ResolvedPartition {
     paths: PathSelection,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     until: Option<Expiry>,
+}
+
+impl ResolvedPartition {
+    fn is_same(&self, other: &Self) -> bool {
+        self.stated.is_same(&other.stated) && self.paths.among == other.paths.among
+    }
 }
 
 fn list(partitions: &[Partition]) -> String {
@@ -220,7 +228,12 @@ impl Rules {
         regions: &Regions,
         base: &[Row],
     ) -> Result<Vec<NodePair>, RuleError> {
-        self.record_until(change, None, scope, regions, base)
+        let links = self.links.clone();
+        let paths = self.record_until(change, None, scope, regions, base)?;
+        if self.links != links {
+            self.perform(Operation::Links(self.links.clone()));
+        }
+        Ok(paths)
     }
 
     fn record_until(
@@ -276,16 +289,13 @@ impl Rules {
                 let paths = self.both_ways(nodes, peers.as_deref(), scope, regions)?;
                 let selected = select(&paths, scope)?;
                 let effect = SettingEffect::Profile(*profile);
-                compaction::push(
-                    &mut self.settings,
-                    PathSetting {
-                        paths,
-                        service: None,
-                        effect,
-                        until,
-                        tag: None,
-                    },
-                );
+                self.perform(Operation::Set(PathSetting {
+                    paths,
+                    service: None,
+                    effect,
+                    until,
+                    tag: None,
+                }));
                 selected
             }
             RuleChange::Converge(names) => {
@@ -302,9 +312,14 @@ impl Rules {
                 paths
             }
             RuleChange::Partition(partition) => self.partition(partition, until, scope, regions)?,
-            RuleChange::Heal(None) => paths_cut_by(&std::mem::take(&mut self.cuts), scope),
-            RuleChange::Heal(Some(partition)) => {
-                paths_cut_by(&self.heal(partition, scope, regions)?, scope)
+            RuleChange::Heal(partition) => {
+                let stated = partition
+                    .as_ref()
+                    .map(|partition| self.as_stated(partition, scope, regions))
+                    .transpose()?;
+                let earlier = self.clone();
+                self.perform(Operation::Heal(stated));
+                self.healed_paths(&earlier, scope)
             }
         };
         if let Some((before, base)) = links_before.zip(topology).filter(|_| paths.is_empty()) {
@@ -342,7 +357,7 @@ impl Rules {
                 until,
                 tag: None,
             };
-            compaction::push(&mut self.settings, setting);
+            self.perform(Operation::Set(setting));
         }
         Ok(selected)
     }
@@ -365,20 +380,20 @@ impl Rules {
         if selected.is_empty() && !may_cut_later {
             return Err(RuleError::CutsNothing(cut.stated));
         }
-        // A temporary partition must not end one that was meant to last longer.
-        let outlasts =
-            |known: &ResolvedPartition| until.is_some_and(|until| until.spares(known.until));
-        let is_same = |known: &ResolvedPartition| {
-            known.stated.is_same(partition) && known.paths.among == cut.paths.among
-        };
-        let mut known = self.cuts.iter();
-        if self.concerns_holder(&cut.paths) && known.any(|known| is_same(known) && outlasts(known))
-        {
-            return Err(RuleError::LastsLonger(cut.stated));
-        }
-        self.cuts.retain(|known| !is_same(known));
-        self.cuts.push(cut);
+        self.check_length(&cut)?;
+        self.perform(Operation::Cut(cut));
         Ok(selected)
+    }
+
+    /// Fails if a temporary partition would end one that was meant to last longer.
+    fn check_length(&self, cut: &ResolvedPartition) -> Result<(), RuleError> {
+        let outlasts = |known: &ResolvedPartition| {
+            known.is_same(cut) && cut.until.is_some_and(|until| until.spares(known.until))
+        };
+        if self.concerns_holder(&cut.paths) && self.cuts.iter().any(outlasts) {
+            return Err(RuleError::LastsLonger(cut.stated.clone()));
+        }
+        Ok(())
     }
 
     fn sides(
@@ -413,13 +428,13 @@ impl Rules {
         Ok(self.confined(paths, scope))
     }
 
-    /// Removes and returns the cuts of `partition`, whose sides may be spelled differently.
-    fn heal(
-        &mut self,
+    /// Finds `partition`, whose sides may be spelled differently.
+    fn as_stated(
+        &self,
         partition: &Partition,
         scope: &NameScope,
         regions: &Regions,
-    ) -> Result<Vec<ResolvedPartition>, RuleError> {
+    ) -> Result<Partition, RuleError> {
         let as_stated = self.partitions().position(|known| known.is_same(partition));
         let index = as_stated.or_else(|| {
             let sides = self.sides(partition, scope, regions).ok()?;
@@ -432,12 +447,7 @@ impl Rules {
             let known = self.partitions().cloned().collect();
             return Err(RuleError::NoSuchPartition(partition.clone(), known));
         };
-        // Overlapping lists of hosts may each have stated it.
-        let stated = self.cuts[index].stated.clone();
-        Ok(self
-            .cuts
-            .extract_if(.., |cut| cut.stated.is_same(&stated))
-            .collect())
+        Ok(self.cuts[index].stated.clone())
     }
 }
 

@@ -13,7 +13,7 @@ impl Rules {
     pub fn newest<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Result<Self, RuleError> {
         let rows = Vec::from_iter(rows);
         let newest = Self::default().or_newer(rows.iter().copied())?;
-        if newest.lineage.is_none() {
+        if newest.journal.is_none() {
             return Ok(newest);
         }
         let copies = rows.into_iter().map(Self::stored_in);

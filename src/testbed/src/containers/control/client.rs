@@ -273,6 +273,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
             return Err(unexpected());
         };
         let outcome = RuleEditOutcome {
+            end: None,
             leaks: Vec::new(),
             nodes,
             paths: Vec::new(),

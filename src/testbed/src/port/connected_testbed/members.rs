@@ -88,6 +88,11 @@ impl ConnectedTestbed {
             if expects_network || expected.contains(&self.nodes()[*node].name) {
                 return !has_network(status);
             }
+            // A newcomer needs the network too, unless an overlapping list has given it rules.
+            if !expected.is_empty() {
+                return !has_network(status)
+                    && Rules::newest([&status.row]).is_ok_and(|own| own.is_empty());
+            }
             // Without a network, only the nodes that a rule changes need to have anything.
             !has_delays(status)
                 && !rules.is_empty()

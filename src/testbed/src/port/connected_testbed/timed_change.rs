@@ -91,7 +91,8 @@ impl ConnectedTestbed {
                 is_standalone,
             }
         };
-        let outcome = self.change(&change, regions)?;
+        let mut outcome = self.change(&change, regions)?;
+        outcome.end = until.map(Expiry::time);
         if needs_lease {
             let mut reachable: Vec<_> = (0..self.nodes().len()).collect();
             reachable.retain(|node| !self.testbed.is_down(*node));

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
@@ -72,17 +72,6 @@ impl PartitionCheck {
         self.count(&CutState::Crossed) == 0 && self.leaks.is_empty()
     }
 
-    /// Discounts the probes that have crossed, as the partition ended before its proof did.
-    pub fn allow_for_end(&mut self) {
-        for path in self
-            .paths
-            .iter_mut()
-            .filter(|path| path.state == CutState::Crossed)
-        {
-            path.state = CutState::not_probed("the partition ended before the probes did");
-        }
-    }
-
     /// Returns the number of paths in `state`.
     pub fn count(&self, state: &CutState) -> usize {
         self.paths
@@ -98,17 +87,28 @@ pub fn prove_cut(
     testbed: &mut dyn Testbed,
     paths: &[PathOverride],
 ) -> Result<PartitionCheck, TestbedError> {
+    prove_cut_until(testbed, paths, None)
+}
+
+/// Like [`prove_cut`], for a cut that has an `end`.
+pub(super) fn prove_cut_until(
+    testbed: &mut dyn Testbed,
+    paths: &[PathOverride],
+    end: Option<SystemTime>,
+) -> Result<PartitionCheck, TestbedError> {
     let cut_at = Instant::now();
     let usual = paths.iter().map(|path| (path, None)).collect();
-    let mut states = probe_until_decided(testbed, usual)?;
+    let mut states = probe_until_decided(testbed, usual, end)?;
     let mut leaks = Vec::new();
     for round in further_rounds(testbed, paths) {
-        let further = probe_until_decided(testbed, round.clone())?;
+        let further = probe_until_decided(testbed, round.clone(), end)?;
         for (path, address) in round {
             let ends = (path.from, path.to);
             if let Some(address) = address.filter(|_| further[&ends] == CutState::Crossed) {
                 states.insert(ends, CutState::Crossed);
                 leaks.push(address.to_string());
+            } else if states[&ends] == CutState::Cut {
+                states.insert(ends, further[&ends].clone());
             }
         }
     }
@@ -165,6 +165,7 @@ fn further_rounds<'a>(
 fn probe_until_decided(
     testbed: &mut dyn Testbed,
     mut open: Vec<ProbeTarget<'_>>,
+    end: Option<SystemTime>,
 ) -> Result<BTreeMap<(NodeIndex, NodeIndex), CutState>, TestbedError> {
     let mut states = BTreeMap::new();
     let mut obstacle = String::new();
@@ -179,6 +180,12 @@ fn probe_until_decided(
         let evidence = probe(testbed, &open, margin)?;
         for (target @ (path, _), evidence) in std::mem::take(&mut open).into_iter().zip(evidence) {
             match evidence {
+                Ok(CutState::Crossed) if end.is_some_and(|end| end <= SystemTime::now()) => {
+                    states.insert(
+                        (path.from, path.to),
+                        CutState::not_probed("the partition ended before the probes did"),
+                    );
+                }
                 Ok(state) => drop(states.insert((path.from, path.to), state)),
                 Err(why) => {
                     obstacle = why;

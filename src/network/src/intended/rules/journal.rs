@@ -1,0 +1,267 @@
+//! [`Journal`]: the changes that a host keeps for peers which may have missed them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::link_rules::LinkRules;
+use super::node_selection::PathSelection;
+use super::setting::{PathSetting, SettingEffect};
+use super::{NameScope, Partition, ResolvedPartition, RuleError, Rules, compaction};
+use longhaul_core::topology::NodeName;
+
+/// The number of entries that are kept although all hosts have got them. One may reboot before the
+/// command that restores it has seen them there.
+const RECENT_ENTRIES: usize = 8;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Journal {
+    /// The host that keeps this copy of the rules.
+    pub(super) holder: NodeName,
+    last_change: u64,
+    entries: Vec<Entry>,
+    /// The peers that were away when a partition of theirs was healed.
+    unhealed: BTreeSet<NodeName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    /// The number of the change, and the position in it.
+    id: (u64, usize),
+    recipients: BTreeSet<NodeName>,
+    operation: Operation,
+}
+
+/// One step of a change, with its names resolved.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Operation {
+    Set(PathSetting),
+    Cut(ResolvedPartition),
+    /// Ends the partition that was stated like this, or all.
+    Heal(Option<Partition>),
+    Links(LinkRules),
+}
+
+impl Journal {
+    pub(super) fn rename(&mut self, renamed: impl Fn(&NodeName) -> NodeName) {
+        self.holder = renamed(&self.holder);
+        self.unhealed = self.unhealed.iter().map(&renamed).collect();
+        for entry in &mut self.entries {
+            entry.recipients = entry.recipients.iter().map(&renamed).collect();
+        }
+    }
+
+    pub(super) fn selections(&mut self) -> impl Iterator<Item = &mut PathSelection> {
+        self.entries
+            .iter_mut()
+            .filter_map(|entry| match &mut entry.operation {
+                Operation::Set(PathSetting { paths, .. })
+                | Operation::Cut(ResolvedPartition { paths, .. }) => Some(paths),
+                Operation::Heal(_) | Operation::Links(_) => None,
+            })
+    }
+
+    pub(super) fn partitions(&mut self) -> impl Iterator<Item = &mut Partition> {
+        self.entries
+            .iter_mut()
+            .filter_map(|entry| match &mut entry.operation {
+                Operation::Cut(cut) => Some(&mut cut.stated),
+                Operation::Heal(stated) => stated.as_mut(),
+                Operation::Set(_) | Operation::Links(_) => None,
+            })
+    }
+}
+
+impl Operation {
+    /// Returns `true` if `earlier` makes no difference once this follows it.
+    fn replaces(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Set(new), Self::Set(old)) => {
+                new.effect == SettingEffect::Reset && new.paths.covers(&old.paths)
+                    || new.service == old.service
+                        && new.paths == old.paths
+                        && new.until.is_none()
+                        && matches!(
+                            (&new.effect, &old.effect),
+                            (
+                                SettingEffect::Delay(_),
+                                SettingEffect::Delay(_) | SettingEffect::Shift(_)
+                            )
+                        )
+            }
+            (Self::Heal(None), Self::Heal(_) | Self::Cut(_)) | (Self::Links(_), Self::Links(_)) => {
+                true
+            }
+            (
+                Self::Heal(Some(new)),
+                Self::Heal(Some(old)) | Self::Cut(ResolvedPartition { stated: old, .. }),
+            ) => new.is_same(old),
+            _ => false,
+        }
+    }
+}
+
+impl Rules {
+    /// Returns the number of the last change that a host's copy has seen, or 0.
+    pub fn last_change(&self) -> u64 {
+        self.journal
+            .as_ref()
+            .map_or(0, |journal| journal.last_change)
+    }
+
+    /// Prepares the copy of `holder` for a change among the hosts of `scope`, of which those that are
+    /// `present` have caught up. `number` must exceed that of their last changes.
+    pub fn begin_change(
+        &mut self,
+        holder: &NodeName,
+        scope: &NameScope,
+        present: &BTreeSet<&NodeName>,
+        number: u64,
+    ) {
+        if self.journal.is_none() && self.is_standalone {
+            // Version 0.5.0 listed the hosts once for all rules.
+            let members = self.members.clone();
+            for paths in self.selections() {
+                paths.among = Some(members.clone());
+            }
+        }
+        let (mut entries, mut unhealed) = self
+            .journal
+            .take()
+            .map(|journal| (journal.entries, journal.unhealed))
+            .unwrap_or_default();
+        unhealed.retain(|name| !present.contains(name));
+        for entry in entries.iter_mut().rev().skip(RECENT_ENTRIES) {
+            entry.recipients.retain(|name| !present.contains(name));
+        }
+        entries.retain(|entry| !entry.recipients.is_empty() && !self.has_dropped(&entry.operation));
+        self.members = scope.nodes.iter().map(|node| node.name.clone()).collect();
+        self.journal = Some(Journal {
+            holder: holder.clone(),
+            last_change: number,
+            unhealed,
+            entries,
+        });
+    }
+
+    /// Returns `true` if the rule that an operation added has ended or has been replaced.
+    fn has_dropped(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::Set(setting) => {
+                (setting.until.is_some() || matches!(setting.effect, SettingEffect::Fields(_)))
+                    && !self.settings.contains(setting)
+            }
+            Operation::Cut(cut) => cut.until.is_some() && !self.cuts.contains(cut),
+            Operation::Heal(_) | Operation::Links(_) => false,
+        }
+    }
+
+    /// Adds peers that have missed a `heal`, and returns all that have not been seen since.
+    pub fn note_unhealed(&mut self, peers: &BTreeSet<NodeName>) -> BTreeSet<NodeName> {
+        let Some(journal) = &mut self.journal else {
+            return peers.clone();
+        };
+        journal.unhealed.extend(peers.iter().cloned());
+        journal.unhealed.clone()
+    }
+
+    /// Returns `true` if every change has the same effect on both copies.
+    pub fn is_alike(&self, other: &Self) -> bool {
+        self.settings == other.settings
+            && self.cuts == other.cuts
+            && self.links == other.links
+            && self.regions == other.regions
+    }
+
+    /// Makes the last change of a `peer` that was alike, without validating it for all paths again.
+    pub fn repeat_change(&mut self, peer: &Self) -> Result<(), RuleError> {
+        let entries = peer.journal.iter().flat_map(|journal| &journal.entries);
+        for entry in entries.filter(|entry| entry.id.0 == peer.last_change()) {
+            if let Operation::Cut(cut) = &entry.operation {
+                self.check_length(cut)?;
+            }
+            self.perform(entry.operation.clone());
+        }
+        self.version = peer.version.max(self.version + 1);
+        Ok(())
+    }
+
+    /// Carries out a step of the current change.
+    pub(super) fn perform(&mut self, operation: Operation) {
+        if let Some(Journal {
+            entries,
+            last_change,
+            ..
+        }) = &mut self.journal
+        {
+            let position = entries
+                .last()
+                .filter(|last| last.id.0 == *last_change)
+                .map_or(0, |last| last.id.1 + 1);
+            entries.retain(|old| {
+                !(operation.replaces(&old.operation) && old.recipients.is_subset(&self.members))
+            });
+            entries.push(Entry {
+                id: (*last_change, position),
+                recipients: self.members.clone(),
+                operation: operation.clone(),
+            });
+        }
+        self.replay(operation);
+    }
+
+    fn replay(&mut self, operation: Operation) {
+        match operation {
+            Operation::Set(setting) => compaction::push(&mut self.settings, setting),
+            Operation::Cut(cut) => {
+                self.cuts.retain(|known| !known.is_same(&cut));
+                self.cuts.push(cut);
+            }
+            // Overlapping lists of hosts may each have stated it.
+            Operation::Heal(Some(stated)) => self.cuts.retain(|cut| !cut.stated.is_same(&stated)),
+            Operation::Heal(None) => self.cuts.clear(),
+            Operation::Links(links) => self.links = links,
+        }
+    }
+
+    /// Returns the copy of `holder` with the changes that named it, but only reached its `peers`.
+    #[must_use]
+    pub fn caught_up<'a>(
+        &'a self,
+        holder: &NodeName,
+        peers: impl IntoIterator<Item = &'a Self>,
+    ) -> Self {
+        let mut newest = self;
+        let mut missed = BTreeMap::new();
+        for peer in peers {
+            if let Some(journal) = &peer.journal {
+                let entries = journal.entries.iter().filter(|entry| {
+                    entry.id.0 > self.last_change() && entry.recipients.contains(holder)
+                });
+                missed.extend(entries.map(|entry| (entry.id, entry)));
+            } else if self.journal.is_none()
+                && peer.version > newest.version
+                && peer.is_standalone == self.is_standalone
+                && peer.members == self.members
+            {
+                // Without journals, all nodes have the same rules.
+                newest = peer;
+            }
+        }
+        let mut rules = newest.clone();
+        for entry in missed.into_values() {
+            rules.replay(entry.operation.clone());
+            rules.version += 1;
+            let journal = rules.journal.get_or_insert_with(|| Journal {
+                holder: holder.clone(),
+                last_change: 0,
+                unhealed: BTreeSet::new(),
+                entries: Vec::new(),
+            });
+            journal.last_change = entry.id.0;
+            journal.entries.push(entry.clone());
+        }
+        rules
+    }
+}
