@@ -113,7 +113,7 @@ fn print(
             .iter()
             .filter(|status| status.differences.is_empty())
             .count();
-    let overdue = super::timed_change::overdue_line(&rules);
+    let overdue = super::timed_change::overdue_line(&rules, &reachable);
     let code = yes_or_no(wrong == 0 && !survey.has_failed && overdue.is_none());
     if json_instead(&args.json, out, formats::STATUS, || {
         let all: serde_json::Map<String, Value> = nodes

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::hold::parse_stay;
 use super::testbed_selection::TestbedSelectionArgs;
+use longhaul_agent::protocol::NodeStatus;
 use longhaul_network::intended::{Regions, RuleChange, Rules};
 use longhaul_testbed::port::{ChangeEnd, ChangeRequest, ConnectedTestbed, RuleEditOutcome};
 
@@ -55,8 +56,16 @@ pub(super) fn print_end(end: ChangeEnd, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-/// Returns a line for `status` if a change has outlasted its end.
-pub(super) fn overdue_line(rules: &Rules) -> Option<String> {
+/// Returns a line for `status` if a change has outlasted its end. Agents that end the rules
+/// themselves report that too, without depending on this machine's clock.
+pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<String> {
+    if statuses
+        .iter()
+        .filter_map(|status| status.row.rules.as_ref())
+        .any(|stored| stored.schedule.is_some())
+    {
+        return None;
+    }
     let until = rules
         .next_expiry()
         .filter(|until| until.time() + OVERDUE < SystemTime::now())?;

@@ -221,3 +221,32 @@ fn watch_reconnects_after_a_reboot() {
         wait_for_record(&site, false);
     });
 }
+
+#[test]
+fn member_that_an_apply_leaves_out_is_reported() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 3);
+        site.write_matrix("two.csv", 2);
+        site.run("apply net.csv --for 10m --hosts h1,h2,h3", 0);
+        site.run("apply two.csv --for 10m --hosts h1,h2", 0);
+        assert_line(
+            &site.run("status --hosts h1,h2,h3", 1),
+            &["h3", "an earlier network"],
+        );
+        assert_line(&site.run("clear --hosts h1,h2", 1), &["h3 may still"]);
+    });
+}
+
+#[test]
+fn reused_label_leaves_rules_with_their_machine() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 3);
+        site.run("partition a b --hosts a=h1,b=h2 --one-way", 0);
+        site.run("set a b --delay 50ms --hosts a=h1,b=h3", 0);
+        site.assert_pairs(&[(0, 1, CUT), (0, 2, 50.0)]);
+        assert_line(
+            &site.run("clear --hosts h1,10.9.0.1", 2),
+            &["the same host"],
+        );
+    });
+}

@@ -1,5 +1,10 @@
 //! Tests of the choice among several networks, and of the proofs for each.
 
+use std::fs::{self, File};
+
+use longhaul_harness::contract::fastest_ms;
+use longhaul_harness::wait_until;
+
 use crate::fixture::{by_v4, in_own_namespaces};
 use crate::site::{APPLIED_MS, Layout, Site, assert_line};
 use crate::traffic::CUT;
@@ -110,4 +115,91 @@ fn assert_proofs(site: &Site, code: i32) {
             "{printed}"
         );
     }
+}
+
+#[test]
+fn policy_routes_and_routed_bridges_are_impaired() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        for (own, peer) in [(1, 2), (2, 1)] {
+            site.shell_on(
+                own - 1,
+                &format!(
+                    "ip address flush dev eth1
+                     ip address add 10.4{own}.0.1/24 dev eth1
+                     ip route add 10.40.0.0/14 via 10.4{peer}.0.1 dev eth1 onlink table 7
+                     ip rule add from 10.4{own}.0.1 table 7
+                     ip link add cni0 up type bridge
+                     ip address add 10.50.{own}.1/24 dev cni0
+                     ip route add 10.50.{peer}.0/24 via 10.9.0.{peer}"
+                ),
+            );
+        }
+        site.run("apply net.csv --for 10m --hosts h1,h2", 0);
+        for ends in ["10.41.0.1 10.42.0.1", "10.50.1.1 10.50.2.1"] {
+            let ping = site
+                .fixture
+                .on(0, &format!("ping -n -c 5 -i 0.05 -I {ends}"));
+            assert!(
+                (APPLIED_MS..1.5 * APPLIED_MS).contains(&fastest_ms(&ping)),
+                "{ping}"
+            );
+        }
+    });
+}
+
+#[test]
+fn member_that_routes_fails_verification() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 3);
+        site.shell_on(0, "echo 1 > /proc/sys/net/ipv4/ip_forward");
+        site.shell_on(1, "ip route add 10.9.0.3 via 10.9.0.1");
+        let printed = site.run("apply net.csv --for 10m --hosts h1,h2,h3", 0);
+        assert_line(&printed, &["`h1` is the router of h2"]);
+        let printed = site.run("measure --probes 3 --hosts h1,h2,h3", 1);
+        assert_line(&printed, &["forwards", "h2 → h3 at 10.9.0.3"]);
+    });
+}
+
+#[test]
+fn refused_apply_keeps_the_earlier_interface() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        site.fixture.write(
+            "up.yaml",
+            "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {h1: {up: 100mbit}}\n",
+        );
+        site.run("apply up.yaml --for 10m --hosts h1,h2 --interface eth1", 0);
+        let printed = site.run("apply up.yaml --for 10m --hosts h1,h2", 2);
+        assert_line(
+            &printed,
+            &["--interface", "every node keeps its previous delays"],
+        );
+        site.run("set h2 h1 --delay 100ms --hosts h1,h2", 0);
+        assert_only_eth1(&site, 150.0);
+    });
+}
+
+#[test]
+fn network_that_comes_up_after_sshd_is_restored() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::TwoNetworks, 2);
+        let file = site.fixture.path("holder");
+        let mut holder = site.spawn(
+            &["apply", "net.csv", "--hosts=h1,h2"],
+            File::create(&file).unwrap(),
+        );
+        let wait_for =
+            |text| wait_until(text, || fs::read_to_string(&file).unwrap().contains(text));
+        wait_for("Ctrl-C");
+        site.fixture.shut_down(1);
+        site.shell_on(1, "ip address del 10.10.1.2/24 dev eth1");
+        site.fixture.boot(1);
+        wait_for("restarted without its delays");
+        site.shell_on(1, "ip address add 10.10.1.2/24 dev eth1");
+        wait_for("have been restored");
+        site.assert_pairs(&[(0, 1, APPLIED_MS)]);
+        holder.kill().unwrap();
+        holder.wait().unwrap();
+    });
 }

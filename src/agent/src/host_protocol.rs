@@ -46,6 +46,9 @@ pub struct HostInterface {
 pub struct HostRoute {
     pub interface: String,
     pub gateway: Option<IpAddr>,
+    /// The interfaces that some packets take instead, by policy or multipath routing.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub alternatives: BTreeSet<String>,
 }
 
 /// What a host needs beside its row. It takes effect with the next row.

@@ -20,7 +20,7 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
     let name_of = |index| {
         links
             .iter()
-            .find(|link| link.index == index)
+            .find(|link| link.index == index && !link.loopback)
             .map(|link| link.name.clone())
     };
     let mut survey = Survey {
@@ -35,14 +35,34 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
         };
         survey.interfaces.insert(link.name.clone(), interface);
     }
+    let conditional = if request.destinations.is_empty() {
+        Vec::new()
+    } else {
+        route_lookup::conditional_routes(&mut kernel)?
+    };
     for address in &request.destinations {
+        let mut others = conditional
+            .iter()
+            .filter(|(network, _)| network.contains(address))
+            .map(|(_, index)| *index);
         // The kernel answers with an error for each kind of unreachable destination.
-        if let Ok(Some((index, gateway))) = route_lookup::outgoing(&mut kernel, *address)
+        let usual = route_lookup::outgoing(&mut kernel, *address)
+            .unwrap_or_else(|_| Some((others.next()?, None)));
+        if let Some((index, gateway)) = usual
             && let Some(interface) = name_of(index)
         {
-            survey
-                .routes
-                .insert(*address, HostRoute { interface, gateway });
+            let alternatives = others
+                .filter(|other| *other != index)
+                .filter_map(name_of)
+                .collect();
+            survey.routes.insert(
+                *address,
+                HostRoute {
+                    interface,
+                    gateway,
+                    alternatives,
+                },
+            );
         }
     }
     Ok(survey)

@@ -31,6 +31,9 @@ use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
 
+/// Lateness at which the status reports that a rule has not ended.
+const OVERDUE: Duration = Duration::from_secs(10);
+
 /// The longest wait for the end of a rule. The clock of a wait stands still during a suspend.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
@@ -249,6 +252,13 @@ impl NodeControl for KernelNode {
             replay,
             ..kernel.status()?
         };
+        if self
+            .timer
+            .next()
+            .is_some_and(|next| next + OVERDUE < uptime())
+        {
+            status.differences.push("a rule has outlasted its end, as the agent cannot apply the others; clear the node".to_owned());
+        }
         let interface = &kernel.name;
         if self.expects_link && !tc::is_up(interface).map_err(NodeError::Tc)? {
             status.differences.push(format!(

@@ -61,7 +61,8 @@ impl RuleTimer {
         let topology = row.as_applied().topology.as_deref();
         for (end, time) in self.ends.iter().filter(|(_, time)| **time <= now) {
             let before = rules.converging();
-            rules.expire(*end, topology);
+            // An earlier end may refer to a clock that is behind.
+            rules.end_rules(|until| until == *end, topology);
             let mut links = rules.converging();
             links.retain(|link| !before.contains(link));
             if let Some(topology) = topology.filter(|_| !links.is_empty()) {
@@ -85,7 +86,7 @@ mod tests {
     use longhaul_core::topology::{Node, NodeName};
     use longhaul_network::intended::{NameScope, Partition, Regions, RuleChange, Rules};
 
-    fn cut_until(end: Expiry) -> Row {
+    fn cut_until(earlier: &Row, side: &str, end: Expiry) -> Row {
         let nodes = [1, 2].map(|number| Node {
             name: NodeName::numbered(number.into()),
             ipv4: Some([10, 0, 0, number].into()),
@@ -94,7 +95,7 @@ mod tests {
         });
         let scope = NameScope::new(&nodes, &Regions::default());
         let cut = RuleChange::Partition(Partition {
-            a: vec!["n1".to_owned()],
+            a: vec![side.to_owned()],
             b: None,
             one_way: false,
         });
@@ -103,7 +104,7 @@ mod tests {
             until: Some(end),
             is_standalone: true,
         };
-        let mut rules = Rules::default();
+        let mut rules = Rules::stored_in(earlier).unwrap();
         rules
             .record(&change, &scope, &Regions::default(), &[])
             .unwrap();
@@ -111,8 +112,23 @@ mod tests {
     }
 
     #[test]
+    fn rules_from_two_clocks_end_separately() {
+        let first = cut_until(&Row::default(), "n1", Expiry(66_000));
+        let both = cut_until(&first, "n2", Expiry(50_000));
+        let mut timer = RuleTimer::default()
+            .with_rules(
+                NodeRules::read_any(&first).unwrap(),
+                Expiry(60_000),
+                Uptime::ZERO,
+            )
+            .with_rules(NodeRules::read_any(&both).unwrap(), Expiry(0), Uptime::ZERO);
+        let left = timer.advance(Uptime::from_secs(6), &both).unwrap();
+        assert_eq!(Vec::from_iter(left.rules.expiries()), [Expiry(50_000)]);
+    }
+
+    #[test]
     fn a_second_clock_does_not_move_an_end() {
-        let row = cut_until(Expiry(65_000));
+        let row = cut_until(&Row::default(), "n1", Expiry(65_000));
         let rules = NodeRules::read_any(&row).unwrap();
         let mut timer = RuleTimer::default()
             .with_rules(rules.clone(), Expiry(60_000), Uptime::from_secs(100))

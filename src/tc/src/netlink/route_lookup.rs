@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
+use ipnet::IpNet;
+use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteType};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 
 use super::link::{self, Link};
@@ -100,6 +101,42 @@ pub fn only_interface(connection: &mut Connection) -> Result<Link, InterfaceDete
     }
 }
 
+/// Returns the destination and interface of each route that only some packets take: those of policy
+/// routing, and the next hops of multipath routes.
+#[doc(hidden)]
+pub fn conditional_routes(connection: &mut Connection) -> Result<Vec<(IpNet, u32)>, NetlinkError> {
+    let mut found = Vec::new();
+    for object in connection.dump(&RouteNetlinkMessage::GetRoute(RouteMessage::default()))? {
+        let RouteNetlinkMessage::NewRoute(route) = object else {
+            continue;
+        };
+        let mut destination = match route.header.address_family {
+            _ if route.header.kind != RouteType::Unicast => continue,
+            AddressFamily::Inet => IpAddr::from([0; 4]),
+            AddressFamily::Inet6 => IpAddr::from([0; 16]),
+            _ => continue,
+        };
+        let mut interfaces = Vec::new();
+        for attribute in &route.attributes {
+            match attribute {
+                RouteAttribute::Destination(RouteAddress::Inet(v4)) => destination = (*v4).into(),
+                RouteAttribute::Destination(RouteAddress::Inet6(v6)) => destination = (*v6).into(),
+                RouteAttribute::Oif(index) if route.header.table != libc::RT_TABLE_MAIN => {
+                    interfaces.push(*index);
+                }
+                RouteAttribute::MultiPath(hops) => {
+                    interfaces.extend(hops.iter().map(|hop| hop.interface_index));
+                }
+                _ => {}
+            }
+        }
+        if let Ok(network) = IpNet::new(destination, route.header.destination_prefix_length) {
+            found.extend(interfaces.into_iter().map(|index| (network, index)));
+        }
+    }
+    Ok(found)
+}
+
 /// Returns the index of the outgoing interface and any gateway, or `None` if the address is local.
 #[doc(hidden)]
 pub fn outgoing(
@@ -122,7 +159,7 @@ pub fn outgoing(
             "the kernel returned no route".to_owned(),
         ));
     };
-    if route.header.kind == netlink_packet_route::route::RouteType::Local {
+    if route.header.kind == RouteType::Local {
         return Ok(None);
     }
     let index = route

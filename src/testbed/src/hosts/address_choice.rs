@@ -85,6 +85,17 @@ impl HostLayout {
         }
     }
 
+    /// Returns `true` if a peer has `node` as its gateway to `address`, outside a tunnel.
+    fn is_routed_to(&self, node: NodeIndex, address: IpAddr) -> bool {
+        let mut gateways = self
+            .peers(node)
+            .filter_map(|(_, peer)| peer.survey.routes.get(&address)?.gateway);
+        gateways.any(|gateway| {
+            self.owners.get(&gateway) == Some(&Some(node))
+                && !self.hosts[node].is_tunnelled(gateway)
+        })
+    }
+
     /// Returns the addresses to impair, with the best one for probes first. For a host behind
     /// NAT, `answering` has those that reply to pings.
     pub(super) fn choose_addresses(
@@ -113,6 +124,7 @@ impl HostLayout {
                 // stranger in a peer's network.
                 host.survey.interfaces[*interface].kind != "bridge"
                     || self.faces_peers(node, interface)
+                    || self.is_routed_to(node, *address)
                     || named.contains(address)
                     || ssh == Some(*address)
             })

@@ -1,7 +1,7 @@
 //! Asks the hosts for their networks and their stored members, and builds the nodes from both.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::layout::{HostLayout, HostView, first_items};
@@ -9,12 +9,15 @@ use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::HostAccess;
 use crate::node_operations::failure_of;
-use crate::port::ConnectPurpose;
+use crate::port::{ConnectPurpose, mismatch};
 use crate::{TestbedError, parallel, ping};
 use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
+
+/// An address for documentation, whose route is usually the default one. Nothing is sent to it.
+const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 253));
 
 impl HostTestbed {
     /// Builds the nodes anew, after hosts have been connected.
@@ -102,6 +105,25 @@ impl HostTestbed {
             .collect()
     }
 
+    /// Fails if two names lead to one host, whose sessions would wait for each other's lock.
+    fn refuse_duplicates(&self, views: &[HostView]) -> Result<(), TestbedError> {
+        let mut seen = BTreeMap::new();
+        for (view, boot) in views
+            .iter()
+            .zip(&self.boot_ids)
+            .filter(|(view, _)| view.is_surveyed())
+        {
+            let addresses: Vec<_> = view.addresses().collect();
+            if let Some(other) = seen.insert((boot, addresses), &view.name) {
+                return Err(mismatch(format!(
+                    "`{other}` and `{}` are the same host; remove one from the list",
+                    view.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
     fn find_layout(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
         let mut views = self.views(members);
         let named = views.iter().filter(|view| !view.ssh_names.is_empty());
@@ -123,9 +145,16 @@ impl HostTestbed {
             );
             views[node].survey = survey;
         }
+        // A label only chooses among the addresses that a host has.
+        unanswered.retain(|name| views.iter().any(|view| view.ssh_names.contains(name)));
+        if self.starter.inventory.is_name_list() {
+            self.refuse_duplicates(&views)?;
+        }
         let mut layout = HostLayout::new(views);
         let mut request = SurveyRequest::default();
-        request.destinations.extend(layout.owners.keys());
+        request
+            .destinations
+            .extend(layout.owners.keys().chain([&ELSEWHERE]));
         for (node, view) in layout.hosts.iter().enumerate() {
             let host = &self.starter.inventory.hosts[node];
             let reported = self.interfaces[node]
@@ -229,6 +258,9 @@ impl HostTestbed {
             }
         }
         layout.obstacle = obstacle;
+        if members.purpose != ConnectPurpose::Inspect {
+            layout.warnings.extend(layout.router_warnings());
+        }
         layout.ssh_origins = (0..self.nodes.len())
             .filter_map(|node| Some((node, layout.find_ssh_origin(node)?)))
             .collect();
@@ -240,7 +272,7 @@ impl HostTestbed {
 fn no_address(host: &HostView) -> String {
     if host.allowed.is_empty() {
         return format!(
-            "`{}` has no address that the other hosts lack; list each host once, or give its public address in an inventory",
+            "`{}` has no address that the other hosts lack; name it by its public address",
             host.name
         );
     }

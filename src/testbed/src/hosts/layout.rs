@@ -51,7 +51,7 @@ impl HostView {
         !self.survey.interfaces.is_empty()
     }
 
-    fn addresses(&self) -> impl Iterator<Item = (IpAddr, &str)> {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = (IpAddr, &str)> {
         self.survey.interfaces.iter().flat_map(|(name, interface)| {
             interface
                 .addresses
@@ -113,7 +113,10 @@ impl HostLayout {
             .survey
             .routes
             .iter()
-            .any(|(address, route)| route.interface == interface && self.owner(*address).is_some())
+            .any(|(address, route)| {
+                (route.interface == interface || route.alternatives.contains(interface))
+                    && self.owner(*address).is_some()
+            })
     }
 
     /// Returns the routes from `node` to the impaired addresses: their host, address and interface.
@@ -141,10 +144,11 @@ impl HostLayout {
         let host = &self.hosts[node];
         let controller = |name: &String| host.survey.interfaces.get(name)?.controller.as_ref();
         let (peer, address, actual) = self.routes(node).find(|(_, address, actual)| {
-            interfaces
-                .iter()
-                .all(|name| name != *actual && controller(name) != Some(actual))
-                && is_relevant(*address)
+            interfaces.iter().all(|name| {
+                name != *actual
+                    && !host.survey.routes[address].alternatives.contains(name)
+                    && controller(name) != Some(actual)
+            }) && is_relevant(*address)
         })?;
         Some(format!(
             "`{}` reaches `{}` ({address}) through {actual}, so delays on {} miss it",
@@ -193,11 +197,19 @@ impl HostLayout {
         let mut settings = HostSettings::default();
         for (_, address, name) in self.routes(node) {
             settings.interfaces.insert(name.clone());
-            if own
-                .survey
-                .interfaces
-                .get(name)
-                .is_some_and(|interface| STACKED.contains(&interface.kind.as_str()))
+            let alternatives = &own.survey.routes[&address].alternatives;
+            settings.interfaces.extend(
+                alternatives
+                    .iter()
+                    .filter(|other| !own.is_tunnel(other))
+                    .cloned(),
+            );
+            if alternatives.is_empty()
+                && own
+                    .survey
+                    .interfaces
+                    .get(name)
+                    .is_some_and(|interface| STACKED.contains(&interface.kind.as_str()))
             {
                 settings.stacked.insert(address, name.clone());
             }
@@ -241,13 +253,51 @@ impl HostLayout {
         settings
     }
 
+    /// Describes an address that is impaired as that of `node`, although another host has it now.
+    pub(super) fn moved_address(&self, node: NodeIndex) -> Option<String> {
+        self.hosts.get(node)?.impaired.iter().find_map(|address| {
+            let owner = self.owners.get(address)?.filter(|owner| *owner != node)?;
+            Some(format!(
+                "{address} has moved to `{}`; apply the delays again",
+                self.hosts[owner].name
+            ))
+        })
+    }
+
+    /// Returns the third member that forwards the packets from `node` to `address`.
+    pub(crate) fn router(&self, node: NodeIndex, address: IpAddr) -> Option<NodeIndex> {
+        let gateway = self.hosts[node].survey.routes.get(&address)?.gateway?;
+        self.owners
+            .get(&gateway)?
+            .filter(|router| Some(*router) != self.owner(address))
+    }
+
+    /// Returns a warning for each member that routes, as it selects packets by their destination.
+    pub(super) fn router_warnings(&self) -> Vec<String> {
+        let mut clients: BTreeMap<NodeIndex, BTreeSet<String>> = BTreeMap::new();
+        for (node, host) in self.hosts.iter().enumerate() {
+            for router in host
+                .survey
+                .routes
+                .keys()
+                .filter_map(|address| self.router(node, *address))
+            {
+                clients.entry(router).or_default().insert(host.name.clone());
+            }
+        }
+        clients.into_iter().map(|(router, names)| format!(
+                "warning: `{}` is the router of {}, so the delays and cuts of its paths also hit \
+                 the packets that it forwards to them", self.hosts[router].name, first_items(names))).collect()
+    }
+
     /// Describes what is impaired, as in `10.10.1.1 on eth1, 203.0.113.1 (public)`.
     pub(crate) fn describe(&self, node: NodeIndex) -> Option<String> {
         let host = Some(&self.hosts[node])
             .filter(|host| host.is_surveyed() && !host.impaired.is_empty())?;
         let place = |address| match host.interface_of(address) {
             Some(interface) => format!("{address} on {interface}"),
-            None => format!("{address} (public)"),
+            None if host.public.contains(&address) => format!("{address} (public)"),
+            None => format!("{address} (from an earlier command)"),
         };
         let carried = self
             .carried(node)

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::json;
 
 use super::layout::HostLayout;
-use super::membership::{Member, Membership};
+use super::membership::{Member, MemberRole, Membership};
 use super::{HostTestbed, node_list};
 use crate::port::ConnectPurpose;
 use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
@@ -204,6 +204,11 @@ impl HostTestbed {
                 .differences
                 .extend(missed.map(|missed| format!("{missed}; apply them again")));
         }
+        if self.starter.inventory.is_name_list() {
+            status
+                .differences
+                .extend(members.layout.moved_address(node));
+        }
         let own = |known: &Membership| known.members[known.own].node.clone();
         members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
         members.stored[node] = Some(stored);
@@ -242,10 +247,7 @@ impl HostTestbed {
         let mut settings = HostSettings {
             clock_lead_ms: members.clock_leads_ms[node],
             is_addition: members.purpose != ConnectPurpose::Apply
-                || matches!(request, Request::Apply { row, .. } if row.applied.is_some())
-                || membership
-                    .as_ref()
-                    .is_some_and(|all| all.members.len() > self.nodes.len()),
+                || matches!(request, Request::Apply { row, .. } if row.applied.is_some()),
             membership: membership.map(|membership| json!(membership).to_string()),
             ..members.layout.settings(node)
         };
@@ -268,6 +270,7 @@ impl HostTestbed {
     fn membership(&self, members: &MemberState, node: NodeIndex, row: &Row) -> Membership {
         let stored = members.stored[node].as_ref();
         let is_network = members.purpose == ConnectPurpose::Apply;
+        let is_list = self.starter.inventory.is_name_list();
         let named = self.nodes.iter().enumerate().map(|(peer, now)| {
             let known = stored.and_then(|stored| stored.find(&now.name));
             let now = known
@@ -278,7 +281,12 @@ impl HostTestbed {
             Member {
                 node: now.clone(),
                 region: self.starter.inventory.hosts[peer].region.clone(),
-                is_in_network: is_network || known.is_some_and(|known| known.is_in_network),
+                role: if is_network {
+                    MemberRole::Network
+                } else {
+                    known.map_or(MemberRole::Rules, |known| known.role)
+                },
+                target: is_list.then(|| self.starter.inventory.hosts[peer].ssh.to_string()),
                 baseline: members
                     .new_baselines
                     .get(&(node, peer))
@@ -289,12 +297,21 @@ impl HostTestbed {
         let unnamed = stored
             .into_iter()
             .flat_map(|stored| stored.unnamed(&self.nodes))
-            .filter(|member| {
-                !is_network || member.node.addresses().any(|address| impairs(row, address))
+            .map(|member| {
+                let is_left_out =
+                    is_network && !member.node.addresses().any(|address| impairs(row, address));
+                Member {
+                    role: if is_left_out {
+                        MemberRole::Former
+                    } else {
+                        member.role
+                    },
+                    ..member.clone()
+                }
             });
         Membership {
             own: node,
-            members: named.chain(unnamed.cloned()).collect(),
+            members: named.chain(unnamed).collect(),
             interfaces: members.interfaces(node),
         }
     }

@@ -26,10 +26,22 @@ pub(crate) struct Membership {
 pub(crate) struct Member {
     pub(crate) node: Node,
     pub(super) region: Option<String>,
-    /// True if the applied network includes this member, and not only rules name it.
-    pub(super) is_in_network: bool,
+    pub(super) role: MemberRole,
+    /// The ssh target of a host in a list.
+    pub(super) target: Option<String>,
     /// Probes to this member without delays; empty if the path has no latency of its own.
     pub(crate) baseline: Option<Vec<ProbeSample>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum MemberRole {
+    /// The applied network includes the member.
+    Network,
+    /// Only changes have named it.
+    Rules,
+    /// The last `apply` left it out, so it may still have what came before.
+    Former,
 }
 
 impl Member {
@@ -172,7 +184,7 @@ pub(crate) fn network_members<'a>(
                 known
                     .members
                     .into_iter()
-                    .filter(|member| member.is_in_network)
+                    .filter(|member| member.role == MemberRole::Network)
                     .map(|member| member.node.name),
             ),
             None => names.extend(nodes.iter().map(|node| node.name.clone())),
@@ -186,7 +198,13 @@ pub(crate) fn unnamed_holders(scope: &NameScope, statuses: &[&NodeStatus]) -> BT
     let mut names = network_members(&scope.nodes, statuses.iter().copied());
     for status in statuses {
         let rules = Rules::newest([&status.row]).unwrap_or_default();
-        match Membership::read(status) {
+        let membership = Membership::read(status);
+        let former = membership
+            .iter()
+            .flat_map(|known| &known.members)
+            .filter(|member| member.role == MemberRole::Former);
+        names.extend(former.map(|member| member.node.name.clone()));
+        match membership {
             _ if rules.is_empty() => {}
             Some(membership) => {
                 let all = membership.extend(scope);
@@ -205,8 +223,52 @@ pub(crate) fn unnamed_holders(scope: &NameScope, statuses: &[&NodeStatus]) -> BT
     names
 }
 
-/// Formats names as `--hosts` takes them.
-pub(crate) fn list<'a>(names: impl IntoIterator<Item = &'a NodeName>) -> String {
-    let names: Vec<&str> = names.into_iter().map(NodeName::as_str).collect();
-    names.join(",")
+/// Finds the nodes that still impair their paths to a peer which has been given a network without
+/// them, each with that peer.
+pub(crate) fn left_behind(
+    nodes: &[Node],
+    statuses: &[(NodeIndex, &NodeStatus)],
+) -> BTreeMap<NodeIndex, NodeName> {
+    let mut found = BTreeMap::new();
+    for (peer, status) in statuses {
+        let former = Membership::read(status)
+            .into_iter()
+            .flat_map(|known| known.members)
+            .filter(|member| member.role == MemberRole::Former);
+        for member in former {
+            let own = statuses
+                .iter()
+                .find(|(node, _)| nodes[*node].name == member.node.name);
+            if let Some((node, status)) = own
+                && !status
+                    .row
+                    .as_applied()
+                    .to_node(&nodes[*peer])
+                    .all
+                    .is_nothing()
+            {
+                found.insert(*node, nodes[*peer].name.clone());
+            }
+        }
+    }
+    found
+}
+
+/// Formats members as `--hosts` takes them.
+pub(crate) fn list(names: &BTreeSet<NodeName>, statuses: &[&NodeStatus]) -> String {
+    let members = statuses
+        .iter()
+        .filter_map(|status| Membership::read(status))
+        .flat_map(|known| known.members);
+    let targets: BTreeMap<NodeName, String> = members
+        .filter_map(|member| Some((member.node.name, member.target?)))
+        .collect();
+    let entries: Vec<String> = names
+        .iter()
+        .map(|name| match targets.get(name) {
+            Some(target) if target != name.as_str() => format!("{name}={target}"),
+            _ => name.to_string(),
+        })
+        .collect();
+    entries.join(",")
 }

@@ -3,7 +3,8 @@
 //! A host on which `longhaul panic` has run is left alone until it has been down.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::{self, JoinHandle};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::SigSet;
@@ -42,7 +43,7 @@ struct LostHost {
     was_unreachable: bool,
     has_rebooted: bool,
     /// The login that reads the host's boot ID. It starts no agent.
-    poll: Option<JoinHandle<Option<String>>>,
+    poll: Option<Receiver<Option<String>>>,
     next_poll: Instant,
     reported: Option<String>,
 }
@@ -187,8 +188,9 @@ impl HostTestbed {
             next_poll: now,
             reported: None,
         });
-        if let Some(poll) = lost.poll.take_if(|poll| poll.is_finished()) {
-            if let Ok(Some(boot)) = poll.join() {
+        if let Some(answer) = lost.poll.as_ref().and_then(|poll| poll.try_recv().ok()) {
+            lost.poll = None;
+            if let Some(boot) = answer {
                 lost.has_rebooted |= boot != self.boot_ids[node];
                 return true;
             }
@@ -199,12 +201,16 @@ impl HostTestbed {
                 now + ((now - lost.since) / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
             let ssh = self.starter.ssh.clone();
             let host = self.starter.inventory.hosts[node].clone();
+            let (sender, answer) = channel();
             let poll = thread::Builder::new().spawn(move || {
                 // Leave signals to the main thread, which may wait for them.
                 SigSet::all().thread_block().or_log("cannot block signals");
-                ssh.read_boot_id(&host)
+                // The command may have ended.
+                let _ = sender.send(ssh.read_boot_id(&host));
             });
-            lost.poll = poll.or_log("cannot start a thread to poll a host");
+            lost.poll = poll
+                .or_log("cannot start a thread to poll a host")
+                .map(|_| answer);
         }
         false
     }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::membership::{Membership, has_network, list, network_members, unnamed_holders};
+use super::membership::{
+    MemberRole, Membership, has_network, list, network_members, unnamed_holders,
+};
 use crate::apply::{backend_note, same_backend};
 use crate::node_operations::failure_of;
 use crate::port::rule_edit::{self, UNDELAYED};
@@ -119,7 +121,10 @@ fn change_locked(
     } else if !unhealed.is_empty() {
         outcome.leaks.push(format!(
             "{} may still hold a partition; repeat this command with that list",
-            list(&unhealed)
+            list(
+                &unhealed,
+                &hosts.iter().map(|host| &host.status).collect::<Vec<_>>()
+            )
         ));
     }
     Ok(outcome.selecting(&paths))
@@ -263,10 +268,11 @@ fn check_addition(
 impl Host {
     fn knows(&self, peer: &NodeName) -> bool {
         self.status.backend.is_some()
-            && self
-                .membership
-                .as_ref()
-                .is_none_or(|known| known.find(peer).is_some())
+            && self.membership.as_ref().is_none_or(|known| {
+                known
+                    .find(peer)
+                    .is_some_and(|member| member.role != MemberRole::Former)
+            })
     }
 
     /// Returns the row with the new rules, and the status that a rollback restores.
@@ -341,7 +347,7 @@ fn notes(
     if !others.is_empty() {
         notes.push(format!(
             "further members keep what they have, as they were not named: {}",
-            list(&others)
+            list(&others, &statuses)
         ));
     }
     notes

@@ -72,6 +72,9 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
         return loss;
     }
     if let Some(line) = last_containing(&lines, "sudo:") {
+        if line.ends_with("command not found") && line.starts_with("sudo: ") {
+            return format!("{line}; copy the agent to the host with --push").into();
+        }
         return format!(
             "{line}: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the \
              agent"

@@ -11,7 +11,7 @@ use crate::hosts::layout::first_items;
 use crate::{Testbed, TestbedError, ping};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
-use longhaul_measure::{DelayComparison, Verdict, VerdictReason};
+use longhaul_measure::{DelayComparison, Verdict};
 use longhaul_shaping::{Impairment, Row};
 
 /// The delay from which a round trip of twice its length is pointed out.
@@ -22,6 +22,8 @@ struct Target {
     address: IpAddr,
     /// The impairments there and back.
     legs: [Impairment; 2],
+    /// True if a third member forwards the packets, and adds its own impairments.
+    is_impaired_twice: bool,
 }
 
 impl Target {
@@ -76,10 +78,15 @@ pub(super) fn check(
     }
     let replies = replies?;
     let mut failed = BTreeSet::new();
-    let [mut bypassed, mut silent, mut slow] = [const { Vec::new() }; 3];
+    let [mut bypassed, mut silent, mut slow, mut forwarded] = [const { Vec::new() }; 4];
     for target in &targets {
         let [from, to] = [target.path.0, target.path.1].map(|node| &testbed.nodes()[node].name);
         let name = format!("{from} → {to} at {}", target.address);
+        if target.is_impaired_twice {
+            forwarded.push(name);
+            failed.insert(target.path);
+            continue;
+        }
         let is_cut = target.legs.iter().any(|leg| leg.expected_loss() >= 1.0);
         let Some(rtt) = replies.get(&(target.path.0, target.address)) else {
             silent.extend((!is_cut).then_some(name));
@@ -92,7 +99,6 @@ pub(super) fn check(
                 < target.round_trip(Impairment::shortest_delay)
         {
             bypassed.push(name);
-            comparison.verdict = Verdict::Fail;
             failed.insert(target.path);
         } else if longest >= MIN_NOTED_DELAY && *rtt >= 2 * longest {
             slow.push(name);
@@ -104,9 +110,9 @@ pub(super) fn check(
         .filter(|path| failed.contains(&(path.from, path.to)))
     {
         path.verdict = Verdict::Fail;
-        path.cause = Some(VerdictReason::Delay);
+        comparison.verdict = Verdict::Fail;
     }
-    let confirmed = targets.len() - bypassed.len() - silent.len();
+    let confirmed = targets.len() - bypassed.len() - silent.len() - forwarded.len();
     let mut notes = vec![format!(
         "other networks: {confirmed} of {} round trips to further addresses have at least their delays",
         targets.len()
@@ -115,6 +121,10 @@ pub(super) fn check(
         (
             "FAIL: round trips that bypass the delays (for a tunnel, use --interface)",
             bypassed,
+        ),
+        (
+            "FAIL: a member that forwards these adds its own delays (leave it out of the list)",
+            forwarded,
         ),
         ("note: not proven, as pings get no reply", silent),
         (
@@ -154,6 +164,10 @@ fn targets_on(
                 path,
                 address,
                 legs: legs.clone(),
+                is_impaired_twice: testbed
+                    .layout()
+                    .and_then(|layout| leg(layout.router(from, address)?, to))
+                    .is_some_and(|added| !added.is_nothing()),
             })
             .collect(),
     )

@@ -23,9 +23,15 @@ impl Rules {
 
     /// Removes the rules that have ended by `now`. `topology` has the links of the base.
     pub fn expire(&mut self, now: Expiry, topology: Option<&Topology>) {
-        self.settings.retain(|setting| now.spares(setting.until));
-        self.cuts.retain(|cut| now.spares(cut.until));
-        self.links.expire(now, topology);
+        self.end_rules(|until| until <= now, topology);
+    }
+
+    /// Removes the rules whose end `is_due`.
+    pub fn end_rules(&mut self, is_due: impl Fn(Expiry) -> bool, topology: Option<&Topology>) {
+        self.settings
+            .retain(|setting| !setting.until.is_some_and(&is_due));
+        self.cuts.retain(|cut| !cut.until.is_some_and(&is_due));
+        self.links.expire(is_due, topology);
     }
 
     /// Makes routes take notice of the failure or repair of these links.

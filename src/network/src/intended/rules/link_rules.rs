@@ -89,10 +89,10 @@ impl LinkRules {
         Ok(())
     }
 
-    /// Removes the changes that have ended by `now`.
-    pub(super) fn expire(&mut self, now: Expiry, base: Option<&Topology>) {
+    /// Removes the changes whose end `is_due`.
+    pub(super) fn expire(&mut self, is_due: impl Fn(Expiry) -> bool, base: Option<&Topology>) {
         let before = base.map(|base| self.on(base));
-        self.temporary.retain(|(_, until)| now.spares(Some(*until)));
+        self.temporary.retain(|(_, until)| !is_due(*until));
         if let Some((before, base)) = before.zip(base) {
             self.hold_routes(&before, base);
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use super::{ConnectedTestbed, NodeListing};
 use crate::TestbedError;
-use crate::hosts::membership::{has_network, list, network_members, unnamed_holders};
+use crate::hosts::membership::{has_network, left_behind, list, network_members, unnamed_holders};
 use crate::port::AdapterStatus;
 use crate::port::delay_monitor::has_delays;
 use crate::port::rule_edit::UNDELAYED;
@@ -60,11 +60,9 @@ impl ConnectedTestbed {
             return Ok(None);
         }
         let statuses = self.testbed.statuses()?;
-        let names = unnamed_holders(
-            &self.scope(),
-            &statuses.iter().flatten().collect::<Vec<_>>(),
-        );
-        Ok((!names.is_empty()).then(|| list(&names)))
+        let statuses: Vec<&NodeStatus> = statuses.iter().flatten().collect();
+        let names = unnamed_holders(&self.scope(), &statuses);
+        Ok((!names.is_empty()).then(|| list(&names, &statuses)))
     }
 
     /// Finds the nodes that lack delays although the testbed should have some, each with the
@@ -84,6 +82,7 @@ impl ConnectedTestbed {
             Rules::newest(statuses.iter().flatten().map(|status| &status.row)).unwrap_or_default();
         let expects_network = adapter_status.expects_delays && !rules.is_standalone();
         let expected = network_members(self.nodes(), agents.iter().map(|(_, status)| *status));
+        let stale = left_behind(self.nodes(), &agents).into_iter().map(|(node, peer)| (node, format!("an earlier network, which `{peer}` has left; apply the delays to all, or clear this host")));
         let lacking = agents.into_iter().filter(|(node, status)| {
             if expects_network || expected.contains(&self.nodes()[*node].name) {
                 return !has_network(status);
@@ -103,6 +102,7 @@ impl ConnectedTestbed {
         });
         lacking
             .map(|(node, _)| (node, UNDELAYED.to_owned()))
+            .chain(stale)
             .collect()
     }
 }

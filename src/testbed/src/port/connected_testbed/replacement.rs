@@ -71,6 +71,9 @@ impl ConnectedTestbed {
     pub fn release(&mut self) -> Result<OperationReport, TestbedError> {
         self.adapter.release();
         RealDelays::forget(self);
+        let others = self
+            .unnamed_members()?
+            .map(|names| format!("note: further members may still hold delays or rules: {names}"));
         self.testbed.reserve()?;
         let requests = (0..self.nodes().len()).map(|node| (node, Request::Clear));
         let answers = self.testbed.ask(requests.collect());
@@ -95,6 +98,7 @@ impl ConnectedTestbed {
             lines: [self.cleared_line(operations)]
                 .into_iter()
                 .chain(notes)
+                .chain(others)
                 .collect(),
         })
     }
