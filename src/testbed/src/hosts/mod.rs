@@ -443,6 +443,9 @@ impl Testbed for HostTestbed {
         // Take the hold under the lock, so that one of two racing commands gets all hosts.
         self.reserve()?;
         let held = self.hold_all(holder);
+        self.reboots.network_sizes = (0..self.nodes.len())
+            .map(|node| self.network_size(node))
+            .collect();
         self.reboots.holder = held.is_ok().then(|| holder.clone());
         self.release();
         held

@@ -35,6 +35,8 @@ pub(super) struct RebootRecovery {
     rows: BTreeMap<NodeIndex, (Row, BackendChoice)>,
     /// The nodes with the addresses that `rows` refers to.
     nodes: Vec<Node>,
+    /// The [`HostTestbed::network_size`] of each host when it was claimed.
+    pub(super) network_sizes: Vec<usize>,
     lost_hosts: BTreeMap<NodeIndex, LostHost>,
 }
 
@@ -102,6 +104,14 @@ impl RebootRecovery {
 }
 
 impl HostTestbed {
+    /// Returns the number of a host's addresses, plus that of its interfaces which lead to peers.
+    pub(super) fn network_size(&self, node: NodeIndex) -> usize {
+        let interfaces = self
+            .layout()
+            .map_or(0, |layout| layout.settings(node).interfaces.len());
+        self.nodes[node].prefixes().len() + interfaces
+    }
+
     pub(super) fn is_reconnected(&self, node: NodeIndex) -> bool {
         self.starter.ssh.is_ssh() && self.starter.inventory.hosts[node].reach == HostAccess::Program
     }
@@ -224,10 +234,14 @@ impl HostTestbed {
         // A host may accept logins before all its interfaces are up.
         while let Some(node) = (0..self.nodes.len()).find(|node| {
             !self.is_lost(*node)
-                && self.nodes[*node].prefixes().len() < self.reboots.nodes[*node].prefixes().len()
+                && self
+                    .reboots
+                    .network_sizes
+                    .get(*node)
+                    .is_some_and(|size| self.network_size(*node) < *size)
         }) {
             let why = format!(
-                "`{}` has fewer addresses than before; if they are gone for good, restart this command",
+                "`{}` has fewer addresses or routes than before; if they are gone for good, restart this command",
                 self.nodes[node].name
             );
             if !back.contains(&node) {

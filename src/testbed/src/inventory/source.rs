@@ -46,6 +46,7 @@ impl Inventory {
             return Self::from_ssh_names(&name).map_err(|error| HostSourceError::List(name, error));
         }
         if value.is_dir() {
+            let name = format!("the folder {name}, as an Ansible inventory");
             return ansible::load(value).map_err(|error| HostSourceError::Ansible(name, error));
         }
         let unreadable = |error| HostSourceError::Read(name.clone(), error);
