@@ -234,9 +234,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     lines.extend(downlinks.iter().map(DownlinkOverride::line));
     lines.extend(notes_on_paths(args, &paths, nodes));
     if paths.is_empty() && args.to.is_some() && !args.clear {
-        lines.push(
-            "no matching path exists yet; the change takes effect when its nodes start".to_owned(),
-        );
+        lines.push(pending_note(&mut testbed).to_owned());
     } else if changes.is_empty() {
         lines.push("note: this makes no difference to the network at present".to_owned());
     }
@@ -249,6 +247,15 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     writeln!(out, "set on {testbed}: {}", writes(operations))?;
     print_end(end, out)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Says when a change takes effect whose nodes are all away.
+fn pending_note(testbed: &mut ConnectedTestbed) -> &'static str {
+    if (0..testbed.nodes().len()).any(|node| testbed.testbed().may_return(node)) {
+        "an unreachable host gets this change from a running `apply`, or with the next change"
+    } else {
+        "no matching path exists yet; the change takes effect when its nodes start"
+    }
 }
 
 /// Prints a note for each effect that the user may expect, but the change does not have.

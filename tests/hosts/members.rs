@@ -233,7 +233,12 @@ fn member_that_an_apply_leaves_out_is_reported() {
             &site.run("status --hosts h1,h2,h3", 1),
             &["h3", "an earlier network"],
         );
-        assert_line(&site.run("clear --hosts h1,h2", 1), &["h3 may still"]);
+        for command in ["heal", "clear"] {
+            assert_line(
+                &site.run(&format!("{command} --hosts h1,h2"), 1),
+                &["h3 may still"],
+            );
+        }
     });
 }
 
@@ -248,5 +253,17 @@ fn reused_label_leaves_rules_with_their_machine() {
             &site.run("clear --hosts h1,10.9.0.1", 2),
             &["the same host"],
         );
+    });
+}
+
+#[test]
+fn heal_keeps_failing_while_a_cut_host_is_unreachable() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::TwoNetworks, 3);
+        site.run("partition h3 --hosts h1,h2,h3", 0);
+        site.fixture.end_server(2);
+        site.run("heal --hosts h1,h2,h3", 1);
+        site.run("set h1 h2 --delay 5ms --hosts h1,h2,h3", 0);
+        assert_line(&site.run("heal --hosts h1,h2,h3", 1), &["h3 may still"]);
     });
 }

@@ -17,7 +17,7 @@ pub(crate) const CUT: f64 = f64::INFINITY;
 const MARGIN_MS: f64 = 40.0;
 
 /// Time in which a busy machine must let one probe be punctual.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const PORT: u16 = 7000;
 
@@ -61,7 +61,7 @@ fn judge(what: &str, expected_ms: f64, probe: impl Fn() -> f64) -> Result<(), St
         if is_punctual(measured_ms, expected_ms) {
             return Ok(());
         }
-        if measured_ms < expected_ms || start.elapsed() > PATIENCE {
+        if measured_ms < expected_ms || start.elapsed() > TIMEOUT {
             return Err(format!("{what} takes {measured_ms} ms, not {expected_ms}"));
         }
     }

@@ -49,6 +49,8 @@ pub struct HostRoute {
     /// The interfaces that some packets take instead, by policy or multipath routing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub alternatives: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub alternative_gateways: BTreeSet<IpAddr>,
 }
 
 /// What a host needs beside its row. It takes effect with the next row.

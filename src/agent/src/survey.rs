@@ -41,10 +41,10 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
         route_lookup::conditional_routes(&mut kernel)?
     };
     for address in &request.destinations {
-        let mut others = conditional
+        let covering = conditional
             .iter()
-            .filter(|(network, _)| network.contains(address))
-            .map(|(_, index)| *index);
+            .filter(|route| route.network.contains(address));
+        let mut others = covering.clone().map(|route| route.interface);
         // The kernel answers with an error for each kind of unreachable destination.
         let usual = route_lookup::outgoing(&mut kernel, *address)
             .unwrap_or_else(|_| Some((others.next()?, None)));
@@ -61,6 +61,7 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
                     interface,
                     gateway,
                     alternatives,
+                    alternative_gateways: covering.filter_map(|route| route.gateway).collect(),
                 },
             );
         }

@@ -46,6 +46,7 @@ samples:
   - --compose=compose.yaml
   - --project=other
   - --host-region=eu-west
+  - --interface=eth1
   - --context=other
   - --kubeconfig=compose.yaml
   - --selector=pool=edge

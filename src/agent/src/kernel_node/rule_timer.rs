@@ -123,7 +123,7 @@ mod tests {
             )
             .with_rules(NodeRules::read_any(&both).unwrap(), Expiry(0), Uptime::ZERO);
         let left = timer.advance(Uptime::from_secs(6), &both).unwrap();
-        assert_eq!(Vec::from_iter(left.rules.expiries()), [Expiry(50_000)]);
+        assert_eq!(left.rules.expiries().collect::<Vec<_>>(), [Expiry(50_000)]);
     }
 
     #[test]

@@ -77,6 +77,14 @@ pub fn interface_toward(
     }
 }
 
+fn gateway(attributes: &[RouteAttribute]) -> Option<IpAddr> {
+    attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::Gateway(RouteAddress::Inet(v4)) => Some(IpAddr::V4(*v4)),
+        RouteAttribute::Gateway(RouteAddress::Inet6(v6)) => Some(IpAddr::V6(*v6)),
+        _ => None,
+    })
+}
+
 fn by_index(links: &[Link], index: u32) -> Option<&Link> {
     links.iter().find(|link| link.index == index)
 }
@@ -101,10 +109,19 @@ pub fn only_interface(connection: &mut Connection) -> Result<Link, InterfaceDete
     }
 }
 
-/// Returns the destination and interface of each route that only some packets take: those of policy
-/// routing, and the next hops of multipath routes.
+/// A route that only some packets take: one of policy routing, or a next hop of a multipath route.
 #[doc(hidden)]
-pub fn conditional_routes(connection: &mut Connection) -> Result<Vec<(IpNet, u32)>, NetlinkError> {
+#[derive(Debug)]
+pub struct ConditionalRoute {
+    pub network: IpNet,
+    pub interface: u32,
+    pub gateway: Option<IpAddr>,
+}
+
+#[doc(hidden)]
+pub fn conditional_routes(
+    connection: &mut Connection,
+) -> Result<Vec<ConditionalRoute>, NetlinkError> {
     let mut found = Vec::new();
     for object in connection.dump(&RouteNetlinkMessage::GetRoute(RouteMessage::default()))? {
         let RouteNetlinkMessage::NewRoute(route) = object else {
@@ -122,16 +139,27 @@ pub fn conditional_routes(connection: &mut Connection) -> Result<Vec<(IpNet, u32
                 RouteAttribute::Destination(RouteAddress::Inet(v4)) => destination = (*v4).into(),
                 RouteAttribute::Destination(RouteAddress::Inet6(v6)) => destination = (*v6).into(),
                 RouteAttribute::Oif(index) if route.header.table != libc::RT_TABLE_MAIN => {
-                    interfaces.push(*index);
+                    interfaces.push((*index, gateway(&route.attributes)));
                 }
                 RouteAttribute::MultiPath(hops) => {
-                    interfaces.extend(hops.iter().map(|hop| hop.interface_index));
+                    interfaces.extend(
+                        hops.iter()
+                            .map(|hop| (hop.interface_index, gateway(&hop.attributes))),
+                    );
                 }
                 _ => {}
             }
         }
         if let Ok(network) = IpNet::new(destination, route.header.destination_prefix_length) {
-            found.extend(interfaces.into_iter().map(|index| (network, index)));
+            found.extend(
+                interfaces
+                    .into_iter()
+                    .map(|(interface, gateway)| ConditionalRoute {
+                        network,
+                        interface,
+                        gateway,
+                    }),
+            );
         }
     }
     Ok(found)
@@ -169,15 +197,7 @@ pub fn outgoing(
             RouteAttribute::Oif(index) => Some(*index),
             _ => None,
         });
-    let gateway = route
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::Gateway(RouteAddress::Inet(v4)) => Some(IpAddr::V4(*v4)),
-            RouteAttribute::Gateway(RouteAddress::Inet6(v6)) => Some(IpAddr::V6(*v6)),
-            _ => None,
-        });
     index
-        .map(|index| Some((index, gateway)))
+        .map(|index| Some((index, gateway(&route.attributes))))
         .ok_or_else(|| NetlinkError::Malformed("the kernel's route has no interface".to_owned()))
 }

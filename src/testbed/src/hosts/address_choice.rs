@@ -89,7 +89,14 @@ impl HostLayout {
     fn is_routed_to(&self, node: NodeIndex, address: IpAddr) -> bool {
         let mut gateways = self
             .peers(node)
-            .filter_map(|(_, peer)| peer.survey.routes.get(&address)?.gateway);
+            .filter_map(|(_, peer)| peer.survey.routes.get(&address))
+            .flat_map(|route| {
+                route
+                    .gateway
+                    .iter()
+                    .chain(&route.alternative_gateways)
+                    .copied()
+            });
         gateways.any(|gateway| {
             self.owners.get(&gateway) == Some(&Some(node))
                 && !self.hosts[node].is_tunnelled(gateway)

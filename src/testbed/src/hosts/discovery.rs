@@ -223,7 +223,15 @@ impl HostTestbed {
         for (node, host) in inventory.hosts.iter_mut().enumerate() {
             if is_name_list && members.layout.hosts[node].is_surveyed() {
                 let found = members.layout.choose_addresses(node, &answering);
-                host.addresses = members.with_stored_addresses(node, &host.name, found);
+                host.addresses = members.with_stored_addresses(node, &host.name, found.clone());
+                let mut added = found
+                    .iter()
+                    .filter(|address| !host.addresses.contains(address))
+                    .peekable();
+                if added.peek().is_some() && members.layout.peers(node).next().is_some() {
+                    let added = first_items(added.map(ToString::to_string));
+                    members.layout.warnings.push(format!("warning: `{}` also has {added}, which is not impaired until the next change", host.name));
+                }
                 reported[node] = None;
                 if host.addresses.is_empty() {
                     obstacle = obstacle.or(Some(no_address(&members.layout.hosts[node])));

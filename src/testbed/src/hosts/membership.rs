@@ -98,7 +98,7 @@ impl Membership {
     /// `own`. Returns the old and new name of every member, if any differs.
     ///
     /// A member is recognised by its address if that is `is_stable`, and otherwise by its name.
-    /// Names that `are_labels` may have gone to other machines, so they count only without an address.
+    /// Names that `are_labels` may be reused, so they count only without an address.
     pub(super) fn translate(
         &mut self,
         scope: &NameScope,

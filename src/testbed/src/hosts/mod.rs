@@ -13,6 +13,7 @@ mod address_choice;
 mod agent_push;
 mod agent_upgrade;
 mod agentless_hosts;
+mod ansible;
 mod clock;
 mod container_host;
 mod container_restarts;
@@ -30,6 +31,7 @@ mod reboot_recovery;
 mod remote_programs;
 mod rule_changes;
 mod session;
+mod source;
 mod ssh;
 mod ssh_diagnosis;
 mod ssh_login;
@@ -52,7 +54,10 @@ pub use self::ssh_login::{BackgroundLogin, Login};
 pub use self::ssh_scripts::MARK;
 pub use self::trial_nodes::{AgentLauncher, starts};
 #[doc(hidden)]
-pub use self::{layout::HostLayout, member_state::PathBaselines, stderr_tail::StderrTail};
+pub use self::{
+    ansible::AnsibleError, layout::HostLayout, member_state::PathBaselines,
+    source::HostSourceError, stderr_tail::StderrTail,
+};
 
 pub(crate) use self::container_restarts::is_replaying;
 pub(crate) use self::host_locking::own_name;

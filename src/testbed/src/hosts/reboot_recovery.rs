@@ -232,14 +232,19 @@ impl HostTestbed {
         }
         self.discover()?;
         // A host may accept logins before all its interfaces are up.
-        while let Some(node) = (0..self.nodes.len()).find(|node| {
-            !self.is_lost(*node)
-                && self
-                    .reboots
-                    .network_sizes
-                    .get(*node)
-                    .is_some_and(|size| self.network_size(*node) < *size)
-        }) {
+        while let Some(node) = back
+            .iter()
+            .copied()
+            .chain(0..self.nodes.len())
+            .find(|node| {
+                !self.is_lost(*node)
+                    && self
+                        .reboots
+                        .network_sizes
+                        .get(*node)
+                        .is_some_and(|size| self.network_size(*node) < *size)
+            })
+        {
             let why = format!(
                 "`{}` has fewer addresses or routes than before; if they are gone for good, restart this command",
                 self.nodes[node].name

@@ -120,7 +120,7 @@ fn change_locked(
         );
     } else if !unhealed.is_empty() {
         outcome.leaks.push(format!(
-            "{} may still hold a partition; repeat this command with that list",
+            "{} may still hold a partition; repeat this command with them in the list",
             list(
                 &unhealed,
                 &hosts.iter().map(|host| &host.status).collect::<Vec<_>>()
@@ -367,10 +367,21 @@ fn note_unhealed(
         .filter(|node| testbed.may_return(**node))
         .map(|node| nodes[*node].name.clone())
         .collect();
-    if hosts.is_empty() {
-        return unreachable;
+    let known = hosts
+        .iter()
+        .filter_map(|host| host.membership.as_ref())
+        .flat_map(|known| known.unnamed(nodes));
+    let mut names: BTreeSet<NodeName> = known
+        .filter(|member| member.role == MemberRole::Former)
+        .map(|member| member.node.name.clone())
+        .collect();
+    // Without a network, an earlier `heal` may have left these hosts nothing to remember with.
+    if hosts
+        .iter()
+        .all(|host| !has_network(&host.status) && host.before.partitions().next().is_none())
+    {
+        return &names | &unreachable;
     }
-    let mut names = BTreeSet::new();
     for alike in hosts.chunk_by(|a, b| a.before.is_alike(&b.before) && a.scope == b.scope) {
         let Host {
             before,

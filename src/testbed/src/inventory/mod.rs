@@ -1,4 +1,4 @@
-//! The inventory: a testbed's hosts, their addresses, and how to reach them.
+//! The inventory: a testbed's hosts, their addresses, and how to reach them. Performs no I/O.
 //!
 //! ```yaml
 //! apiVersion: longhaul/v1
@@ -10,11 +10,9 @@
 //!   - {name: oslo, container: shop-db-1}
 //! ```
 
-mod ansible;
 mod document;
 mod host_access;
-mod name_list;
-mod source;
+pub(crate) mod name_list;
 mod ssh_target;
 mod validation;
 
@@ -27,13 +25,9 @@ use longhaul_agent::protocol::ALL_INTERFACES;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 
-#[doc(hidden)]
-pub use ansible::AnsibleError;
 pub use host_access::{ContainerName, Engine, HostAccess};
 #[doc(hidden)]
 pub use name_list::NameListError;
-#[doc(hidden)]
-pub use source::HostSourceError;
 pub use ssh_target::SshTarget;
 #[doc(hidden)]
 pub use validation::is_interface_name;
@@ -87,7 +81,7 @@ impl Host {
     }
 
     /// Creates a host of a list, whose interfaces and addresses are discovered.
-    fn for_ssh(name: NodeName, ssh: SshTarget, region: Option<String>) -> Self {
+    pub(crate) fn for_ssh(name: NodeName, ssh: SshTarget, region: Option<String>) -> Self {
         Self {
             name,
             reach: HostAccess::Program,

@@ -72,7 +72,7 @@ impl ListEntry {
 }
 
 /// Returns the non-blank lines with their numbers. Comments are removed, and indentation is kept.
-pub(super) fn content_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(crate) fn content_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let lines = text.trim_start_matches('\u{feff}').lines();
     lines.enumerate().filter_map(|(index, line)| {
         let content = line.split('#').next()?.trim_end();
@@ -147,7 +147,7 @@ impl Inventory {
         Self::from_ssh_hosts(hosts)
     }
 
-    pub(super) fn from_ssh_hosts(hosts: Vec<Host>) -> Result<Self, NameListError> {
+    pub(crate) fn from_ssh_hosts(hosts: Vec<Host>) -> Result<Self, NameListError> {
         let inventory = Self::from_hosts(hosts, |_| HOSTS_TESTBED.to_owned())?;
         let mut targets = BTreeSet::new();
         for host in &inventory.hosts {

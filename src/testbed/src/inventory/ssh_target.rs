@@ -15,7 +15,7 @@ pub struct SshTarget {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum SshTargetError {
+pub(crate) enum SshTargetError {
     #[error("`{0}` has a `[` without a closing `]`")]
     UnclosedBracket(String),
     #[error("`{0}` is not a port number; use 1 to 65535")]
@@ -37,7 +37,7 @@ impl SshTarget {
     }
 
     /// Parses `user@host:port`, `host`, `[fd00::1]:22` or `fd00::1`.
-    pub(super) fn read(text: &str) -> Result<Self, SshTargetError> {
+    pub(crate) fn read(text: &str) -> Result<Self, SshTargetError> {
         let (user, rest) = match text.rsplit_once('@') {
             Some((user, rest)) => (Some(user.to_owned()), rest),
             None => (None, text),

@@ -24,6 +24,10 @@ use longhaul_measure::{BaselineMatrix, ProbeSample, subtract_base};
 /// Shorter round trips are no larger than the error of their measurement, and are ignored.
 const MIN_RTT: Rtt = Rtt::from_nanos(1_000_000);
 
+/// Peers are probed one after another, so the interval shrinks to reach all within this time.
+const ONE_PASS: Span = Span::from_millis(100);
+const MIN_INTERVAL: Span = Span::from_millis(2);
+
 const OPTIONS: MeasureOptions = MeasureOptions {
     probes: 3,
     warm_up: 1,
@@ -75,6 +79,8 @@ impl RealDelays {
         Self::forget(testbed);
         let options = MeasureOptions {
             ipv6: testbed.nodes().iter().any(|node| node.ipv4.is_none()),
+            interval: Span::from_nanos(ONE_PASS.as_nanos() / statuses.len() as u64)
+                .clamp(MIN_INTERVAL, OPTIONS.interval),
             ..OPTIONS
         };
         // Delays can be applied to hosts that cannot be probed. `measure` says if this is missing.

@@ -110,8 +110,8 @@ impl Rules {
             .map_or(0, |journal| journal.last_change)
     }
 
-    /// Prepares the copy of `holder` for a change among the hosts of `scope`, of which those that are
-    /// `present` have caught up. `number` must exceed that of their last changes.
+    /// Prepares the copy of `holder` for a change among the hosts of `scope`, of which those
+    /// that are `present` have caught up. `number` must exceed that of their last changes.
     pub fn begin_change(
         &mut self,
         holder: &NodeName,

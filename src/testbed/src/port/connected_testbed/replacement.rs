@@ -32,7 +32,9 @@ impl ConnectedTestbed {
     pub fn clear(&mut self) -> Result<OperationReport, TestbedError> {
         let [removed, ..] = self.changes_to(&[])?.lists();
         let remainder = self.unnamed_members()?.map(|names| {
-            format!("{names} may still hold delays or rules; repeat this command with that list")
+            format!(
+                "{names} may still hold delays or rules; repeat this command with them in the list"
+            )
         });
         let rejections = self.rejection_notes()?;
         let operations = self

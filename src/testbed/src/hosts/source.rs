@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 
 use super::ansible::{self, AnsibleError};
-use super::name_list::content_lines;
-use super::{Inventory, InventoryError, NameListError, parse};
+use crate::inventory::name_list::content_lines;
+use crate::inventory::{Inventory, InventoryError, NameListError, parse};
 use longhaul_core::limited_reader;
 use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_network::intended::is_impairment_file;

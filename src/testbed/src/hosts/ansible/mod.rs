@@ -13,7 +13,7 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use super::{Inventory, NameListError};
+use crate::inventory::{Inventory, NameListError};
 use connection::HostSettings;
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::excerpt;
