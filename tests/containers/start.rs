@@ -88,7 +88,8 @@ fn overlapping_lists_survive_restarts() {
         wait_for(&engine, "three", "two", 80.0);
         wait_for(&engine, "one", "three", 0.0);
 
-        run(&engine, "clear --containers one,two");
+        // `three` keeps its rule toward `two`.
+        assert_exit(&engine.run(&["clear", "--containers=one,two"]), 1);
         engine.start("four", "10.77.0.9", &[]);
         wait_for(&engine, "three", "four", 30.0);
         wait_for(&engine, "one", "two", 0.0);
