@@ -195,7 +195,8 @@ impl HostTestbed {
             was_unreachable: false,
             has_rebooted: false,
             poll: None,
-            next_poll: now,
+            // A command that measures only once must not leave a login behind.
+            next_poll: now + MIN_POLL_INTERVAL,
             reported: None,
         });
         if let Some(answer) = lost.poll.as_ref().and_then(|poll| poll.try_recv().ok()) {
