@@ -53,7 +53,7 @@ pub struct HostRoute {
     pub alternative_gateways: BTreeSet<IpAddr>,
 }
 
-/// What a host needs beside its row. It takes effect with the next row.
+/// The settings of a host, which take effect with its next row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostSettings {

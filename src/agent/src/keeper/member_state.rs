@@ -1,4 +1,4 @@
-//! What a keeper holds for absent commands: the host's settings, and the end of its delays.
+//! Keeps a host's settings between commands, and ends its delays on time.
 
 use std::time::Duration;
 

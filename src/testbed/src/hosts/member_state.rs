@@ -25,7 +25,7 @@ pub(super) struct MemberState {
     given_interfaces: Vec<String>,
     /// The names by which ssh reaches each host of a list.
     pub(super) ssh_names: Vec<Vec<String>>,
-    /// What each host last reported. It is kept for a host that loses it in a restart.
+    /// The last membership that each host reported. It outlasts a restart of the host.
     pub(super) stored: Vec<Option<Membership>>,
     /// True if another command has chosen other addresses since the nodes were built.
     pub(super) is_stale: bool,
