@@ -269,6 +269,7 @@ impl RemoteTestbedArgs {
         if self.containers.is_some() || self.inventory()?.is_some_and(Inventory::is_name_list) {
             super::hold::print_notes(testbed.discovered());
         }
+        super::hold::print_notes(testbed.layout_warnings());
         Ok(testbed)
     }
 

@@ -99,6 +99,10 @@ fn heal_names_an_unreachable_host_that_may_hold_a_cut() {
         site.fixture.go_offline(2);
         site.run("heal --hosts h1,h2,h3", 0);
         site.assert_triangle([APPLIED_MS; 3]);
+        assert_line(
+            &site.run("heal h1 hh2 --hosts h1,h2,h3", 1),
+            &["there is no partition", "hh2"],
+        );
         assert_line(&site.run("clear --hosts h1,h2,h3", 2), &["h3"]);
         site.assert_pairs(&[(0, 1, 0.0)]);
     });
@@ -113,6 +117,14 @@ fn heal_names_an_unnamed_host_that_may_hold_a_cut() {
         site.assert_triangle([0.0, CUT, 0.0]);
         site.run("heal --hosts h3,h2,h1", 0);
         site.assert_triangle([0.0; 3]);
+
+        site.run("apply net.csv --for 10m --hosts h1,h2,h3", 0);
+        site.run("partition h1 --hosts h1,h2,h3", 0);
+        for _ in 0..2 {
+            assert_line(&site.run("heal --hosts h1,h2", 1), &["h3 may still"]);
+        }
+        site.run("heal --hosts h1,h2,h3", 0);
+        site.run("heal --hosts h1,h2", 0);
     });
 }
 

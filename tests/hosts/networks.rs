@@ -131,12 +131,20 @@ fn policy_routes_and_routed_bridges_are_impaired() {
                      ip rule add from 10.4{own}.0.1 table 7
                      ip link add cni0 up type bridge
                      ip address add 10.50.{own}.1/24 dev cni0
-                     ip route add 10.50.{peer}.0/24 via 10.9.0.{peer}"
+                     ip route add 10.50.{peer}.0/24 via 10.9.0.{peer}
+                     ip link add cni1 up type bridge
+                     ip address add 10.60.{own}.1/24 dev cni1
+                     ip route add 10.60.{peer}.0/24 via 10.9.0.{peer} table 8
+                     ip rule add from 10.60.{own}.1 table 8"
                 ),
             );
         }
         site.run("apply net.csv --for 10m --hosts h1,h2", 0);
-        for ends in ["10.41.0.1 10.42.0.1", "10.50.1.1 10.50.2.1"] {
+        for ends in [
+            "10.41.0.1 10.42.0.1",
+            "10.50.1.1 10.50.2.1",
+            "10.60.1.1 10.60.2.1",
+        ] {
             let ping = site
                 .fixture
                 .on(0, &format!("ping -n -c 5 -i 0.05 -I {ends}"));
@@ -158,6 +166,13 @@ fn member_that_routes_fails_verification() {
         assert_line(&printed, &["`h1` is the router of h2"]);
         let printed = site.run("measure --probes 3 --hosts h1,h2,h3", 1);
         assert_line(&printed, &["forwards", "h2 → h3 at 10.9.0.3"]);
+
+        site.run("clear --hosts h1,h2,h3", 0);
+        site.fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", by_v4(host))
+        });
+        let printed = site.run("set n1 n3 --delay 50ms --hosts edge.yaml", 0);
+        assert_line(&printed, &["`n1` is the router of n2"]);
     });
 }
 
@@ -201,5 +216,18 @@ fn network_that_comes_up_after_sshd_is_restored() {
         site.assert_pairs(&[(0, 1, APPLIED_MS)]);
         holder.kill().unwrap();
         holder.wait().unwrap();
+    });
+}
+
+#[test]
+fn added_address_is_named_until_the_next_change() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        site.run("apply net.csv --for 10m --hosts h1,h2", 0);
+        site.shell_on(1, "ip address add 10.10.1.22/24 dev eth1");
+        let (_, printed) = site.try_run("status --hosts h1,h2");
+        assert_line(&printed, &["`h2` also has 10.10.1.22"]);
+        site.run("set h2 h1 --delay 100ms --hosts h1,h2", 0);
+        site.assert_destination(0, "10.10.1.22", 150.0);
     });
 }

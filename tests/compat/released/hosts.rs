@@ -213,5 +213,30 @@ fn timed_changes_survive_an_upgrade_and_end() {
         fixture.assert_round_trip(0, 1, 50.0);
         succeed(&fixture, Path::new(CURRENT), "clear");
         assert_eq!(fixture.network_state(0), before);
+        stop_timers(&released);
     });
+}
+
+/// Ends the processes of `program` in this test's namespace. A timer of 0.5.0 outlives `clear`.
+fn stop_timers(program: &Path) {
+    let program = program.canonicalize().unwrap();
+    let namespace = std::fs::read_link("/proc/self/ns/mnt").unwrap();
+    for entry in std::fs::read_dir("/proc").unwrap().flatten() {
+        if let Ok(pid) = entry.file_name().to_string_lossy().parse()
+            && entry
+                .path()
+                .join("exe")
+                .read_link()
+                .is_ok_and(|exe| exe == program)
+            && entry
+                .path()
+                .join("ns/mnt")
+                .read_link()
+                .is_ok_and(|own| own == namespace)
+        {
+            // It may have just ended.
+            let _ =
+                nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::SIGTERM);
+        }
+    }
 }

@@ -13,11 +13,13 @@ use crate::port::{RuleEdit, RuleEditOutcome, mismatch};
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_agent::replay::now_ns;
-use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{NameScope, RuleChange, RuleError, Rules};
 use longhaul_shaping::Row;
 
 type NodePair = (NodeIndex, NodeIndex);
+/// The hosts that miss a change, each with the reason.
+type AbsentHosts = BTreeMap<NodeIndex, String>;
 
 /// A host that takes part in a change.
 struct Host {
@@ -53,7 +55,11 @@ fn change_locked(
     for host in &hosts {
         before[host.node].clone_from(&host.status.row);
     }
-    let paths = record(&mut hosts, edit, &before, !absent.is_empty())?;
+    let RecordedChange { paths, unknown } = record(&mut hosts, edit, &before)?;
+    let unreachable = unreachable_names(testbed, &absent);
+    if let Some(error) = unknown.as_ref().filter(|_| unreachable.is_empty()) {
+        return Err(mismatch(error));
+    }
     let mut rows = before.clone();
     if edit.change.only_removes() {
         hosts.retain(|host| host.status.backend.is_some() || host.status.replay.is_some());
@@ -63,7 +69,10 @@ fn change_locked(
     let is_heal = matches!(edit.change, RuleChange::Heal(_));
     let mut unhealed = BTreeSet::new();
     if is_heal {
-        unhealed = note_unhealed(testbed, &mut hosts, &absent);
+        unhealed = note_unhealed(nodes, &mut hosts, &unreachable);
+    }
+    if unknown.is_some() {
+        unhealed.extend(unreachable.iter().cloned());
     }
     let mut previous = Vec::new();
     for host in &hosts {
@@ -76,17 +85,15 @@ fn change_locked(
     } else {
         rule_edit::write(testbed, &previous, &rows)?
     };
-    let failed = absent
-        .iter()
-        .filter(|(node, _)| !testbed.is_down(**node) && !testbed.has_exited(**node));
-    let failures: Vec<NodeFailure> = failed
-        .map(|(node, why)| NodeFailure::new(&nodes[*node], why.as_str()))
-        .collect();
-    if !is_heal && !failures.is_empty() {
+    let failures = failures(testbed, &absent);
+    if is_heal {
+        // These hosts were lost between the reading and the writing of their rules.
+        unhealed.extend(&unreachable_names(testbed, &absent) - &unreachable);
+        unhealed.extend(failures.into_iter().map(|failure| failure.node));
+    } else if !failures.is_empty() {
         return Err(TestbedError::from(OperationError::Nodes(failures))
             .with_advice("the other hosts have the change"));
     }
-    unhealed.extend(failures.into_iter().map(|failure| failure.node));
     for node in absent.keys() {
         rows[*node].clone_from(&before[*node]);
     }
@@ -103,6 +110,7 @@ fn change_locked(
         operations: applied.iter().map(|applied| applied.operations).sum(),
         backend_note: backend_note(backends, &applied),
         notes: notes(testbed, edit, &hosts, &absent),
+        leaks: Vec::from_iter(describe_unhealed(&unhealed, &hosts)),
         rows,
         rules,
         ..RuleEditOutcome::default()
@@ -118,23 +126,46 @@ fn change_locked(
                 .into_iter()
                 .flat_map(|layout| layout.open_ways(&paths)),
         );
-    } else if !unhealed.is_empty() {
-        outcome.leaks.push(format!(
-            "{} may still hold a partition; repeat this command with them in the list",
-            list(
-                &unhealed,
-                &hosts.iter().map(|host| &host.status).collect::<Vec<_>>()
-            )
-        ));
     }
+    outcome
+        .notes
+        .extend(unknown.map(|error| format!("on the reachable hosts, {error}")));
     Ok(outcome.selecting(&paths))
+}
+
+/// Returns the `absent` hosts that may come back with their rules, unlike a stopped container.
+fn unreachable_names(testbed: &dyn Testbed, absent: &AbsentHosts) -> BTreeSet<NodeName> {
+    absent
+        .keys()
+        .filter(|node| testbed.may_return(**node))
+        .map(|node| testbed.nodes()[*node].name.clone())
+        .collect()
+}
+
+/// Returns the `absent` hosts that are running.
+fn failures(testbed: &dyn Testbed, absent: &AbsentHosts) -> Vec<NodeFailure> {
+    absent
+        .iter()
+        .filter(|(node, _)| !testbed.is_down(**node) && !testbed.has_exited(**node))
+        .map(|(node, why)| NodeFailure::new(&testbed.nodes()[*node], why.as_str()))
+        .collect()
+}
+
+fn describe_unhealed(names: &BTreeSet<NodeName>, hosts: &[Host]) -> Option<String> {
+    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.status).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "{} may still hold a partition; repeat this command with them in the list",
+            list(names, &statuses)
+        )
+    })
 }
 
 /// Returns the hosts that answer, and the reason for each that does not.
 fn read_hosts(
     testbed: &mut dyn Testbed,
     edit: &RuleEdit<'_>,
-) -> Result<(Vec<Host>, BTreeMap<NodeIndex, String>), TestbedError> {
+) -> Result<(Vec<Host>, AbsentHosts), TestbedError> {
     let mut hosts = Vec::new();
     let mut absent = BTreeMap::new();
     for (node, status) in testbed.statuses()?.into_iter().enumerate() {
@@ -156,16 +187,16 @@ fn read_hosts(
             }
         }
     }
-    let any_is_up = hosts.iter().any(|host| testbed.has_agent(host.node));
-    let is_skipped = |node| {
-        any_is_up
-            && (edit.change.only_removes() || testbed.is_down(node) || testbed.has_exited(node))
+    let failures = if !hosts.iter().any(|host| testbed.has_agent(host.node)) {
+        absent
+            .iter()
+            .map(|(node, why)| NodeFailure::new(&testbed.nodes()[*node], why.as_str()))
+            .collect()
+    } else if edit.change.only_removes() {
+        Vec::new()
+    } else {
+        failures(testbed, &absent)
     };
-    let failures: Vec<NodeFailure> = absent
-        .iter()
-        .filter(|(node, _)| !is_skipped(**node))
-        .map(|(node, why)| NodeFailure::new(&testbed.nodes()[*node], why.as_str()))
-        .collect();
     if failures.is_empty() {
         Ok((hosts, absent))
     } else {
@@ -173,13 +204,19 @@ fn read_hosts(
     }
 }
 
-/// Records the change in the rules of each host. Returns the paths that it selects.
+struct RecordedChange {
+    /// The paths that the change selects.
+    paths: BTreeSet<NodePair>,
+    /// Set if the change heals a partition that none of the hosts has.
+    unknown: Option<RuleError>,
+}
+
+/// Records the change in the rules of each host.
 fn record(
     hosts: &mut [Host],
     edit: &RuleEdit<'_>,
     base: &[Row],
-    has_absent: bool,
-) -> Result<BTreeSet<NodePair>, TestbedError> {
+) -> Result<RecordedChange, TestbedError> {
     let number = hosts
         .iter()
         .map(|host| host.before.last_change() + 1)
@@ -225,13 +262,11 @@ fn record(
         rules.set_standalone(!has_network(&host.status));
         hosts[index].after = rules;
     }
-    if unknown.len() == hosts.len()
-        && !has_absent
-        && let Some(error) = unknown.pop()
-    {
-        return Err(mismatch(error));
-    }
-    Ok(paths)
+    let is_unknown = unknown.len() == hosts.len();
+    Ok(RecordedChange {
+        paths,
+        unknown: unknown.pop().filter(|_| is_unknown),
+    })
 }
 
 /// Fails if a new rule would hide lost delays, or would not take effect.
@@ -296,7 +331,7 @@ fn write_where_possible(
     testbed: &mut dyn Testbed,
     hosts: &mut Vec<(NodeIndex, NodeStatus)>,
     rows: &[Row],
-    failed: &mut BTreeMap<NodeIndex, String>,
+    failed: &mut AbsentHosts,
 ) -> Result<Vec<ApplyOutcome>, TestbedError> {
     let requests = hosts.iter().map(|(node, status)| {
         (
@@ -323,7 +358,7 @@ fn notes(
     testbed: &dyn Testbed,
     edit: &RuleEdit<'_>,
     hosts: &[Host],
-    absent: &BTreeMap<NodeIndex, String>,
+    absent: &AbsentHosts,
 ) -> Vec<String> {
     let mut notes: Vec<String> = absent
         .iter()
@@ -353,20 +388,13 @@ fn notes(
     notes
 }
 
-/// Returns the senders of healed paths that miss the change. The `hosts` remember the unreachable
-/// ones, so that a second `heal` does not succeed without them.
+/// Returns the senders of healed paths that miss the change. The `hosts` remember them, so that a
+/// second `heal` does not succeed without them.
 fn note_unhealed(
-    testbed: &dyn Testbed,
+    nodes: &[Node],
     hosts: &mut [Host],
-    absent: &BTreeMap<NodeIndex, String>,
+    unreachable: &BTreeSet<NodeName>,
 ) -> BTreeSet<NodeName> {
-    let nodes = testbed.nodes();
-    // A stopped container has nothing left.
-    let unreachable: BTreeSet<NodeName> = absent
-        .keys()
-        .filter(|node| testbed.may_return(**node))
-        .map(|node| nodes[*node].name.clone())
-        .collect();
     let known = hosts
         .iter()
         .filter_map(|host| host.membership.as_ref())
@@ -380,8 +408,9 @@ fn note_unhealed(
         .iter()
         .all(|host| !has_network(&host.status) && host.before.partitions().next().is_none())
     {
-        return &names | &unreachable;
+        names.extend(unreachable.iter().cloned());
     }
+    let mut missed = BTreeSet::new();
     for alike in hosts.chunk_by(|a, b| a.before.is_alike(&b.before) && a.scope == b.scope) {
         let Host {
             before,
@@ -392,13 +421,19 @@ fn note_unhealed(
         for (from, _) in after.healed_paths(before, scope) {
             let name = &scope.nodes[from].name;
             if from >= nodes.len() || unreachable.contains(name) {
-                names.insert(name.clone());
+                missed.insert(name.clone());
             }
         }
     }
-    let missed = &names & &unreachable;
     for host in hosts {
-        names.extend(&host.after.note_unhealed(&missed) & &unreachable);
+        names.extend(
+            host.after
+                .note_unhealed(&missed)
+                .into_iter()
+                .filter(|name| {
+                    unreachable.contains(name) || nodes.iter().all(|node| node.name != *name)
+                }),
+        );
     }
     names
 }

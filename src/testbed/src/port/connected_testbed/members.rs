@@ -45,13 +45,14 @@ impl ConnectedTestbed {
                 addresses.join(", ")
             ))
         });
-        lines
-            .chain(
-                layout
-                    .into_iter()
-                    .flat_map(|layout| layout.warnings.clone()),
-            )
-            .collect()
+        lines.collect()
+    }
+
+    /// Returns warnings about traffic that the impairments miss, or hit unintentionally.
+    pub fn layout_warnings(&self) -> Vec<String> {
+        self.testbed
+            .layout()
+            .map_or_else(Vec::new, |layout| layout.warnings.clone())
     }
 
     /// Returns the list of members that hold delays or rules, but that this command does not name.
