@@ -6,7 +6,7 @@ use longhaul_harness::contract::fastest_ms;
 use longhaul_harness::wait_until;
 
 use crate::fixture::{by_v4, in_own_namespaces};
-use crate::site::{APPLIED_MS, Layout, Site, assert_line};
+use crate::site::{APPLIED_MS, FORWARD, Layout, Site, assert_line};
 use crate::traffic::CUT;
 
 /// Asserts the round-trip time between h1 and h2 on eth1, and that eth0 is not impaired.
@@ -160,7 +160,7 @@ fn policy_routes_and_routed_bridges_are_impaired() {
 fn member_that_routes_fails_verification() {
     in_own_namespaces(|| {
         let site = Site::new(Layout::TwoNetworks, 3);
-        site.shell_on(0, "echo 1 > /proc/sys/net/ipv4/ip_forward");
+        site.shell_on(0, FORWARD);
         site.shell_on(1, "ip route add 10.9.0.3 via 10.9.0.1");
         let printed = site.run("apply net.csv --for 10m --hosts h1,h2,h3", 0);
         assert_line(&printed, &["`h1` is the router of h2"]);
