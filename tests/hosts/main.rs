@@ -20,3 +20,4 @@ mod replay;
 mod run;
 mod site;
 mod traffic;
+mod unprivileged;

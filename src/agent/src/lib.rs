@@ -43,6 +43,7 @@ pub mod lease;
 pub mod line_io;
 mod multicast_routes;
 pub mod network_namespace;
+mod observer;
 mod orphan_cleanup;
 #[cfg(feature = "cli")]
 pub mod panic_command;

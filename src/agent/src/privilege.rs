@@ -49,8 +49,9 @@ pub(crate) fn check() -> anyhow::Result<()> {
     let program = std::env::current_exe().unwrap_or_else(|_| "longhaul-agent".into());
     anyhow::bail!(
         "longhaul-agent lacks {missing} in this network namespace; run it as root (in an \
-         inventory, set `sudo: true`), or grant the capabilities: \
-         setcap cap_net_admin,cap_net_raw,cap_sys_nice+ep {}",
+         inventory, set `sudo: true`; sudo needs a NOPASSWD rule), or grant the capabilities: \
+         setcap cap_net_admin,cap_net_raw,cap_sys_nice+ep {}; only to measure, it is enough that \
+         the sysctl net.ipv4.ping_group_range includes the user's group",
         program.display()
     );
 }

@@ -47,6 +47,11 @@ pub trait NodeControl {
         Err(RequestFailure::unknown_request("configure"))
     }
 
+    /// Returns the reason why the node can only measure round trips, if that is so.
+    fn missing_privileges(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the response to [`Request::EndNetwork`].
     fn end_network(&mut self) -> Result<Response, RequestFailure> {
         Err(RequestFailure::unknown_request("end_network"))
@@ -386,7 +391,12 @@ fn hello(version: &str, node: &mut dyn NodeControl) -> Result<Response, RequestF
         version: version.to_owned(),
         protocols: ProtocolRange::OWN,
         abilities: Box::new(node.abilities()),
-        boot: boot(),
+        // A ping socket sees no arrivals, so a shared clock would give no one-way delays.
+        boot: if node.missing_privileges().is_some() {
+            String::new()
+        } else {
+            boot()
+        },
         now_realtime_ns: now_ns(),
         place,
     })
@@ -430,9 +440,10 @@ fn answer(request: Request, node: &mut dyn NodeControl) -> Result<Response, Requ
         Request::Detach { .. } | Request::HandOver => Err(
             "a lab's delays cannot be detached or handed over; they last as long as the lab".into(),
         ),
-        Request::Reserve { .. } | Request::Release => {
-            Err("in a lab, locks are managed by the lab process, not by the agents".into())
-        }
+        Request::Reserve { .. } | Request::Release => Err(node
+            .missing_privileges()
+            .unwrap_or("in a lab, locks are managed by the lab process, not by the agents")
+            .into()),
     }
 }
 

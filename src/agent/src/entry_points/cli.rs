@@ -14,6 +14,7 @@ use crate::host_kernel::LinuxHostKernel;
 use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::DaemonConfig;
 use crate::network_namespace::enter_network;
+use crate::observer::Observer;
 use crate::panic_command::{self, PanicArgs};
 use crate::process_control::keep_freed_memory;
 use crate::protocol::ALL_INTERFACES;
@@ -145,6 +146,9 @@ pub fn command() -> ExitCode {
             ends_with_interface: args.netns.is_some() && is_chosen,
         };
         let input = io::stdin().as_fd().try_clone_to_owned()?;
+        if let Some(observer) = Observer::if_unprivileged(&config) {
+            return observer.run(input).map(|()| 0);
+        }
         session_client::run(
             &config,
             session_client::SessionOptions {

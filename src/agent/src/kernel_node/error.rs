@@ -8,7 +8,7 @@ use longhaul_tc::netlink::NetlinkError;
 use longhaul_tc::{ApplyError, TcError};
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum NodeError {
+pub(crate) enum NodeError {
     #[error(transparent)]
     Rules(#[from] longhaul_network::intended::RuleError),
     #[error(transparent)]

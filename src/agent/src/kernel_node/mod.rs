@@ -66,7 +66,7 @@ pub(crate) struct KernelNode {
 }
 
 /// Looks up the addresses of `interface`, which may stand for all interfaces of a container.
-fn find_place(interface: String) -> Result<InterfaceInfo, NodeError> {
+pub(crate) fn find_place(interface: String) -> Result<InterfaceInfo, NodeError> {
     let mut kernel = Connection::open()?;
     let links = links(&mut kernel, &interface)?;
     if links.is_empty() && interface != ROUTED_INTERFACES {

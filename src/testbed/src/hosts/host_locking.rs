@@ -112,7 +112,11 @@ impl HostTestbed {
                     first.get_or_insert((index, LockConflict { node, by, since }));
                     continue;
                 }
-                Ok(Response::Failed(why)) => why.message,
+                // An agent without privileges must not keep the others from being healed.
+                Ok(Response::Failed(why)) => {
+                    self.lose(*node, &why.message);
+                    continue;
+                }
                 Ok(other) => format!("unexpected response: {other:?}"),
                 Err(error) => error.to_string(),
             };

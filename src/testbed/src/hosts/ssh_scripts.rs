@@ -62,8 +62,19 @@ pub(super) fn pushed_file(version: &str) -> String {
     format!("\"{PUSH_DIR}/longhaul-agent-{version}\"")
 }
 
-/// Shell expression for the command that gives root's privileges to a user who lacks them.
-const SUDO: &str = "$([ \"$(id -u)\" = 0 ] || echo sudo -n) ";
+/// Returns the shell expression that runs `agent` with the privileges that `host` asks for. A list of
+/// names cannot ask, so its hosts use sudo where that works, and can otherwise only be measured.
+fn with_sudo(agent: &str, host: &Host, is_list: bool) -> String {
+    if !host.sudo {
+        return agent.to_owned();
+    }
+    let unless_refused = if is_list {
+        format!("! sudo -n {agent} session --help </dev/null >/dev/null 2>&1 || ")
+    } else {
+        String::new()
+    };
+    format!("$([ \"$(id -u)\" = 0 ] || {unless_refused}echo sudo -n) {agent}")
+}
 
 /// Shell expression for the agent's option that selects the interface of this ssh connection, if it
 /// has come over a network.
@@ -115,13 +126,12 @@ pub(super) fn panic_args(dry_run: bool) -> Vec<String> {
 /// The script prefers the agent named in the inventory, then the pushed agent of this version, then
 /// the newest among the other pushed agents and the one in `PATH`.
 pub(super) fn agent_script(host: &Host, choice: AgentChoice<'_>, args: &[String]) -> String {
-    let sudo = if host.sudo { SUDO } else { "" };
     if let Some(agent) = host.agent.as_ref().filter(|_| !choice.use_pushed) {
-        let agent = format!("{sudo}{}", always_quoted(agent));
+        let agent = with_sudo(&always_quoted(agent), host, choice.by_route);
         return by_sh(&exec_agent(&agent, args, choice.by_route));
     }
     let pushed = pushed_file(choice.version);
-    let agent = format!("{sudo}\"${{a:-longhaul-agent}}\"");
+    let agent = with_sudo("\"${a:-longhaul-agent}\"", host, choice.by_route);
     let exec = exec_agent(&agent, args, choice.by_route);
     by_sh(&format!(
         "a={pushed}; if [ ! -x \"$a\" ]; then a=; for f in \"{PUSH_DIR}\"/longhaul-agent-* \"$(command -v longhaul-agent)\"; do \

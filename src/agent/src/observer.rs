@@ -1,0 +1,162 @@
+//! The session of an agent without privileges, which measures round trips with ping sockets.
+//!
+//! It has no keeper and locks no interface, so it never keeps a privileged agent from starting.
+
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::os::fd::{AsFd, OwnedFd};
+use std::time::Duration;
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
+
+use crate::keeper::DaemonConfig;
+use crate::kernel_node::find_place;
+use crate::prober::interrupt;
+use crate::protocol::{
+    ApplyOutcome, InterfaceInfo, NodeStatus, ReplayRequest, ReplayResumption, ReplayState,
+    Response, RowDiff,
+};
+use crate::replay::Replay;
+use crate::request_failure::RequestFailure;
+use crate::session::{MeasurementRunner, NodeControl, serve};
+use crate::{interface_lock, privilege};
+use longhaul_measure::{IcmpProber, ProbeReport, ProbeRequest, Prober, StopSignal};
+use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
+
+/// A node that can be measured, but not changed.
+pub(crate) struct Observer {
+    config: DaemonConfig,
+    /// Names the privileges that a change needs.
+    refusal: String,
+}
+
+impl Observer {
+    /// Returns an observer if this process may open ping sockets, but cannot start a keeper.
+    pub(crate) fn if_unprivileged(config: &DaemonConfig) -> Option<Self> {
+        let refusal = privilege::check().err()?.to_string();
+        socket(
+            AddressFamily::Inet,
+            SockType::Datagram,
+            SockFlag::SOCK_CLOEXEC,
+            SockProtocol::Icmp,
+        )
+        .ok()?;
+        Some(Self {
+            config: config.clone(),
+            refusal,
+        })
+    }
+
+    /// Answers the requests from `input` on standard output.
+    pub(crate) fn run(mut self, input: OwnedFd) -> io::Result<()> {
+        let input = LeasedInput {
+            file: input.into(),
+            lease: self.config.lease,
+        };
+        let stop = StopSignal::new()?;
+        let prober = PingProber(stop.clone());
+        serve(
+            BufReader::new(input),
+            io::stdout(),
+            &mut self,
+            prober,
+            move |why| interrupt(&stop, why),
+        )
+    }
+
+    fn refuse<T>(&self) -> Result<T, RequestFailure> {
+        Err(self.refusal.clone().into())
+    }
+}
+
+impl NodeControl for Observer {
+    fn missing_privileges(&self) -> Option<&str> {
+        Some(&self.refusal)
+    }
+
+    fn abilities(&mut self) -> KernelCapabilities {
+        KernelCapabilities::none("the agent has no privileges", "run it as root")
+    }
+
+    fn place(&mut self) -> Result<InterfaceInfo, RequestFailure> {
+        Ok(find_place(self.config.interface.clone())?)
+    }
+
+    fn status(&mut self) -> Result<NodeStatus, RequestFailure> {
+        let locks = interface_lock::all()
+            .map_err(|error| format!("cannot look for other agents: {error}"))?;
+        let mut status = NodeStatus::default();
+        if !locks.is_empty() {
+            status.differences.push(
+                "a privileged agent may be impairing this host; log in as root to see how"
+                    .to_owned(),
+            );
+        }
+        Ok(status)
+    }
+
+    fn apply(&mut self, _: &Row, _: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
+        self.refuse()
+    }
+
+    fn clear(&mut self) -> Result<usize, RequestFailure> {
+        self.refuse()
+    }
+
+    fn compare(&mut self, _: &Row, _: BackendChoice) -> Result<RowDiff, RequestFailure> {
+        self.refuse()
+    }
+
+    fn replay(&mut self, _: ReplayRequest) -> Result<Response, RequestFailure> {
+        self.refuse()
+    }
+
+    fn begin_replay(&mut self, _: u64) -> Result<(), RequestFailure> {
+        self.refuse()
+    }
+
+    fn switches(&mut self, from: u64) -> ReplayState {
+        Replay::default().state(from)
+    }
+
+    fn stop_replay(&mut self) {}
+
+    fn take_up(&mut self, _: ReplayResumption) -> Result<ReplayState, RequestFailure> {
+        self.refuse()
+    }
+}
+
+struct PingProber(StopSignal);
+
+impl MeasurementRunner for PingProber {
+    fn probe(&mut self, request: &ProbeRequest) -> Result<ProbeReport, RequestFailure> {
+        IcmpProber::round_trips_only(self.0.clone())
+            .run(request)
+            .map_err(|error| RequestFailure::from(&error))
+    }
+
+    fn resume(&mut self) {
+        self.0.take_back();
+    }
+}
+
+/// Input that ends after a silence, as sshd may take hours to notice a lost connection.
+struct LeasedInput {
+    file: File,
+    lease: Duration,
+}
+
+impl Read for LeasedInput {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let timeout = PollTimeout::try_from(self.lease).unwrap_or(PollTimeout::MAX);
+        if poll(
+            &mut [PollFd::new(self.file.as_fd(), PollFlags::POLLIN)],
+            timeout,
+        )? == 0
+        {
+            return Ok(0);
+        }
+        self.file.read(buffer)
+    }
+}

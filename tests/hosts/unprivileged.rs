@@ -1,0 +1,47 @@
+//! Tests of hosts on which the agent has neither root nor sudo.
+
+use std::fs;
+
+use crate::fixture::in_own_namespaces;
+use crate::site::{Layout, Site, assert_line};
+use longhaul_harness::executable;
+
+#[test]
+fn ping_sockets_are_enough_to_measure() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        for host in 0..2 {
+            let bin = site.fixture.path(&format!("h{host}/bin"));
+            let agent = bin.with_file_name("longhaul-agent");
+            fs::rename(bin.join("longhaul-agent"), &agent).unwrap();
+            let setpriv = "setpriv --bounding-set=-all --inh-caps=-all --ambient-caps=-all";
+            let script = format!("#!/bin/sh\nexec {setpriv} {} \"$@\"\n", agent.display());
+            executable::write(bin.join("longhaul-agent"), &script);
+            executable::write(bin.join("id"), "#!/bin/sh\necho 1000\n");
+            executable::write(
+                bin.join("sudo"),
+                "#!/bin/sh\necho 'sudo: a password is required' >&2\nexit 1\n",
+            );
+        }
+        assert_line(&site.run("measure --hosts h1,h2", 2), &["ping_group_range"]);
+
+        for host in 0..2 {
+            site.shell_on(
+                host,
+                "echo $(id -g) $(id -g) > /proc/sys/net/ipv4/ping_group_range",
+            );
+        }
+        site.run("measure --probes 5 --append day.csv --hosts h1,h2,h3", 0);
+        let record = fs::read_to_string(site.fixture.path("day.csv")).unwrap();
+        let complete = record
+            .lines()
+            .filter(|line| line.contains(",0%,") && !line.contains("NaN"));
+        assert_eq!(complete.count(), 6, "{record}");
+
+        for change in ["apply net.csv --for 1m", "set h1 h3 --delay 5ms", "clear"] {
+            let printed = site.run(&format!("{change} --hosts h1,h2,h3"), 2);
+            assert_line(&printed, &["CAP_NET_ADMIN", "NOPASSWD"]);
+        }
+        site.wait_until_clean();
+    });
+}
