@@ -75,8 +75,8 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     }
     let (mut lab, isolation) = wrap::start_lab()?;
     let testbed: &mut dyn Testbed = &mut lab;
-    match &timeline {
-        Some(timeline) => wrapped_trace::start(testbed, timeline, &rules, &scope, &BACKENDS)?,
+    match timeline {
+        Some(timeline) => wrapped_trace::start(testbed, &timeline, &rules, &scope, &BACKENDS)?,
         None => drop(testbed.apply(rules.as_base(&scope, &base), &BACKENDS)?),
     }
     print_notes(

@@ -146,7 +146,7 @@ impl Replay {
 
     pub fn rows(&self) -> impl Iterator<Item = &Row> {
         self.rows
-            .get_or_init(|| self.engine.rows().cloned().map(Row::from_engine).collect())
+            .get_or_init(|| self.engine.rows().map(Row::from_engine).collect())
             .iter()
     }
 

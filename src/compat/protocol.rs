@@ -11,7 +11,7 @@ use longhaul_core::units::Span;
 use longhaul_measure::{
     LargePacketReport, LargePacketRequest, ProbeReport, ProbeRequest, SinkPorts,
 };
-use longhaul_network::compat::{Row, ToEngine, forward, mirror, serialized};
+use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, mirror, serialized};
 use longhaul_shaping::timeline::{ReplayGap, ReplaySchedule};
 use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities};
 
@@ -133,13 +133,36 @@ mirror! {
     }
 }
 
-mirror! {
-    #[derive(Debug, Clone, PartialEq, Eq)]
-    pub struct ReplayOrder: exact engine::ReplayRequest {
-        pub name: String,
-        pub steps: Vec<ReplayStep>,
-        pub pace: ReplaySchedule,
-        pub backend: BackendChoice,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplayOrder {
+    pub name: String,
+    pub steps: Vec<ReplayStep>,
+    pub pace: ReplaySchedule,
+    pub backend: BackendChoice,
+}
+
+impl FromEngine for ReplayOrder {
+    type Engine = engine::ReplayRequest;
+
+    fn from_engine(request: Self::Engine) -> Self {
+        let steps = request.steps.iter().map(ReplayStep::from_engine).collect();
+        Self {
+            name: request.name,
+            steps,
+            pace: request.pace,
+            backend: request.backend,
+        }
+    }
+}
+
+impl ToEngine for ReplayOrder {
+    fn to_engine(&self) -> Self::Engine {
+        engine::ReplayRequest {
+            name: self.name.clone(),
+            steps: self.steps.iter().map(ReplayStep::to_engine).collect(),
+            pace: self.pace,
+            backend: self.backend,
+        }
     }
 }
 

@@ -184,7 +184,7 @@ impl FromEngine for ChangedPaths {
     type Engine = engine::ChangedPaths;
 
     fn from_engine(paths: engine::ChangedPaths) -> Self {
-        Self(released(paths.iter().as_slice().to_vec()))
+        Self(released(paths.iter().collect::<Vec<_>>()))
     }
 }
 

@@ -56,6 +56,7 @@ pub mod process_control;
 pub mod protocol;
 mod protocol_range;
 pub mod replay;
+pub mod replay_steps;
 pub mod request_failure;
 mod row_protocol;
 pub mod session;

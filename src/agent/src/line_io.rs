@@ -16,6 +16,9 @@ pub const TOO_LONG: &str = "the request exceeds the size limit of 64 MiB";
 /// Number of leading bytes kept from an oversized line, enough to contain the request ID.
 const KEPT_PREFIX: usize = 64;
 
+/// Capacity that an empty write buffer keeps, so that one long line does not hold its memory.
+const IDLE_CAPACITY: usize = 64 * 1024;
+
 pub fn write_json(output: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(value)?;
     line.push(b'\n');
@@ -179,7 +182,12 @@ impl LineStream {
 
     /// Queues a value as a JSON line, and writes as much as possible without blocking.
     pub fn write_json(&mut self, value: &impl Serialize) -> io::Result<()> {
-        write_json(&mut self.write_buffer, value)?;
+        let queued = self.write_buffer.len();
+        if let Err(error) = serde_json::to_writer(&mut self.write_buffer, value) {
+            self.write_buffer.truncate(queued);
+            return Err(error.into());
+        }
+        self.write_buffer.push(b'\n');
         self.flush()
     }
 
@@ -195,6 +203,7 @@ impl LineStream {
                 Err(error) => return Err(error),
             }
         }
+        self.write_buffer.shrink_to(IDLE_CAPACITY);
         Ok(())
     }
 }
@@ -263,6 +272,7 @@ mod tests {
             lines.flush().unwrap();
             std::thread::yield_now();
         }
+        assert!(lines.write_buffer.capacity() <= IDLE_CAPACITY);
         drop(lines);
         assert_eq!(reader.join().unwrap(), long.len());
     }

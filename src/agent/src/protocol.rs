@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::protocol_range::ProtocolRange;
+use super::replay_steps::ReplaySteps;
 use super::request_failure::RequestFailure;
 use super::row_protocol::row_protocol;
 use crate::host_protocol::{self, HostSettings, MemberStatus, Survey, SurveyRequest};
@@ -397,7 +398,7 @@ pub struct ReplayRequest {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// The steps of one pass through the timeline, in chronological order.
-    pub steps: Vec<ReplayStep>,
+    pub steps: ReplaySteps,
     pub pace: ReplaySchedule,
     pub backend: BackendChoice,
 }

@@ -117,15 +117,13 @@ impl ReplayRequest {
             .map_or(Ok(None), |step| NodeRules::read(step.change.row()))
     }
 
-    fn instants(&self) -> Vec<Span> {
-        self.steps.iter().map(|step| step.at).collect()
-    }
-
     /// Returns the number of the last switch that is due at `now_ns` in a replay that started at
     /// `start_ns`, or 0 before the first.
     pub fn latest(&self, start_ns: u64, now_ns: u64) -> u64 {
         let elapsed = now_ns.checked_sub(start_ns).map(Span::from_nanos);
-        elapsed.map_or(0, |elapsed| self.pace.latest(&self.instants(), elapsed))
+        elapsed.map_or(0, |elapsed| {
+            self.pace.latest(&self.steps.instants(), elapsed)
+        })
     }
 
     /// Returns the impairments after step change `number`, assuming that none has failed. They are
@@ -144,7 +142,7 @@ impl ReplayRequest {
 impl StartedTimeline {
     fn new(request: ReplayRequest, start_ns: u64) -> Arc<Self> {
         Arc::new(Self {
-            instants: request.instants(),
+            instants: request.steps.instants(),
             request,
             start_ns,
         })
@@ -308,14 +306,14 @@ impl Replay {
     }
 
     /// Returns the impairments in all stored timelines, both complete sets and per-step changes.
-    pub fn rows(&self) -> impl Iterator<Item = &Row> {
+    pub fn rows(&self) -> impl Iterator<Item = Row> {
         let scheduled = self.timeline.iter().map(|timeline| &timeline.request);
         let steps = self
             .accepted
             .iter()
             .chain(scheduled)
-            .flat_map(|order| &order.steps);
-        steps.map(|step| step.change.row())
+            .flat_map(|order| order.steps.iter());
+        steps.map(|step| step.change.row().clone())
     }
 
     /// Stops the replay and discards its state.
@@ -357,7 +355,7 @@ impl Replay {
             phase: log.phase,
             steps: order.steps.len(),
             last: log.last.clone(),
-            step: step.map_or_else(String::new, |step| step.name.clone()),
+            step: step.map_or_else(String::new, |step| step.name),
             next_ns: next.map(|switch| timeline.planned(switch.at)),
             failed: log.failed,
             gaps: log.gaps.clone(),
@@ -418,7 +416,7 @@ fn run<S: ImpairmentSwitcher>(
     } = position;
     let mut switches = timeline.switches(number.saturating_add(1)).peekable();
     while let Some(switch) = switches.next() {
-        row = timeline.request.steps[switch.step].change.on(&row);
+        row = timeline.request.steps.unpack(switch.step).change.on(&row);
         let next = switches.peek().map(|next| timeline.planned(next.at));
         if next.is_some_and(|next_ns| next_ns <= now_ns()) {
             let why = "the previous step took so long that the next step was already due";

@@ -164,7 +164,8 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
             // Invalid UTF-8 gets an error, like any malformed request. Write errors are ignored, as
             // the input then ends too.
             let line = match line {
-                InputLine::Whole(line) => String::from_utf8_lossy(&line).into_owned(),
+                InputLine::Whole(line) => String::from_utf8(line)
+                    .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
                 InputLine::TooLong(beginning) => {
                     let id = id_from_prefix(&beginning);
                     let _ = self.answer(id, Response::Failed(TOO_LONG.into()));
@@ -202,6 +203,8 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                         continue;
                     }
                 };
+            // A timeline is larger as text, and takes long to validate.
+            drop(line);
             let mut log = Vec::new();
             let response = match request {
                 Request::Probe(order) => {

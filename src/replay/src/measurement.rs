@@ -135,6 +135,6 @@ fn default_interval(timeline: &Timeline, end: Span, ipv6: bool) -> Span {
 }
 
 /// Returns the impairments of all paths in all steps.
-fn impairments(timeline: &Timeline) -> impl Iterator<Item = &Impairment> {
+fn impairments(timeline: &Timeline) -> impl Iterator<Item = Impairment> {
     timeline.steps().iter().flat_map(|step| step.paths.values())
 }

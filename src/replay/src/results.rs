@@ -316,7 +316,7 @@ fn most_changing(timeline: &Timeline, count: usize) -> Vec<(NodeIndex, NodeIndex
     let mut ranges = vec![(u64::MAX, 0u64); n * n];
     let mut now = vec![0u64; n * n];
     for step in timeline.steps() {
-        for ((from, to), impairment) in &step.paths {
+        for ((from, to), impairment) in step.paths.iter() {
             now[from * n + to] = impairment.delay.as_nanos();
         }
         for (range, delay) in ranges.iter_mut().zip(&now) {

@@ -43,6 +43,7 @@ mod kernel_object_key;
 mod kernel_state;
 mod loss_model;
 mod netem;
+mod packed_impairment;
 mod packet_randomness;
 mod packet_selector;
 mod path_edits;
@@ -88,6 +89,7 @@ pub use kernel_state::{FilterTarget, KernelObjectConfig, KernelState};
 pub use loss_model::{FourStateLoss, GilbertElliott, LossModel};
 pub use netem::{LossChain, NetemOptions, NetemProbability, NetemRate, limit_at, limit_for};
 pub use netem_deviation::NetemDeviation;
+pub use packed_impairment::{ImpairmentPool, PackedImpairment};
 pub use packet_randomness::{Corruption, PathRandomState};
 pub use packet_selector::{
     PacketSelector, PortRange, Protocol, ProtocolPorts, SelectorError, TransportProtocol,

@@ -76,11 +76,14 @@ impl dyn Testbed + '_ {
     ) -> Result<Vec<ReplayAcceptance>, OperationError> {
         self.check_size(timeline.names().len())?;
         let requests = (0..self.nodes().len()).map(|from| {
-            let steps = timeline
-                .steps()
-                .iter()
-                .zip(timeline.rows_of(self.nodes(), from));
-            let mut order = ReplayRequest {
+            let mut changes = timeline.row_changes(self.nodes(), from).peekable();
+            if *rules != Rules::default()
+                && let Some(RowChange::Whole(row)) = changes.peek_mut()
+            {
+                row.rules = Some(rules.for_replay(scope, from).into());
+            }
+            let steps = timeline.steps().iter().zip(changes);
+            let order = ReplayRequest {
                 name: name.to_owned(),
                 steps: steps
                     .map(|(step, change)| ReplayStep {
@@ -92,12 +95,6 @@ impl dyn Testbed + '_ {
                 pace: timeline.pace(),
                 backend: backends.get(from).copied().unwrap_or_default(),
             };
-            if *rules != Rules::default()
-                && let Some(RowChange::Whole(row)) =
-                    order.steps.first_mut().map(|step| &mut step.change)
-            {
-                row.rules = Some(rules.for_replay(scope, from).into());
-            }
             (from, Request::Replay(order))
         });
         let accepted = self.ask_some(requests.collect(), |response| match response {

@@ -45,7 +45,7 @@ impl BackendSelector<'_> {
         let mut change = None;
         let passes = 1 + usize::from(order.pace.repeat != RepeatCount::Times(1));
         for step in (0..passes)
-            .flat_map(|_| &order.steps)
+            .flat_map(|_| order.steps.iter())
             .filter(|step| !step.change.is_empty())
         {
             if chosen.0 == Backend::Userspace {

@@ -11,8 +11,8 @@ use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::{
-    AccessLink, Downlink, Impairment, NetworkImpairments, PacketSelector, PathImpairments, Row,
-    RowChange, Topology,
+    AccessLink, Downlink, Impairment, ImpairmentPool, NetworkImpairments, PacketSelector,
+    PathImpairments, Row, RowChange, Topology,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -222,7 +222,6 @@ impl Timeline {
             .iter()
             .rev()
             .find_map(|step| step.paths.get((from, to)))
-            .cloned()
             .unwrap_or_default()
     }
 
@@ -231,8 +230,8 @@ impl Timeline {
         let n = self.names.len();
         let mut network = vec![Impairment::default(); n * n];
         for step in &self.steps[..=step] {
-            for ((from, to), impairment) in &step.paths {
-                network[from * n + to] = impairment.clone();
+            for ((from, to), impairment) in step.paths.iter() {
+                network[from * n + to] = impairment;
             }
         }
         network
@@ -251,7 +250,12 @@ impl Timeline {
     /// `nodes` are the timeline's nodes. The first change replaces the whole row, so that every
     /// pass starts from the same state.
     pub fn rows_of(&self, nodes: &[Node], from: NodeIndex) -> Vec<RowChange> {
-        let nodes = &NetworkImpairments {
+        self.row_changes(nodes, from).collect()
+    }
+
+    /// Like [`rows_of`](Self::rows_of), but computes each change when it is needed.
+    pub fn row_changes(&self, nodes: &[Node], from: NodeIndex) -> impl Iterator<Item = RowChange> {
+        let nodes = NetworkImpairments {
             networks: self.traced.networks.clone(),
             ..NetworkImpairments::default()
         }
@@ -260,12 +264,12 @@ impl Timeline {
         let mut row = Row::default();
         let mut downlink = None;
         let mut topology = None;
-        let mut changes = Vec::with_capacity(self.steps.len());
-        for (index, step) in self.steps.iter().enumerate() {
+        self.steps.iter().enumerate().map(move |(index, step)| {
+            let nodes = &nodes;
             // Service rules of the previous step may have ended.
             let mut touched = index > 0 && self.whole.contains_key(&(index - 1));
             for ((_, to), impairment) in step.paths.from_node(from) {
-                now[*to] = self.changed_intent(index, (from, *to), impairment);
+                now[to] = self.changed_intent(index, (from, to), impairment);
                 touched = true;
             }
             if let Some(link) = self.traced.downlinks.get(&(index, from)) {
@@ -286,14 +290,14 @@ impl Timeline {
                 },
                 None => row.clone(),
             };
-            changes.push(if index == 0 {
+            let change = if index == 0 {
                 RowChange::Whole(next.clone())
             } else {
                 RowChange::between(&row, &next)
-            });
+            };
             row = next;
-        }
-        changes
+            change
+        })
     }
 }
 
@@ -305,6 +309,7 @@ pub struct TimelineBuilder {
     steps: Vec<TimelineStep>,
     /// The distinct sets of path changes so far, so that identical steps can share memory.
     changes: BTreeSet<ChangedPaths>,
+    pool: ImpairmentPool,
     whole: BTreeMap<usize, NetworkImpairments>,
 }
 
@@ -315,6 +320,7 @@ impl TimelineBuilder {
             names,
             steps: Vec::new(),
             changes: BTreeSet::new(),
+            pool: ImpairmentPool::default(),
             whole: BTreeMap::new(),
         }
     }
@@ -337,7 +343,8 @@ impl TimelineBuilder {
         let changed = (0..n * n)
             .filter(|index| index / n != index % n && network[*index] != self.before[*index])
             .map(|index| ((index / n, index % n), network[index].clone()));
-        let paths = self.shared(changed.collect());
+        let changed = ChangedPaths::new(changed, &mut self.pool);
+        let paths = self.shared(changed);
         self.steps.push(TimelineStep { at, name, paths });
         self.before = network;
         Ok(())

@@ -70,11 +70,9 @@ impl NetworkState {
         steps.chain(first_again).map(move |step| {
             let named = &timeline.steps()[step].paths;
             if step > 0 {
-                return self.apply(named.iter().cloned());
+                return self.apply(named.iter());
             }
-            self.apply(
-                pairs(self.nodes).map(|path| (path, named.get(path).cloned().unwrap_or_default())),
-            )
+            self.apply(pairs(self.nodes).map(|path| (path, named.get(path).unwrap_or_default())))
         })
     }
 

@@ -68,10 +68,10 @@ impl Timeline {
         &self,
         step: usize,
         path: NodePair,
-        pings: &Impairment,
+        pings: Impairment,
     ) -> PathImpairments {
         let intent = self.traced.intents.get(&(step, path)).cloned();
-        intent.unwrap_or_else(|| PathImpairments::all(pings.clone()))
+        intent.unwrap_or_else(|| PathImpairments::all(pings))
     }
 
     /// Changes `network` from the previous step to `step`.
@@ -94,7 +94,7 @@ impl Timeline {
             update
                 .downlinks
                 .extend(downlinks.map(|((_, node), link)| (*node, *link)));
-            changed.iter().map(|(path, _)| *path).collect()
+            changed.iter().map(|(path, _)| path).collect()
         };
         for (from, to) in paths {
             let current = &mut network.paths[from * n + to];

@@ -41,7 +41,7 @@ impl PathDelays {
         let nodes = timeline.names().len();
         let mut by_path = vec![Vec::new(); nodes * nodes];
         for (index, step) in timeline.steps().iter().enumerate() {
-            for ((from, to), impairment) in &step.paths {
+            for ((from, to), impairment) in step.paths.iter() {
                 by_path[from * nodes + to].push((index, impairment.delay));
             }
         }

@@ -1,7 +1,7 @@
 //! The client of a lab: starts, finds and stops labs, and queries and enters their nodes.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
@@ -271,7 +271,10 @@ impl Lab {
         }
     }
 
-    pub(super) fn exchange(&mut self, ask: LabRequest) -> Result<LabResponse, TestbedError> {
+    pub(super) fn exchange(
+        &mut self,
+        ask: LabRequest<&Request>,
+    ) -> Result<LabResponse, TestbedError> {
         let id = self.send(ask)?;
         loop {
             let answer = self.receive()?;
@@ -281,11 +284,16 @@ impl Lab {
         }
     }
 
-    fn send(&mut self, ask: LabRequest) -> Result<u64, TestbedError> {
+    fn send(&mut self, ask: LabRequest<&Request>) -> Result<u64, TestbedError> {
         self.next_id += 1;
         let id = self.next_id;
         let log = Verbosity::current();
-        write_json(self.reader.get_mut(), &ClientMessage { id, ask, log }).map_err(lost)?;
+        // A timeline is too long to be held as text.
+        let mut output = BufWriter::new(self.reader.get_mut());
+        serde_json::to_writer(&mut output, &ClientMessage { id, ask, log })
+            .map_err(|error| lost(error.into()))?;
+        output.write_all(b"\n").map_err(lost)?;
+        output.flush().map_err(lost)?;
         Ok(id)
     }
 
@@ -365,8 +373,7 @@ impl Testbed for Lab {
                 answers[index] = Some(Err(why));
                 continue;
             }
-            let request = serde_json::to_value(request).map_err(|error| lost(error.into()))?;
-            tracing::trace!(node = %self.info.nodes[*node].name, request = %excerpt(&request.to_string()), "ask");
+            tracing::trace!(node = %self.info.nodes[*node].name, request = %excerpt(&serde_json::to_string(request).unwrap_or_default()), "ask");
             pending.insert(
                 self.send(LabRequest::Relay {
                     node: *node,

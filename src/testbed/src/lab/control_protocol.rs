@@ -10,10 +10,10 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{IntendedNetwork, Mtu, TcpSettings};
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ClientMessage {
+pub(super) struct ClientMessage<R = Value> {
     /// The request ID, chosen by the client and echoed in the response.
     pub id: u64,
-    pub ask: LabRequest,
+    pub ask: LabRequest<R>,
     /// Asks for the lines that an agent logs for a relayed request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Verbosity>,
@@ -27,7 +27,7 @@ pub(super) struct RequestHeader {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub(super) enum LabRequest {
+pub(super) enum LabRequest<R = Value> {
     Info,
     /// List the gaps since the start of the lab.
     Gaps,
@@ -38,7 +38,7 @@ pub(super) enum LabRequest {
     /// Forward `request` to the agent of `node`, and return its response.
     Relay {
         node: NodeIndex,
-        request: Value,
+        request: R,
     },
     /// Return the namespaces of `node`, as descriptors attached to the response.
     Enter {

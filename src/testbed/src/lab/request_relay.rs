@@ -22,6 +22,7 @@ use longhaul_agent::lease::LeaseTime;
 use longhaul_agent::line_io::LineStream;
 use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
+use longhaul_agent::replay_steps::ForwardedReplay;
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::supervised_process::SupervisedProcess;
 use longhaul_core::log::Verbosity;
@@ -213,18 +214,32 @@ impl<'a> RequestRelay<'a> {
         let (requests, end) = lines.read_lines();
         self.lock_queue.touch(client, self.epoch.elapsed());
         for request in requests {
-            match longhaul_core::json::from_slice(&request) {
-                Ok(line) => self.handle(client, line),
-                Err(error) => {
-                    // The ID can be parsed even if the request is from a later version.
-                    let id = longhaul_core::json::from_slice(&request)
-                        .map_or(0, |RequestHeader { id }| id);
-                    self.fail(client, id, RequestFailure::unknown_request(error).message);
-                }
-            }
+            self.handle_line(client, request);
         }
         if written.is_err() || end.is_some() {
             self.drop_client(client);
+        }
+    }
+
+    fn handle_line(&mut self, client: u64, line: Vec<u8>) {
+        let replay = longhaul_core::json::from_slice::<ClientMessage<ForwardedReplay>>(&line);
+        if let Ok(ClientMessage { id, ask, log }) = replay
+            && let LabRequest::Relay { node, request } = ask
+        {
+            drop(line);
+            if let Err(message) = self.forward(client, id, node, &request, log) {
+                self.fail(client, id, message);
+            }
+            return;
+        }
+        match longhaul_core::json::from_slice(&line) {
+            Ok(message) => self.handle(client, message),
+            Err(error) => {
+                // The ID can be parsed even if the request is from a later version.
+                let id =
+                    longhaul_core::json::from_slice(&line).map_or(0, |RequestHeader { id }| id);
+                self.fail(client, id, RequestFailure::unknown_request(error).message);
+            }
         }
     }
 
@@ -253,7 +268,7 @@ impl<'a> RequestRelay<'a> {
                 LabResponse::LoopbackServers(self.host.loopback_servers())
             }
             LabRequest::Relay { node, request } => {
-                match self.relay(client, line.id, node, request, line.log) {
+                match self.relay(client, line.id, node, &request, line.log) {
                     Ok(()) => return,
                     Err(message) => LabResponse::Failed { message },
                 }
@@ -294,14 +309,31 @@ impl<'a> RequestRelay<'a> {
         client: u64,
         id: u64,
         node: NodeIndex,
-        request: serde_json::Value,
+        request: &serde_json::Value,
         log: Option<Verbosity>,
     ) -> Result<(), String> {
-        if is_modifying(&request) && !self.lock_queue.permits(client) {
+        if is_modifying(request) && !self.lock_queue.permits(client) {
             return Err(
                 "another command is changing this lab; try again when it has finished".to_owned(),
             );
         }
+        if is_modifying(request)
+            && self.agents.get(node).is_some_and(Option::is_some)
+            && let Some(evidence) = &mut self.evidence
+        {
+            evidence.observe(node, request);
+        }
+        self.forward(client, id, node, request, log)
+    }
+
+    fn forward(
+        &mut self,
+        client: u64,
+        id: u64,
+        node: NodeIndex,
+        request: &impl serde::Serialize,
+        log: Option<Verbosity>,
+    ) -> Result<(), String> {
         let Some(slot) = self.agents.get_mut(node) else {
             return Err(format!("this lab has no node {}", number(node)));
         };
@@ -315,9 +347,6 @@ impl<'a> RequestRelay<'a> {
                 "the agent of node `{name}` {end}; take the lab down and up again"
             ));
         };
-        if let Some(evidence) = self.evidence.as_mut().filter(|_| is_modifying(&request)) {
-            evidence.observe(node, &request);
-        }
         self.next_request += 1;
         let line = RequestMessage {
             id: self.next_request,

@@ -9,12 +9,12 @@ use longhaul_core::units::Span;
 
 use super::super::builder::TraceChanges;
 use super::super::trace_error::{TraceError, TraceErrorKind};
-use super::super::{TimelineStep, TraceBaseline, write_moment};
+use super::super::{ChangedPaths, TimelineStep, TraceBaseline, write_moment};
 use super::shared_links::LinkStates;
 use super::{NodeEntry, PathLine, PathValues, RateEntry, Trace};
 use crate::intended::unused_burst_length::is_lossy;
 use crate::intended::{IntendedNetwork, PathRule};
-use longhaul_shaping::{AccessLink, PathImpairments, Topology};
+use longhaul_shaping::{AccessLink, ImpairmentPool, PathImpairments, Topology};
 
 type NodePair = (NodeIndex, NodeIndex);
 
@@ -63,6 +63,7 @@ impl Trace {
             instants.insert(0, Span::ZERO);
         }
         let mut steps = Vec::with_capacity(instants.len());
+        let mut pool = ImpairmentPool::default();
         let mut changes = TraceChanges {
             networks: base.network.networks.clone(),
             ..TraceChanges::default()
@@ -101,7 +102,7 @@ impl Trace {
                     changes.intents.insert((step, (from, to)), intent.clone());
                 }
             }
-            let paths = pings.into_iter().collect();
+            let paths = ChangedPaths::new(pings, &mut pool);
             steps.push(TimelineStep { at, name, paths });
         }
         Ok((steps, changes))
