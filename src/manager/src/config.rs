@@ -41,6 +41,8 @@ pub struct Config {
     pub sync: bool,
     /// File for events, instead of standard output.
     pub log: Option<PathBuf>,
+    /// True if every turn of an idle leader is logged.
+    pub log_idle: bool,
     /// File to which the manager writes its current view of the system on each change.
     pub view: Option<PathBuf>,
     /// Seed for the election timeouts.
@@ -68,6 +70,8 @@ struct ConfigDocument {
     state: PathBuf,
     sync: Option<bool>,
     log: Option<PathBuf>,
+    #[serde(default)]
+    log_idle: bool,
     view: Option<PathBuf>,
     #[serde(default)]
     seed: u64,
@@ -304,6 +308,7 @@ impl Config {
             state: document.state,
             sync: document.sync.unwrap_or(true),
             log: document.log,
+            log_idle: document.log_idle,
             view: document.view,
             seed: document.seed,
         })

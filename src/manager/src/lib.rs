@@ -17,6 +17,7 @@ mod config;
 mod disk;
 mod execute;
 mod hmac_key;
+mod idle_filter;
 mod run;
 mod traffic_affinity;
 

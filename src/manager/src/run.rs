@@ -27,6 +27,7 @@ use crate::config::Config;
 use crate::disk::{ConsensusGroup, OpenedStateFile, StateFile};
 use crate::execute::{ExecuteConfig, MigrationWorker};
 use crate::hmac_key::TAG_BYTES;
+use crate::idle_filter::IdleFilter;
 use crate::traffic_affinity::TrafficObservation;
 
 /// Minimum socket timeout, because a zero timeout is invalid.
@@ -60,6 +61,7 @@ struct Daemon<'a> {
     /// to come from.
     unauthenticated: u64,
     suspects: BTreeSet<DomainIndex>,
+    idle_filter: IdleFilter,
     log: &'a mut dyn Write,
 }
 
@@ -150,6 +152,7 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
         warnings: BTreeSet::new(),
         unauthenticated: 0,
         suspects: BTreeSet::new(),
+        idle_filter: IdleFilter::default(),
         log,
     };
     if !renamed.is_empty() {
@@ -211,6 +214,9 @@ impl Daemon<'_> {
                     }
                 }
             };
+            if let Some(record) = self.idle_filter.take_settled(now()?) {
+                self.write_record(&record)?;
+            }
             self.take(input)?;
             self.persist()?;
             self.execute()?;
@@ -264,6 +270,9 @@ impl Daemon<'_> {
     /// passes their outcomes back.
     fn execute(&mut self) -> anyhow::Result<()> {
         for step in self.manager.take_steps() {
+            if let Some(record) = self.idle_filter.resume() {
+                self.write_record(&record)?;
+            }
             let mut event = json!(step);
             event["atNs"] = now()?.as_nanos().into();
             event["manager"] = json!(self.domains.names[self.config.settings.own]);
@@ -376,7 +385,17 @@ impl Daemon<'_> {
             manager: self.domains.names[self.config.settings.own].clone(),
             happened: events,
         };
-        self.write_line(&serde_json::to_string(&entry)?)
+        if self.config.log_idle {
+            return self.write_record(&entry);
+        }
+        for record in self.idle_filter.pass(entry) {
+            self.write_record(&record)?;
+        }
+        Ok(())
+    }
+
+    fn write_record(&mut self, record: &EventRecord) -> anyhow::Result<()> {
+        self.write_line(&serde_json::to_string(record)?)
     }
 
     fn write_line(&mut self, line: &str) -> anyhow::Result<()> {

@@ -14,7 +14,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_network::timeline::{StepSwitch, Timeline, write_moment};
 use longhaul_report::replay::{
-    LostNode, ReplayRecord, replay_json, replay_lines, switch_line, switch_summary,
+    LostNode, ReplayRecord, SwitchTotals, replay_json, switch_line, switch_summary, totals_lines,
 };
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent};
 use longhaul_testbed::{NodeFailure, OperationError, ReplayStart, Testbed};
@@ -57,13 +57,17 @@ pub struct ReplayTracker<'a> {
     /// The start time of the replay, according to each node's clock.
     pub(crate) start: ReplayStart,
     pub(crate) progress: ReplayRecord,
+    totals: SwitchTotals,
+    /// True if `progress` keeps the switches that have been printed.
+    keeps_history: bool,
     /// Unresponsive nodes, with the time of their first failed poll.
     unresponsive: BTreeMap<NodeIndex, Instant>,
 }
 
 impl<'a> ReplayTracker<'a> {
-    /// Creates the state of a replay that has just started.
-    pub fn new(timeline: &'a Timeline, start: ReplayStart) -> Self {
+    /// Creates the state of a replay that has just started. Only [`json`](Self::json) and a
+    /// measurement need the history, which grows with every switch.
+    pub fn new(timeline: &'a Timeline, start: ReplayStart, keeps_history: bool) -> Self {
         let n = timeline.names().len();
         let progress = ReplayRecord {
             start_ns: start.start_ns,
@@ -76,6 +80,8 @@ impl<'a> ReplayTracker<'a> {
             timeline,
             start,
             progress,
+            totals: SwitchTotals::default(),
+            keeps_history,
             unresponsive: BTreeMap::new(),
         }
     }
@@ -87,7 +93,7 @@ impl<'a> ReplayTracker<'a> {
 
     /// Summarises the replay in a few lines.
     pub fn lines(&self) -> Vec<String> {
-        replay_lines(self.timeline.names(), &self.progress)
+        totals_lines(self.timeline.names(), &self.progress, &self.totals)
     }
 
     /// Returns the time at which a signal stopped the replay, in nanoseconds since the Unix epoch.
@@ -101,10 +107,7 @@ impl<'a> ReplayTracker<'a> {
     pub fn failed(&self) -> bool {
         let progress = &self.progress;
         !progress.lost.is_empty()
-            || progress
-                .switches
-                .iter()
-                .any(|switch| !switch.failed.is_empty())
+            || self.totals.has_failures()
             || progress.gaps.iter().any(|gaps| !gaps.is_empty())
     }
 
@@ -236,7 +239,7 @@ impl<'a> ReplayTracker<'a> {
     /// Replaces a node's recorded step changes numbered `from` or higher with those in `state`.
     fn update(&mut self, node: NodeIndex, state: ReplayState, from: u64) {
         let stamps = &mut self.progress.stamps[node];
-        stamps.retain(|stamp| stamp.number < from);
+        stamps.retain(|stamp| self.keeps_history && stamp.number < from);
         stamps.extend(state.stamps);
         self.progress.gaps[node] = state.gaps;
     }
@@ -252,8 +255,66 @@ impl<'a> ReplayTracker<'a> {
         if let Some(summary) = switch_summary(switch, &self.progress) {
             writeln!(out, "{}", switch_line(self.timeline, &summary))?;
             out.flush()?;
-            self.progress.switches.push(summary);
+            self.totals.add(&summary);
+            if self.keeps_history {
+                self.progress.switches.push(summary);
+            }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use longhaul_core::topology::NodeName;
+    use longhaul_network::timeline::SwitchRecord;
+    use longhaul_shaping::Impairment;
+
+    /// Tracks all switches of one node, on which the second fails.
+    fn track(timeline: &Timeline, keeps_history: bool) -> ReplayTracker<'_> {
+        let start = ReplayStart {
+            start_ns: 0,
+            theirs_ns: vec![0],
+        };
+        let mut tracker = ReplayTracker::new(timeline, start, keeps_history);
+        for switch in timeline.switches() {
+            let stamp = SwitchRecord {
+                number: switch.number,
+                error: (switch.number == 2).then(|| "bad luck".to_owned()),
+                ..SwitchRecord::default()
+            };
+            let state = ReplayState {
+                phase: ReplayPhase::Running,
+                stamps: vec![stamp],
+                gaps: Vec::new(),
+            };
+            tracker.update(0, state, switch.number);
+            assert!(tracker.is_complete(switch));
+            tracker.print_switch(switch, &mut std::io::sink()).unwrap();
+        }
+        tracker
+    }
+
+    #[test]
+    fn summary_needs_no_history() {
+        let steps = (0..100).map(|at| {
+            (
+                Span::from_millis(at),
+                String::new(),
+                vec![Impairment::default()],
+            )
+        });
+        let timeline = Timeline::from_networks(vec![NodeName::numbered(1)], steps).unwrap();
+        let full = track(&timeline, true);
+        assert_eq!(full.progress.switches.len(), 100);
+        assert_eq!(full.progress.stamps[0].len(), 100);
+        let bounded = track(&timeline, false);
+        assert!(bounded.progress.switches.is_empty());
+        assert_eq!(bounded.progress.stamps[0].len(), 1);
+        assert!(bounded.failed());
+        assert!(bounded.lines()[0].starts_with("100 switches"));
+        assert_eq!(bounded.lines(), full.lines());
     }
 }

@@ -1,7 +1,10 @@
 //! Metrics of the proxy in Prometheus text format.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -10,6 +13,12 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use super::traffic_counters::TrafficRegistry;
 use crate::metrics_registry::MetricsRegistry;
+use longhaul_core::units::{Moment, Span};
+
+const OUTCOMES: [&str; 3] = ["answered", "failed", "timed_out"];
+
+/// Time for which the counters of a removed instance remain, so that their last values are scraped.
+const RETENTION: Span = Span::from_secs(300);
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct InstanceLabels {
@@ -55,6 +64,15 @@ pub(super) struct Metrics {
     pub(super) registry: MetricsRegistry,
     /// Traffic counters served by the admin socket's `/traffic` endpoint.
     pub(super) traffic: TrafficRegistry,
+    instances: Mutex<HashMap<InstanceLabels, SeriesUsage>>,
+}
+
+/// Tracks whether the series of an instance can still change.
+#[derive(Debug, Default)]
+struct SeriesUsage {
+    /// Shared with every [`InstanceMetrics`] of the instance.
+    token: Arc<()>,
+    unused_since: Option<Moment>,
 }
 
 /// Cached handles to the metrics of one instance.
@@ -64,6 +82,7 @@ pub(super) struct InstanceMetrics {
     pub(super) failed: Counter,
     pub(super) timed_out: Counter,
     pub(super) rtt: FloatGauge,
+    _token: Arc<()>,
 }
 
 /// Creates a latency histogram with buckets from 0.2 ms to 10 s.
@@ -79,6 +98,14 @@ impl InstanceLabels {
         Self {
             service: service.to_owned(),
             instance: instance.to_owned(),
+        }
+    }
+
+    fn with_outcome(&self, outcome: &'static str) -> OutcomeLabels {
+        OutcomeLabels {
+            service: self.service.clone(),
+            instance: self.instance.clone(),
+            outcome,
         }
     }
 }
@@ -112,6 +139,7 @@ impl Metrics {
             ),
             registry,
             traffic: TrafficRegistry::default(),
+            instances: Mutex::default(),
         }
     }
 
@@ -127,25 +155,62 @@ impl Metrics {
 
     pub(super) fn for_instance(&self, service: &str, instance: &str) -> InstanceMetrics {
         let labels = InstanceLabels::new(service, instance);
-        let [answered, failed, timed_out] = ["answered", "failed", "timed_out"].map(|outcome| {
-            self.requests.get_or_create_owned(&OutcomeLabels {
-                service: service.to_owned(),
-                instance: instance.to_owned(),
-                outcome,
-            })
+        let mut instances = self.instances.lock();
+        let usage = instances.entry(labels.clone()).or_default();
+        usage.unused_since = None;
+        let [answered, failed, timed_out] = OUTCOMES.map(|outcome| {
+            self.requests
+                .get_or_create_owned(&labels.with_outcome(outcome))
         });
         InstanceMetrics {
             answered,
             failed,
             timed_out,
             rtt: self.rtt.get_or_create_owned(&labels),
+            _token: Arc::clone(&usage.token),
         }
     }
 
-    /// Removes the gauges of a removed instance. Its counters are kept.
+    /// Removes all series of the instances that have been gone for [`RETENTION`].
+    pub(super) fn expire(&self, now: Moment) {
+        self.instances.lock().retain(|labels, usage| {
+            let is_used = Arc::strong_count(&usage.token) > 1;
+            if is_used || now.since(*usage.unused_since.get_or_insert(now)) < RETENTION {
+                return true;
+            }
+            self.forget(&labels.service, &labels.instance);
+            for outcome in OUTCOMES {
+                self.requests.remove(&labels.with_outcome(outcome));
+            }
+            false
+        });
+    }
+
+    /// Removes the gauges of a removed instance. Its counters remain until they expire.
     pub(super) fn forget(&self, service: &str, instance: &str) {
         let labels = InstanceLabels::new(service, instance);
         self.weight.remove(&labels);
         self.rtt.remove(&labels);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_of_removed_instances_expire() {
+        let metrics = Metrics::new();
+        metrics.for_instance("s", "gone").answered.inc();
+        metrics.for_instance("s", "back").answered.inc();
+        metrics.expire(Moment::START);
+        assert!(metrics.registry.text().contains("gone"));
+        let back = metrics.for_instance("s", "back");
+        metrics.expire(Moment::START + RETENTION);
+        back.answered.inc();
+        let text = metrics.registry.text();
+        assert!(!text.contains("gone"), "{text}");
+        assert!(text.contains(r#""back",outcome="answered"} 2"#), "{text}");
+        assert_eq!(metrics.instances.lock().len(), 1);
     }
 }

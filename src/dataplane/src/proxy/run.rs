@@ -429,6 +429,7 @@ impl MaintenanceTask {
             if let Some(log) = &self.proxy.log {
                 log.flush();
             }
+            self.proxy.metrics.expire(now);
             self.next_cleanup = now + CLEANUP_INTERVAL;
         }
     }

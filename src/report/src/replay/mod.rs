@@ -35,6 +35,9 @@ pub const MAX_SKEW: Span = Span::from_millis(20);
 /// Maximum number of timeline steps listed by [`plan_table`].
 const MAX_SHOWN_STEPS: usize = 60;
 
+/// Maximum number of failures, and of suspensions, that a summary lists.
+const MAX_NOTES: usize = 5;
+
 /// One switch to a new timeline step, aggregated over all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SwitchSummary {
@@ -185,29 +188,57 @@ pub(super) fn millis(span: Span) -> String {
     }
 }
 
+/// The switches of a replay, summarized in constant memory.
+#[derive(Debug, Default)]
+pub struct SwitchTotals {
+    count: usize,
+    failed: usize,
+    skew: Span,
+    late: Span,
+    /// The number of the switch, the node and the reason of the earliest failures.
+    failures: Vec<(u64, NodeIndex, String)>,
+}
+
+impl SwitchTotals {
+    pub fn add(&mut self, summary: &SwitchSummary) {
+        self.count += 1;
+        self.failed += usize::from(!summary.failed.is_empty());
+        self.skew = self.skew.max(summary.skew);
+        self.late = self.late.max(summary.late);
+        let room = MAX_NOTES - self.failures.len();
+        for (node, why) in summary.failed.iter().take(room) {
+            self.failures.push((summary.number, *node, why.clone()));
+        }
+    }
+
+    pub fn has_failures(&self) -> bool {
+        self.failed > 0
+    }
+}
+
 /// Summarizes all step switches of a replay, with notes on failures, suspensions and lost nodes.
 pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
-    let summaries = &record.switches;
-    let failed = summaries
-        .iter()
-        .filter(|summary| !summary.failed.is_empty());
-    let failed = match failed.count() {
+    let mut totals = SwitchTotals::default();
+    for summary in &record.switches {
+        totals.add(summary);
+    }
+    totals_lines(names, record, &totals)
+}
+
+/// Like [`replay_lines`], for a `record` that need not list its switches.
+pub fn totals_lines(
+    names: &[NodeName],
+    record: &ReplayRecord,
+    totals: &SwitchTotals,
+) -> Vec<String> {
+    let SwitchTotals { skew, late, .. } = *totals;
+    let failed = match totals.failed {
         0 => "none failed".to_owned(),
         failed => format!("{} FAILED", thousands(failed)),
     };
-    let skew = summaries
-        .iter()
-        .map(|summary| summary.skew)
-        .max()
-        .unwrap_or_default();
-    let late = summaries
-        .iter()
-        .map(|summary| summary.late)
-        .max()
-        .unwrap_or_default();
     let mut lines = vec![format!(
         "{} on {}: nodes switched within {} of each other, at most {} late, {failed}",
-        switches(summaries.len()),
+        switches(totals.count),
         counted(names.len(), "node"),
         millis(skew),
         millis(late),
@@ -218,13 +249,8 @@ pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
             millis(skew)
         ));
     }
-    let broken = summaries.iter().flat_map(|summary| {
-        summary
-            .failed
-            .iter()
-            .map(|(node, why)| (summary.number, name_of(names, *node), why))
-    });
-    for (number, node, why) in broken.take(5) {
+    for (number, node, why) in &totals.failures {
+        let node = name_of(names, *node);
         lines.push(format!(
             "note: step change {number} failed on node `{node}`: {why}"
         ));
@@ -232,7 +258,7 @@ pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
     let gaps = (0..)
         .zip(&record.gaps)
         .flat_map(|(node, gaps)| gaps.iter().map(move |gap| (node, gap)));
-    for (node, gap) in gaps.take(5) {
+    for (node, gap) in gaps.take(MAX_NOTES) {
         lines.push(format!(
             "note: node `{}`: {}",
             name_of(names, node),

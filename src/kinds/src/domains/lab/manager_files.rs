@@ -80,6 +80,8 @@ pub(super) fn config(settings: &ManagerSettings, nodes: &[Node], seed: u64) -> V
         // safe because trials kill only managers, not the machine.
         "sync": false,
         "log": log_name(settings.own),
+        // The trial finds the current leader in the logs.
+        "logIdle": true,
         "seed": seed,
     })
 }
