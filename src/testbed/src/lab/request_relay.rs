@@ -1,5 +1,7 @@
 //! A lab's event loop: relays requests to agents and responses to clients until the lab ends.
 
+mod forwarding;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
@@ -21,11 +23,10 @@ use super::namespaces::NodeNamespaces;
 use longhaul_agent::lease::LeaseTime;
 use longhaul_agent::line_io::LineStream;
 use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
-use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
+use longhaul_agent::protocol::{CancelMessage, ResponseMessage};
 use longhaul_agent::replay_steps::ForwardedReplay;
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::supervised_process::SupervisedProcess;
-use longhaul_core::log::Verbosity;
 use longhaul_core::topology::NodeIndex;
 
 const FIRST_CLIENT: u64 = 0;
@@ -85,10 +86,6 @@ struct PendingRequest {
     client: u64,
     id: u64,
     node: NodeIndex,
-}
-
-fn is_modifying(request: &serde_json::Value) -> bool {
-    request.get("apply").is_some() || request.as_str() == Some("clear")
 }
 
 #[derive(Clone, Copy)]
@@ -302,62 +299,6 @@ impl<'a> RequestRelay<'a> {
             }
         };
         self.respond(client, line.id, response);
-    }
-
-    fn relay(
-        &mut self,
-        client: u64,
-        id: u64,
-        node: NodeIndex,
-        request: &serde_json::Value,
-        log: Option<Verbosity>,
-    ) -> Result<(), String> {
-        if is_modifying(request) && !self.lock_queue.permits(client) {
-            return Err(
-                "another command is changing this lab; try again when it has finished".to_owned(),
-            );
-        }
-        if is_modifying(request)
-            && self.agents.get(node).is_some_and(Option::is_some)
-            && let Some(evidence) = &mut self.evidence
-        {
-            evidence.observe(node, request);
-        }
-        self.forward(client, id, node, request, log)
-    }
-
-    fn forward(
-        &mut self,
-        client: u64,
-        id: u64,
-        node: NodeIndex,
-        request: &impl serde::Serialize,
-        log: Option<Verbosity>,
-    ) -> Result<(), String> {
-        let Some(slot) = self.agents.get_mut(node) else {
-            return Err(format!("this lab has no node {}", number(node)));
-        };
-        let Some(agent) = slot else {
-            let name = &self.info.nodes[node].name;
-            let end = self
-                .exit_reasons
-                .get(&node)
-                .map_or("has exited", String::as_str);
-            return Err(format!(
-                "the agent of node `{name}` {end}; take the lab down and up again"
-            ));
-        };
-        self.next_request += 1;
-        let line = RequestMessage {
-            id: self.next_request,
-            request,
-            log,
-        };
-        self.pending
-            .insert(self.next_request, PendingRequest { client, id, node });
-        // A write failure shows up as the end of the stream in the next iteration.
-        let _ = agent.lines.write_json(&line);
-        Ok(())
     }
 
     fn enter(&mut self, client: u64, id: u64, node: NodeIndex) -> io::Result<()> {
