@@ -361,6 +361,8 @@ impl ProbeTracker {
     fn begin(&mut self, id: u64, run: u64) -> bool {
         self.running = Some((id, run));
         self.last = id;
+        // Earlier IDs belong to requests that were not measurements.
+        self.cancelled.retain(|cancelled| *cancelled >= id);
         !self.cancelled.remove(&id)
     }
 }

@@ -129,6 +129,11 @@ pub trait Testbed: Send {
     #[doc(hidden)]
     fn keep_baselines(&mut self, _baselines: hosts::PathBaselines) {}
 
+    /// Prepares for measurements at this interval: a silent node is given up early, and
+    /// [`reconnect`](Self::reconnect) regains it.
+    #[doc(hidden)]
+    fn observe_every(&mut self, _interval: Duration) {}
+
     /// Connects to the lost nodes that are back. It does not wait for the others.
     #[doc(hidden)]
     fn reconnect(&mut self) {}

@@ -15,7 +15,7 @@ use super::project_nodes::{KIND, ProjectNodes};
 use super::reconciler::{DelayOwner, REPLAYS, Reconciler};
 use super::rule_state::RuleState;
 use crate::evidence::TrafficEvidence;
-use crate::hosts::{RemoteShell, connect_target};
+use crate::hosts::{HostTestbed, RemoteShell, connect_target};
 use crate::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayGap, DelayHolder, LockOwnerSettings,
     MonitorEvent, OperationReport, RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
@@ -382,6 +382,22 @@ impl TestbedAdapter for ComposeAdapter {
         testbed: &mut Box<dyn Testbed>,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
         self.step(testbed, true)
+    }
+
+    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+        let now = self.selector.find_nodes(ConnectPurpose::Inspect)?;
+        let inventory = now.inventory(&self.selector.name)?;
+        if inventory != self.project_nodes.inventory(&self.selector.name)? {
+            let version = longhaul_core::program::version();
+            *testbed = Box::new(HostTestbed::connect(
+                &inventory,
+                &RemoteShell::Here,
+                version,
+                false,
+            )?);
+        }
+        self.project_nodes = now;
+        Ok(())
     }
 
     fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {

@@ -20,6 +20,7 @@ use longhaul_agent::request_failure::FailureCode;
 use longhaul_core::topology::NodeIndex;
 
 /// Starts sessions with agents.
+#[derive(Clone)]
 pub(super) struct SessionStarter {
     /// The inventory, with containers resolved to their network namespaces.
     pub(super) inventory: Inventory,

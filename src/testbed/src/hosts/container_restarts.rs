@@ -99,7 +99,7 @@ impl HostTestbed {
 
     /// Returns the containers that have lost the interface or an address that they had when their
     /// session started.
-    fn disconnected(&mut self) -> Result<Vec<NodeIndex>, TestbedError> {
+    pub(super) fn disconnected(&mut self) -> Result<Vec<NodeIndex>, TestbedError> {
         if self.checked_at.elapsed() < CHECK_INTERVAL {
             return Ok(Vec::new());
         }

@@ -1,14 +1,16 @@
 //! Sends requests through the hosts' sessions, and matches the responses to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::observer::{PING_INTERVAL, ping};
 use super::session::SessionEvent;
 use super::{HostConnection, HostTestbed, TimedResponse};
 use crate::TestbedError;
+use crate::node_loss::{LossKind, NodeLoss};
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::sanitize::excerpt;
@@ -51,10 +53,15 @@ impl HostTestbed {
             waiting.insert(id, (index, node, asked_ns));
         }
         let deadline = Instant::now() + timeout;
+        let mut silences = BTreeMap::new();
+        let mut next_ping = Instant::now() + PING_INTERVAL;
         while !waiting.is_empty() {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let left = deadline
+                .min(next_ping)
+                .saturating_duration_since(Instant::now());
             match self.incoming.recv_timeout(left) {
                 Ok((node, SessionEvent::Line { line, at_ns })) => {
+                    silences.remove(&node);
                     // Lines that are not answers come from the host's shell; late answers have no
                     // waiting request.
                     let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(&line)
@@ -67,6 +74,9 @@ impl HostTestbed {
                         continue;
                     };
                     waiting.remove(&line.id);
+                    if let HostConnection::Up(session) = &mut self.connections[node] {
+                        session.has_answered = true;
+                    }
                     let ms = at_ns.saturating_sub(asked_ns) as f64 / 1e6;
                     tracing::trace!(host = %self.nodes[node].name, id = line.id, ms, "answer");
                     let response = TimedResponse {
@@ -76,15 +86,21 @@ impl HostTestbed {
                     };
                     answers.insert(index, Ok(response));
                 }
-                Ok((node, SessionEvent::Ended)) => {
-                    let why = self.remove(node);
-                    for (index, ..) in waiting.values().filter(|(_, asked, _)| *asked == node) {
-                        answers.insert(*index, Err(why.clone()));
-                    }
-                    waiting.retain(|_, (_, asked, _)| *asked != node);
+                Ok((node, SessionEvent::Ended)) => drop(self.remove(node)),
+                Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {
+                    let awaited = waiting.values().map(|(_, node, _)| *node).collect();
+                    self.ping_or_give_up(awaited, &mut silences)?;
+                    next_ping = Instant::now() + PING_INTERVAL;
                 }
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
             }
+            waiting.retain(|_, (index, node, _)| match &self.connections[*node] {
+                HostConnection::Up(_) => true,
+                HostConnection::Lost(loss) => {
+                    answers.insert(*index, Err(loss.message.clone()));
+                    false
+                }
+            });
         }
         for (cancel, (index, node, _)) in waiting {
             let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
@@ -93,6 +109,36 @@ impl HostTestbed {
                 session.send(serde_json::to_string(&CancelMessage { cancel })?);
             }
         }
+        self.start_logins();
         Ok(answers.into_values().collect())
+    }
+
+    /// Tells hung hosts from busy ones, if this command measures periodically. Silence is counted
+    /// in calls, so that a suspension of this process does not add to it.
+    fn ping_or_give_up(
+        &mut self,
+        awaited: BTreeSet<NodeIndex>,
+        silences: &mut BTreeMap<NodeIndex, Duration>,
+    ) -> Result<(), TestbedError> {
+        let Some(limit) = self.observer.max_silence() else {
+            return Ok(());
+        };
+        for node in awaited {
+            let session = match &mut self.connections[node] {
+                HostConnection::Up(session) if session.has_answered => session,
+                _ => continue,
+            };
+            let silence = silences.entry(node).or_default();
+            if silence.is_zero() {
+                ping(session)?;
+            } else if *silence >= limit {
+                session.wait_until(Instant::now());
+                let why = format!("no answer within {limit:?}; the host or its agent may be hung");
+                tracing::debug!("[{}] closing the session: {why}", self.nodes[node].name);
+                self.connections[node] = HostConnection::Lost(NodeLoss::new(LossKind::Down, why));
+            }
+            *silence += PING_INTERVAL;
+        }
+        Ok(())
     }
 }

@@ -15,6 +15,7 @@ mod agent_upgrade;
 mod agentless_hosts;
 mod ansible;
 mod clock;
+mod clock_readings;
 mod container_host;
 mod container_restarts;
 mod discovery;
@@ -26,6 +27,7 @@ mod local_namespaces;
 mod member_state;
 pub(crate) mod membership;
 mod node_list;
+mod observer;
 mod panic_cleanup;
 mod reboot_recovery;
 mod remote_programs;
@@ -68,6 +70,7 @@ use self::clock::MonotonicClock;
 use self::container_restarts::ContainerOutage;
 use self::local_namespaces::LocalNamespaces;
 use self::member_state::MemberState;
+use self::observer::Observer;
 use self::reboot_recovery::RebootRecovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
@@ -77,10 +80,9 @@ use crate::node_loss::{LossKind, NodeLoss};
 use crate::port::ConnectPurpose;
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::peer_version::PeerVersion;
-use longhaul_agent::protocol::{InterfaceInfo, Request, Response};
+use longhaul_agent::protocol::{InterfaceInfo, Request};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
-use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
 
 /// Timeout from the start of ssh to the first answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,12 +94,6 @@ impl From<serde_json::Error> for TestbedError {
         format!("cannot serialise a request: {error}").into()
     }
 }
-
-/// Limits for measuring a host's clock: the number of readings, and the time after which no new
-/// round of readings starts.
-const MAX_READINGS: usize = 8;
-const MIN_READINGS: usize = 2;
-const READING_TIME: Duration = Duration::from_millis(400);
 
 enum HostConnection {
     Up(Session),
@@ -136,6 +132,7 @@ pub struct HostTestbed {
     /// State for restoring delays; set from a container's exit until all containers run again.
     outage: Option<ContainerOutage>,
     reboots: RebootRecovery,
+    observer: Observer,
     /// `None` if something else keeps the members, such as a cluster or a Compose project.
     members: Option<MemberState>,
     /// Time of the last check of the containers' interfaces.
@@ -209,6 +206,7 @@ impl HostTestbed {
             local,
             outage: None,
             reboots: RebootRecovery::default(),
+            observer: Observer::default(),
             checked_at: Instant::now(),
         };
         let mut reached = Vec::new();
@@ -240,6 +238,11 @@ impl HostTestbed {
         {
             self.connections[*node] = HostConnection::Up(session);
         }
+        self.greet(nodes)
+    }
+
+    /// Performs the handshake on the new sessions of these hosts.
+    fn greet(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {
                 Ok(hello) => {
@@ -316,6 +319,10 @@ impl Testbed for HostTestbed {
         }
     }
 
+    fn observe_every(&mut self, interval: Duration) {
+        self.observer.interval = Some(interval);
+    }
+
     fn reconnect(&mut self) {
         self.reconnect_observer();
     }
@@ -355,46 +362,7 @@ impl Testbed for HostTestbed {
     }
 
     fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
-        let mut readings: Vec<Vec<ClockReading>> = self.nodes.iter().map(|_| Vec::new()).collect();
-        let began = Instant::now();
-        let ready = serde_json::to_value(Request::Ready).map_err(TestbedError::from)?;
-        for round in 0..MAX_READINGS {
-            if round >= MIN_READINGS && began.elapsed() > READING_TIME {
-                break;
-            }
-            // One host at a time, as concurrent answers would delay each other.
-            for (node, readings) in readings.iter_mut().enumerate() {
-                let response = self.ask_values(vec![(node, ready.clone())], RESPONSE_TIMEOUT)?;
-                let Some(Ok(response)) = response.into_iter().next() else {
-                    continue;
-                };
-                if let Ok(Response::Ready { now_realtime_ns }) =
-                    longhaul_core::json::from_value(response.value)
-                {
-                    readings.push(ClockReading {
-                        asked_ns: response.asked_ns,
-                        answered_ns: response.answered_ns,
-                        theirs_ns: now_realtime_ns,
-                    });
-                }
-            }
-        }
-        let hosts =
-            self.boot_ids
-                .iter()
-                .zip(&readings)
-                .enumerate()
-                .map(|(node, (boot, readings))| HostClock {
-                    boot: if self.has_agent(node) {
-                        boot.clone()
-                    } else {
-                        // A node without an agent has no readable clock, so only round-trip times
-                        // are known.
-                        NO_AGENT.to_owned()
-                    },
-                    clock: RemoteClock::from_readings(readings),
-                });
-        Ok(NodeClocks::from_hosts(hosts.collect()))
+        self.read_clocks()
     }
 
     fn now_ns(&self) -> u64 {

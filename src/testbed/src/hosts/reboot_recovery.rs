@@ -126,31 +126,6 @@ impl HostTestbed {
                 .is_some_and(|lost| lost.was_unreachable || lost.has_rebooted)
     }
 
-    /// Reconnects a command that holds no delays, and follows the addresses that others choose.
-    pub(super) fn reconnect_observer(&mut self) {
-        if self.members.is_none() || self.reboots.holder.is_some() {
-            return;
-        }
-        self.statuses_without(&BTreeSet::new())
-            .or_log("cannot ask the hosts");
-        let back = self.poll_lost_hosts((0..self.nodes.len()).collect());
-        if !back.is_empty()
-            || self
-                .members
-                .as_ref()
-                .is_some_and(|members| members.is_stale)
-        {
-            self.log_in(&back)
-                .and_then(|()| self.discover())
-                .or_log("cannot reconnect");
-        }
-        for node in back {
-            if !self.is_lost(node) {
-                self.reboots.lost_hosts.remove(&node);
-            }
-        }
-    }
-
     /// Polls the lost hosts without blocking, and restores the delays of those that are back.
     pub(super) fn follow_reboots(&mut self) -> Vec<(NodeIndex, ContainerChange)> {
         let back = self.poll_lost_hosts(self.reboots.rows.keys().copied().collect());
@@ -195,7 +170,6 @@ impl HostTestbed {
             was_unreachable: false,
             has_rebooted: false,
             poll: None,
-            // A command that measures only once must not leave a login behind.
             next_poll: now + MIN_POLL_INTERVAL,
             reported: None,
         });

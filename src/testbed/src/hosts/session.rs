@@ -43,6 +43,8 @@ pub(super) enum SessionEvent {
 /// outlast the session.
 pub(super) struct Session {
     login: Login,
+    /// False while the agent may still be starting.
+    pub(super) has_answered: bool,
     /// Queue of lines to send. Dropping it ends the session.
     outgoing: Option<Sender<String>>,
     /// Emptied on drop, so that late events are not taken for those of the node's next session.
@@ -78,6 +80,7 @@ impl Session {
         let incoming = Arc::new(Mutex::new(Some(incoming)));
         let session = Self {
             login,
+            has_answered: false,
             outgoing: Some(outgoing),
             incoming: Arc::clone(&incoming),
         };
@@ -91,6 +94,11 @@ impl Session {
     /// Returns the ends of the ssh connection, if the host has reported them.
     pub(super) fn ssh_connection(&self) -> Option<SshConnection> {
         self.login.connection
+    }
+
+    /// Sends the further events of this session to `incoming`.
+    pub(super) fn redirect(&self, incoming: EventSender) {
+        *lock(&self.incoming) = Some(incoming);
     }
 
     /// Queues a line. A write failure shows up as the end of the session.

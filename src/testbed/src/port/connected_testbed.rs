@@ -221,6 +221,17 @@ impl ConnectedTestbed {
             .detach(&mut *self.testbed, &self.identity, delays, stay)
     }
 
+    /// Follows the nodes that have come, gone or returned, for a command that only measures them at
+    /// this `interval`.
+    #[doc(hidden)]
+    pub fn prepare_round(&mut self, interval: Duration) {
+        if let Err(error) = self.adapter.refresh_nodes(&mut self.testbed) {
+            tracing::warn!("cannot look up the nodes, so the known ones are measured: {error}");
+        }
+        self.testbed.observe_every(interval);
+        self.testbed.reconnect();
+    }
+
     /// Looks up the testbed state that the agents cannot report, such as stopped nodes.
     pub fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         self.adapter.survey()

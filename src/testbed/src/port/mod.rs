@@ -296,6 +296,11 @@ pub trait TestbedAdapter: Send {
         self.maintain(testbed)
     }
 
+    /// Connects `testbed` to the nodes that match now, without changing any delays.
+    fn refresh_nodes(&mut self, _testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
     /// Reports, once each, nodes that have started to match the selection but get no delays. The
     /// lookup may be skipped unless `is_final` is set.
     fn find_newcomers(&mut self, _is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
