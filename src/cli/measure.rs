@@ -18,13 +18,11 @@ use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::formats;
 use longhaul_core::storage;
-use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_matrix::DelayMatrix;
-use longhaul_measure::DelayComparison;
+use longhaul_core::units::Delay;
 use longhaul_replay::PathSample;
 use longhaul_report::impairment_table::{beyond_lines, beyond_table};
 use longhaul_report::path_tables;
-use longhaul_report::result_files::{measured_csv, measured_matrix, missing_words, result_json};
+use longhaul_report::result_files::{medians_csv, missing_words, result_json};
 use longhaul_report::unverified_properties::with_unjudged;
 use longhaul_report::verdict_text::{cause_lines, reachability_line, summary_line};
 use longhaul_testbed::verification::{
@@ -123,22 +121,16 @@ fn measure_now(
     }
     if !result.comparison.interrupted {
         recorder.record(started, || {
-            PathSample::from_comparison(result.applied.names(), &result.comparison)
+            PathSample::from_measurement(result.applied.names(), &result.raw)
+                .into_values()
+                .collect()
         })?;
     }
     print(&result, out)?;
     args.json.write(|| json(&result))?;
     if let Some(file) = &args.csv {
         let from = format!("{} {}", testbed.identity.kind, testbed.identity.name);
-        storage::write(
-            file,
-            medians(
-                &from,
-                &result.applied,
-                &result.comparison,
-                result.is_partial,
-            )?,
-        )?;
+        storage::write(file, medians(&from, &result)?)?;
     }
     Ok(interrupt
         .exit_code()
@@ -202,29 +194,20 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
     out.flush()
 }
 
-/// Formats the measured medians as a CSV matrix. Addresses without an agent and containers without
-/// a common network leave empty cells.
-fn medians(
-    from: &str,
-    applied: &DelayMatrix,
-    comparison: &DelayComparison,
-    has_gaps: bool,
-) -> anyhow::Result<String> {
-    let without = missing_suffix(&missing_words(applied.names(), &comparison.missing));
-    let source = format!("longhaul measure of {from}, medians{without}");
-    let date = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-    if comparison.interrupted || has_gaps {
-        let source = if comparison.interrupted {
-            format!("{source}; interrupted")
-        } else {
-            source
-        };
-        return Ok(measured_csv(applied.names(), comparison, source, date)?);
+/// Formats the medians that `--append` would record as a CSV matrix.
+fn medians(from: &str, result: &LiveMeasurement) -> anyhow::Result<String> {
+    let names = result.applied.names();
+    let missing = &result.comparison.missing;
+    let without = missing_suffix(&missing_words(names, missing));
+    let mut source = format!("longhaul measure of {from}, medians{without}");
+    if result.comparison.interrupted {
+        source += "; interrupted";
     }
-    let mut matrix = measured_matrix(applied.names(), comparison)?;
-    matrix.metadata.source = Some(source);
-    matrix.metadata.date = Some(date);
-    Ok(to_csv(&matrix, CsvOptions::default()))
+    let date = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+    let medians = PathSample::from_measurement(names, &result.raw)
+        .into_iter()
+        .filter_map(|(path, sample)| Some((path, Delay::from_millis_f64(sample.delay_ms?)?)));
+    Ok(medians_csv(names, missing, medians, source, date)?)
 }
 
 /// Returns a message suffix that lists the unmeasured nodes, such as `; without n2 (…)`, or an

@@ -16,6 +16,7 @@ mod missing;
 mod names;
 mod networks;
 mod programs;
+mod recording;
 mod replay;
 mod run;
 mod site;

@@ -1,6 +1,5 @@
 //! Tests that the hosts keep the state: with other lists, other operators, outages and reboots.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use longhaul_harness::wait_until;
@@ -208,29 +207,6 @@ fn apply_restores_a_killed_agent_but_respects_panic() {
         site.fixture.shut_down(1);
         site.fixture.boot(1);
         site.wait_for_round_trip(0, 1, APPLIED_MS);
-    });
-}
-
-/// Waits until the last record of the path from h1 to h3 is a gap, or a measurement.
-#[track_caller]
-fn wait_for_record(site: &Site, is_gap: bool) {
-    wait_until("the trace shows the state of h3", || {
-        let trace = fs::read_to_string(site.fixture.path("day.csv")).unwrap_or_default();
-        let record = trace.lines().rfind(|line| line.contains(",h1,h3,"));
-        record.is_some_and(|line| line.contains("NaN") == is_gap)
-    });
-}
-
-#[test]
-fn watch_reconnects_after_a_reboot() {
-    in_own_namespaces(|| {
-        let mut site = Site::new(Layout::Flat, 3);
-        let _watch = site.start("watch --every 1s --append day.csv --hosts h1,h2,h3", "");
-        wait_for_record(&site, false);
-        site.fixture.shut_down(2);
-        wait_for_record(&site, true);
-        site.fixture.boot(2);
-        wait_for_record(&site, false);
     });
 }
 

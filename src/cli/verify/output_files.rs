@@ -55,8 +55,13 @@ impl VerifyOutput<'_> {
         let names = self.matrix.names();
         let comparison = &self.result.comparison;
         let without = missing_suffix(&missing_words(names, &comparison.missing));
+        let baseline = if self.result.subtracted {
+            " minus their baselines"
+        } else {
+            ""
+        };
         let source = format!(
-            "longhaul verify {}, medians{without}",
+            "longhaul verify {}, medians{baseline}{without}",
             self.args.matrix.source_name()
         );
         let measured = measured_csv(names, comparison, source, self.date())?;

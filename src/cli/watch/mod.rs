@@ -82,7 +82,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let recorder = recorder.into_inner();
     let testbed = args.target.connect()?;
     let title = format!("{} {}", testbed.identity.kind, testbed.identity.name);
-    let names = testbed.names();
+    let mut names = testbed.names();
     let schedule = RoundSchedule {
         interval: args.interval,
         probes: args.probes,
@@ -113,15 +113,47 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             None | Some(MeasurementEvent::Began) => {}
             Some(MeasurementEvent::Note(note) | MeasurementEvent::Gap(note)) => print_notes([note]),
             Some(MeasurementEvent::Finished) => return Ok(code),
+            Some(MeasurementEvent::Nodes(nodes)) => names = nodes,
             Some(MeasurementEvent::Round(round, traffic)) => {
-                if !args.json.write_line_instead_of_text(out, || {
-                    round_json_with((kind, &name), &names, &round, Some(&traffic))
-                })? {
-                    out.write_all(round_lines_with(&names, &round, &traffic).as_bytes())?;
+                let printed = print_round(
+                    &args.json,
+                    out,
+                    || round_json_with((kind, &name), &names, &round, Some(&traffic)),
+                    || round_lines_with(&names, &round, &traffic),
+                );
+                match printed {
+                    Err(error) if args.rounds.is_none() && is_disk_full(&error) => {
+                        print_notes([format!(
+                            "warning: round {} was not written: {error:#}",
+                            round.number
+                        )]);
+                    }
+                    printed => printed?,
                 }
-                out.flush()?;
                 code = exit_code(round.comparison.verdict);
             }
         }
     }
+}
+
+fn print_round(
+    option: &JsonOutputArgs,
+    out: &mut dyn Write,
+    json: impl FnOnce() -> String,
+    text: impl FnOnce() -> String,
+) -> anyhow::Result<()> {
+    if !option.write_line_instead_of_text(out, json)? {
+        out.write_all(text().as_bytes())?;
+    }
+    Ok(out.flush()?)
+}
+
+fn is_disk_full(error: &anyhow::Error) -> bool {
+    error.chain().any(|cause| {
+        let kind = cause.downcast_ref::<io::Error>().map(io::Error::kind);
+        matches!(
+            kind,
+            Some(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        )
+    })
 }

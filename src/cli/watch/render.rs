@@ -43,7 +43,11 @@ pub(super) fn paint(
     frame: &mut Frame<'_>,
 ) -> FrameGeometry {
     let width = frame.area().width;
-    let mut last: Vec<Line<'_>> = Vec::new();
+    let mut last: Vec<Line<'_>> = view
+        .notes
+        .iter()
+        .map(|note| Line::from(truncate(&note.replace('\n', " "), width)).bold())
+        .collect();
     if let Some(round) = &view.round {
         let notes = round.notes.iter().take(2);
         last.extend(notes.map(|note| Line::from(truncate(note, width)).bold()));

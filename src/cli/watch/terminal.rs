@@ -23,7 +23,6 @@ use ratatui::crossterm::terminal::{
 use super::exit_code;
 use super::render::{FrameGeometry, paint};
 use super::view_state::{KeyAction, KeyPress, ViewState};
-use crate::cli::hold::print_notes;
 use crate::cli::matrix::terminal_colour;
 use longhaul_measure::Verdict;
 use longhaul_replay::{MeasurementEvent, MeasurementHandle};
@@ -85,7 +84,8 @@ fn show(
                     view.skip_round(note);
                     changed = true;
                 }
-                Some(MeasurementEvent::Note(note)) => print_notes([note]),
+                Some(MeasurementEvent::Note(note)) => view.next_notes.push(note),
+                Some(MeasurementEvent::Nodes(names)) => view.replace_nodes(names),
                 Some(MeasurementEvent::Finished) => {
                     let last = view.round.as_ref();
                     let verdict = last.map_or(Verdict::Pass, |round| round.comparison.verdict);

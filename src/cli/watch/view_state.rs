@@ -46,6 +46,10 @@ pub(super) struct ViewState {
     /// True if a measurement round is in progress.
     pub(super) measuring: bool,
     pub(super) round: Option<MeasurementRound>,
+    /// Notes on the recording, and on why the last round has no results.
+    pub(super) notes: Vec<String>,
+    /// The notes that replace `notes` at the end of this round.
+    pub(super) next_notes: Vec<String>,
     pub(super) totals: ProbeTotals,
     pub(super) traffic: Vec<NodeTraffic>,
 }
@@ -73,6 +77,8 @@ impl ViewState {
             paused: false,
             measuring: false,
             round: None,
+            notes: Vec::new(),
+            next_notes: Vec::new(),
             totals: ProbeTotals::default(),
             traffic: Vec::new(),
         }
@@ -82,12 +88,20 @@ impl ViewState {
         self.measuring = true;
     }
 
+    /// Drops the last results, which refer to other nodes.
+    pub(super) fn replace_nodes(&mut self, names: Vec<NodeName>) {
+        self.names = names;
+        self.corner = None;
+        self.round = None;
+    }
+
     pub(super) fn take(&mut self, round: MeasurementRound) {
         self.measuring = false;
         self.totals.sent += round.comparison.sent;
         self.totals.lost += round.comparison.lost;
         self.totals.dropped += round.dropped;
         self.totals.failed += u32::from(round.comparison.verdict == Verdict::Fail);
+        self.notes = std::mem::take(&mut self.next_notes);
         self.round = Some(round);
     }
 
@@ -95,8 +109,10 @@ impl ViewState {
     pub(super) fn skip_round(&mut self, note: String) {
         self.measuring = false;
         self.totals.failed += 1;
+        self.notes = std::mem::take(&mut self.next_notes);
+        self.notes.push(note);
         if let Some(round) = &mut self.round {
-            round.notes = vec![note];
+            round.notes.clear();
         }
     }
 

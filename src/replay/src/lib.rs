@@ -10,12 +10,7 @@
 //!
 //! use longhaul_replay::{PathSample, TraceRecorder};
 //!
-//! let sample = PathSample {
-//!     from: "paris".into(),
-//!     to: "tokyo".into(),
-//!     delay_ms: Some(115.2),
-//!     loss: Some(0.0),
-//! };
+//! let sample = PathSample::gap("paris", "tokyo");
 //! TraceRecorder::new(Path::new("day.csv"))?.append(SystemTime::now(), &[sample])?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -23,8 +18,10 @@
 mod error;
 pub mod loading;
 mod measurement;
+mod measurement_loop;
 mod measurement_thread;
 mod network_file_settings;
+mod path_sample;
 mod progress_tracker;
 mod recording;
 mod results;
@@ -33,6 +30,7 @@ pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;
 pub use measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule, WatchError};
 pub use network_file_settings::NetworkFileSettings;
+pub use path_sample::{PathSample, ProbeTimes};
 pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
-pub use recording::{PathSample, RecordingError, TraceRecorder};
+pub use recording::{RecordingError, TraceRecorder};
 pub use results::MeasuredReplay;

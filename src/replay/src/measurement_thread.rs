@@ -2,31 +2,24 @@
 //! [`MeasurementEvent`]s.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel, sync_channel};
 use std::thread;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 
-use crate::{PathSample, RecordingError, TraceRecorder};
-use longhaul_agent::protocol::{BackendCounters, NodeStatus};
-use longhaul_core::topology::Node;
+use crate::measurement_loop::MeasurementLoop;
+use crate::{RecordingError, TraceRecorder};
+use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
-use longhaul_measure::{Tolerance, Verdict};
-use longhaul_report::impairment_table::beyond_lines;
+use longhaul_measure::Tolerance;
 use longhaul_report::measurement_rounds::MeasurementRound;
 use longhaul_report::traffic_counts::NodeTraffic;
-use longhaul_report::verdict_text::undecided_cause_lines;
-use longhaul_testbed::judgement::link_lines;
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::ConnectedTestbed;
-use longhaul_testbed::verification::{
-    LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force,
-};
-use longhaul_testbed::{MeasureOptions, TestbedError};
 
 /// Minimum and maximum time between two probes of a path.
 const PROBE_INTERVALS: (Span, Span) = (Span::from_millis(8), Span::from_millis(100));
-/// Maximum number of attempts at a measurement round. A round is repeated if the delays change
-/// during it.
-const ATTEMPTS: u64 = 3;
+/// Number of events that can wait for the display, after which measuring waits too.
+const MAX_PENDING_EVENTS: usize = 64;
 /// Time to wait after a failed measurement for a message that the lab has ended.
 const LAB_END_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -63,7 +56,7 @@ impl RoundSchedule {
     /// Returns the probe interval that spreads a round over half of its time, since bursts would
     /// delay the watched traffic. A node probes one peer at a time, so a round takes one interval
     /// per probe and peer.
-    fn probe_interval(self, nodes: usize) -> Span {
+    pub(crate) fn probe_interval(self, nodes: usize) -> Span {
         let steps = (u64::from(self.probes) + 1) * nodes.max(1) as u64;
         Span::from_nanos(self.interval.as_nanos() / 2 / steps)
             .clamp(PROBE_INTERVALS.0, PROBE_INTERVALS.1)
@@ -74,15 +67,17 @@ pub enum MeasurementEvent {
     Began,
     /// A note for the user about the recorded trace.
     Note(String),
+    /// Nodes have come or gone. Contains the nodes of the following rounds.
+    Nodes(Vec<NodeName>),
     Round(Box<MeasurementRound>, Vec<NodeTraffic>),
-    /// A round has failed while a lost host may still return. Contains a note for the user.
+    /// A round has failed but a later one may succeed. Contains a note for the user.
     Gap(String),
     /// The requested number of measurement rounds has completed.
     Finished,
 }
 
 /// A message from a background thread: an event, an error, or the end of the lab.
-enum ThreadMessage {
+pub(crate) enum ThreadMessage {
     Event(MeasurementEvent),
     Failed(WatchError),
     LabEnded,
@@ -103,7 +98,7 @@ impl MeasurementHandle {
         tolerance: Tolerance,
         recorder: Option<TraceRecorder>,
     ) -> Result<Self, WatchError> {
-        let (sender, messages) = channel();
+        let (sender, messages) = sync_channel(MAX_PENDING_EVENTS);
         let (pauses, pause_requests) = channel();
         let name = testbed.identity.name.clone();
         if let Some(wait_for_end) = testbed.end_waiter()? {
@@ -114,6 +109,7 @@ impl MeasurementHandle {
             });
         }
         let mut rounds = MeasurementLoop {
+            names: testbed.names(),
             testbed,
             schedule,
             tolerance,
@@ -174,191 +170,6 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("without a message")
-}
-
-/// Returns the traffic of a node between two of its statuses, if it impairs any.
-fn node_traffic(
-    node: &Node,
-    [before, now]: [&NodeStatus; 2],
-    elapsed: Duration,
-) -> Option<NodeTraffic> {
-    let (before, now) = (before.traffic.unwrap_or_default(), now.traffic?);
-    // A backend that was replaced counts from 0.
-    let increase = |count: fn(&BackendCounters) -> u64| {
-        count(&now)
-            .checked_sub(count(&before))
-            .unwrap_or(count(&now))
-    };
-    // Agents of earlier versions count only the packets that they have delivered.
-    let packets = increase(|counters| counters.impaired.max(counters.packets));
-    let millis = |wait: Option<u64>| wait.map(|nanos| Span::from_nanos(nanos).as_millis_f64());
-    Some(NodeTraffic {
-        node: node.name.to_string(),
-        packets,
-        packets_per_second: u64::try_from(u128::from(packets) * 1_000 / elapsed.as_millis().max(1))
-            .ok()?,
-        held: now.held,
-        uplink_queue_ms: millis(now.uplink_wait_ns),
-        downlink_queue_ms: millis(now.downlink_wait_ns),
-        queue_drops: increase(|counters| counters.queue_drops),
-    })
-}
-
-struct MeasurementLoop {
-    testbed: ConnectedTestbed,
-    schedule: RoundSchedule,
-    tolerance: Tolerance,
-    recorder: Option<TraceRecorder>,
-    /// The nodes' counters at the end of the last round, with its time.
-    counted: Option<(Instant, Vec<NodeStatus>)>,
-    sender: Sender<ThreadMessage>,
-    pause_requests: Receiver<bool>,
-}
-
-impl MeasurementLoop {
-    fn run(&mut self) -> Result<(), WatchError> {
-        for number in 1.. {
-            let started = Instant::now();
-            self.send(MeasurementEvent::Began)?;
-            let started_at = SystemTime::now();
-            let is_last = self.schedule.rounds == Some(number);
-            match self.round(number) {
-                Ok((round, traffic)) => {
-                    self.send(MeasurementEvent::Round(Box::new(round), traffic))?;
-                }
-                Err(WatchError::Testbed(error)) if number > 1 && !is_last && self.awaits_host() => {
-                    self.record_gap(started_at)?;
-                    self.send(MeasurementEvent::Gap(format!(
-                        "note: round {number} was not measured; reconnecting: {error}"
-                    )))?;
-                }
-                Err(error) => return Err(error),
-            }
-            if is_last {
-                break;
-            }
-            self.wait_until(started + self.schedule.interval.as_duration())?;
-        }
-        self.send(MeasurementEvent::Finished)
-    }
-
-    /// Returns `true` if a lost host may return.
-    fn awaits_host(&mut self) -> bool {
-        let testbed = self.testbed.testbed();
-        (0..testbed.nodes().len()).any(|node| testbed.may_return(node))
-    }
-
-    fn record_gap(&self, at: SystemTime) -> Result<(), WatchError> {
-        let Some(recorder) = &self.recorder else {
-            return Ok(());
-        };
-        let names: Vec<String> = self
-            .testbed
-            .names()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        if let Some(note) = recorder.append(at, &PathSample::gaps(&names))? {
-            self.send(MeasurementEvent::Note(note))?;
-        }
-        Ok(())
-    }
-
-    fn send(&self, event: MeasurementEvent) -> Result<(), WatchError> {
-        self.sender
-            .send(ThreadMessage::Event(event))
-            .map_err(|_| WatchError::DisplayClosed)
-    }
-
-    /// Measures one round against the applied delays. Retries if they changed meanwhile, since
-    /// mixed results are meaningless.
-    fn round(&mut self, number: u32) -> Result<(MeasurementRound, Vec<NodeTraffic>), WatchError> {
-        let (began, started) = (Instant::now(), SystemTime::now());
-        let mut result = self.measure(number, 1)?;
-        for attempt in 2..=ATTEMPTS {
-            if result.has_changed {
-                result = self.measure(number, attempt)?;
-            }
-        }
-        if let Some(recorder) = &self.recorder {
-            let samples = PathSample::from_comparison(result.applied.names(), &result.comparison);
-            if let Some(note) = recorder.append(started, &samples)? {
-                self.send(MeasurementEvent::Note(note))?;
-            }
-        }
-        let (since, before) = self.counted.take().unwrap_or((began, result.statuses));
-        let statuses = before.iter().zip(&result.later_statuses);
-        let reports = self.testbed.nodes().iter().zip(statuses);
-        let traffic = reports
-            .filter_map(|(node, (before, now))| node_traffic(node, [before, now], since.elapsed()))
-            .collect();
-        self.counted = Some((Instant::now(), result.later_statuses.clone()));
-        let mut notes = result.notes;
-        notes.extend(link_lines(
-            self.testbed.nodes().iter().zip(&result.later_statuses),
-        ));
-        if result.has_changed {
-            notes.push("note: the delays were changed during this measurement round".to_owned());
-        }
-        notes.extend(undecided_cause_lines(&result.comparison));
-        notes.extend(result.expected.crowding());
-        // Report only failures. A few probes are too few to verify loss; `measure` says so,
-        // but a warning in every round would be noise.
-        if result.check.verdict() == Verdict::Fail {
-            notes.extend(beyond_lines(&result.check));
-        }
-        let round = MeasurementRound {
-            number,
-            at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
-            comparison: result.comparison,
-            dropped: result.dropped,
-            notes,
-        };
-        Ok((round, traffic))
-    }
-
-    fn measure(&mut self, number: u32, attempt: u64) -> Result<LiveMeasurement, WatchError> {
-        let schedule = self.schedule;
-        let settings = LiveSettings {
-            options: &|applied| MeasureOptions {
-                probes: schedule.probes,
-                warm_up: 1,
-                interval: schedule.probe_interval(applied.len()),
-                grace: MeasureOptions::grace_for(applied),
-                ipv6: schedule.ipv6,
-                // The run ID is non-zero and differs for each round, so that late replies are not
-                // attributed to the next round.
-                run: u64::from(number) << 8 | attempt << 1 | 1,
-            },
-            is_interval_fixed: false,
-            tolerance: self.tolerance,
-            listener: MeasurementListener {
-                steps: &|_, _| (),
-                begins: &|_| (),
-                is_interrupted: &|| false,
-            },
-        };
-        Ok(measure_in_force(&mut self.testbed, settings)?)
-    }
-
-    /// Sleeps until `due`, and then until measuring is no longer paused.
-    fn wait_until(&self, due: Instant) -> Result<(), WatchError> {
-        let mut paused = false;
-        loop {
-            let timeout = if paused {
-                Duration::MAX
-            } else {
-                due.saturating_duration_since(Instant::now())
-            };
-            match self.pause_requests.recv_timeout(timeout) {
-                Ok(request) => paused = request,
-                Err(RecvTimeoutError::Timeout) => return Ok(()),
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(WatchError::DisplayClosed);
-                }
-            }
-        }
-    }
 }
 
 #[cfg(test)]

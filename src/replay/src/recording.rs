@@ -6,16 +6,18 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use crate::PathSample;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::log::OrLog;
-use longhaul_core::topology::NodeName;
-use longhaul_measure::{ComparisonBasis, DelayComparison, Verdict};
 
-const HEADER: &str = "time,from,to,delay_ms,loss\n";
+const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
+
+/// The header of files from earlier releases, which keep their columns.
+const SHORT_HEADER: &str = "time,from,to,delay_ms,loss\n";
 
 /// The comment above the header of a new file.
-const COMMENT: &str =
-    "# source: longhaul; medians, which are halves of round trips unless the hosts share a clock\n";
+const COMMENT: &str = "# source: longhaul; medians, which are halves of round trips unless the hosts share a clock\n\
+    # loss is per direction; where only replies are counted, both directions get an equal part\n";
 
 /// Number of bytes that are read at each end of the file, more than any line has.
 const WINDOW: u64 = 4_096;
@@ -28,54 +30,15 @@ pub enum RecordingError {
     Io(PathBuf, io::Error),
 }
 
-/// What one measurement has found on a path. `None` leaves a gap.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PathSample {
-    pub from: String,
-    pub to: String,
-    pub delay_ms: Option<f64>,
-    /// The lost share of the probes, from 0 to 1.
-    pub loss: Option<f64>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Columns {
+    Short,
+    Full,
 }
 
-impl PathSample {
-    /// Returns a sample for each path between `names`.
-    pub fn from_comparison(names: &[NodeName], comparison: &DelayComparison) -> Vec<Self> {
-        let samples = comparison.paths.iter().map(|path| {
-            let delay_ms = match comparison.basis {
-                ComparisonBasis::OneWay => path.one_way.map(|delays| delays.p50.as_millis_f64()),
-                ComparisonBasis::RoundTrip => path.rtt.map(|times| times.p50.as_millis_f64() / 2.0),
-            };
-            // A machine that was too busy to probe says nothing about the network.
-            let is_unmeasured = path.verdict == Verdict::NotMeasured && delay_ms.is_none();
-            let is_known = path.sent > 0 && !comparison.lacks(path) && !is_unmeasured;
-            Self {
-                from: names[path.from].to_string(),
-                to: names[path.to].to_string(),
-                delay_ms: delay_ms.filter(|_| is_known),
-                loss: is_known.then(|| f64::from(path.lost) / f64::from(path.sent)),
-            }
-        });
-        samples.collect()
-    }
-
-    /// Returns a sample without values for each path between `names`.
-    pub fn gaps(names: &[String]) -> Vec<Self> {
-        names
-            .iter()
-            .flat_map(|from| names.iter().map(move |to| (from, to)))
-            .filter(|(from, to)| from != to)
-            .map(|(from, to)| Self {
-                from: from.clone(),
-                to: to.clone(),
-                delay_ms: None,
-                loss: None,
-            })
-            .collect()
-    }
-
-    fn line(&self, time: &str) -> String {
-        let [from, to] = [&self.from, &self.to].map(|name| {
+impl Columns {
+    fn line(self, time: &str, sample: &PathSample) -> String {
+        let [from, to] = [&sample.from, &sample.to].map(|name| {
             let name = escape_formula(name);
             if name.contains([',', '"']) {
                 format!("\"{}\"", name.replace('"', "\"\""))
@@ -83,13 +46,43 @@ impl PathSample {
                 name.into_owned()
             }
         });
-        let missing = || "NaN".to_owned();
-        let delay = self.delay_ms.map_or_else(missing, |ms| format!("{ms:.3}"));
-        let loss = self
-            .loss
-            .map_or_else(missing, |share| format!("{}%", (share * 1e4).round() / 1e2));
-        format!("{time},{from},{to},{delay},{loss}\n")
+        let [delay, min, max] =
+            [sample.delay_ms, sample.min_ms, sample.max_ms].map(|ms| ms.unwrap_or(f64::NAN));
+        let loss = sample.loss.map_or_else(
+            || "NaN".to_owned(),
+            |share| format!("{}%", (share * 1e4).round() / 1e2),
+        );
+        let probes = sample.probes;
+        match self {
+            Self::Short => format!("{time},{from},{to},{delay:.3},{loss}\n"),
+            Self::Full => {
+                format!("{time},{from},{to},{delay:.3},{loss},{min:.3},{max:.3},{probes}\n")
+            }
+        }
     }
+
+    /// Returns `true` if the last line of `tail` lacks only its line break, as after an editor.
+    fn is_last_line_whole(self, tail: &str) -> bool {
+        let (earlier, last) = tail.rsplit_once('\n').unwrap_or_default();
+        if last.starts_with('#') {
+            return true;
+        }
+        match self {
+            Self::Short => last.ends_with('%') || last.ends_with(",NaN,NaN"),
+            // A count of 2 may be the start of 20, so the line before must confirm it.
+            Self::Full => {
+                last.ends_with(",NaN,NaN,NaN,NaN,0")
+                    || probe_count(last).is_some_and(|count| {
+                        earlier.lines().rev().find_map(probe_count) == Some(count)
+                    })
+            }
+        }
+    }
+}
+
+/// Returns the last field of a line that has all columns and is not a gap.
+fn probe_count(line: &str) -> Option<&str> {
+    line.rsplit_once("%,")?.1.split(',').nth(2)
 }
 
 /// A trace to which several processes may append at once.
@@ -103,7 +96,7 @@ impl TraceRecorder {
         match File::open(path) {
             Ok(file) => {
                 file.lock_shared().map_err(|error| recorder.failed(error))?;
-                recorder.complete_length(&file)?;
+                recorder.columns(&file)?;
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 longhaul_core::storage::check(path)
@@ -118,35 +111,30 @@ impl TraceRecorder {
         RecordingError::Io(self.0.clone(), error)
     }
 
-    /// Returns the length of the file without a last line that was cut off.
-    fn complete_length(&self, file: &File) -> Result<u64, RecordingError> {
+    /// Returns the columns of the file, or `None` if its header has yet to be written.
+    fn columns(&self, file: &File) -> Result<Option<Columns>, RecordingError> {
         let length = file.metadata().map_err(|error| self.failed(error))?.len();
         let head = read_at(file, 0, length).map_err(|error| self.failed(error))?;
         let head = String::from_utf8_lossy(&head);
-        let whole = [COMMENT, HEADER].concat();
-        if head.len() < whole.len() && whole.starts_with(&*head) {
-            return Ok(0);
+        let source = COMMENT.split_inclusive('\n').next().unwrap_or_default();
+        let beginnings = [[COMMENT, HEADER].concat(), [source, SHORT_HEADER].concat()];
+        if beginnings
+            .iter()
+            .any(|whole| whole.trim_end().starts_with(&*head))
+        {
+            return Ok(None);
         }
         let header = head
             .split_inclusive('\n')
             .find(|line| !line.starts_with('#'));
-        if header.is_none_or(|line| !line.ends_with('\n') || line.trim_end() != HEADER.trim_end()) {
-            return Err(RecordingError::OtherFile(self.0.clone()));
+        match header
+            .filter(|line| line.ends_with('\n'))
+            .map(str::trim_end)
+        {
+            Some(line) if line == HEADER.trim_end() => Ok(Some(Columns::Full)),
+            Some(line) if line == SHORT_HEADER.trim_end() => Ok(Some(Columns::Short)),
+            _ => Err(RecordingError::OtherFile(self.0.clone())),
         }
-        let start = length.saturating_sub(WINDOW);
-        let tail = read_at(file, start, length).map_err(|error| self.failed(error))?;
-        let last = tail
-            .rsplit(|byte| *byte == b'\n')
-            .next()
-            .unwrap_or_default();
-        // An editor may have removed only the last line break.
-        let is_complete =
-            last.ends_with(b"%") || last.ends_with(b"NaN,NaN") || last.starts_with(b"#");
-        Ok(if is_complete {
-            length
-        } else {
-            length - last.len() as u64
-        })
     }
 
     /// Appends the `samples` of one measurement. Returns a note if a line of an earlier one was cut
@@ -164,7 +152,11 @@ impl TraceRecorder {
             .open(&self.0)
             .map_err(failed)?;
         file.lock().map_err(failed)?;
-        let kept = self.complete_length(&file)?;
+        let columns = self.columns(&file)?;
+        let kept = columns
+            .map_or(Ok(0), |columns| complete_length(&file, columns))
+            .map_err(failed)?;
+        let columns = columns.unwrap_or(Columns::Full);
         let is_cut = kept < file.metadata().map_err(failed)?.len();
         let tail = read_at(&file, kept.saturating_sub(WINDOW), kept).map_err(failed)?;
         let tail = String::from_utf8_lossy(&tail);
@@ -178,10 +170,11 @@ impl TraceRecorder {
             Some('\n') => String::new(),
             Some(_) => "\n".to_owned(),
         };
-        text.extend(samples.iter().map(|sample| sample.line(&time)));
-        let written = file
-            .set_len(kept)
-            .and_then(|()| file.write_all(text.as_bytes()));
+        text.extend(samples.iter().map(|sample| columns.line(&time, sample)));
+        if is_cut {
+            file.set_len(kept).map_err(failed)?;
+        }
+        let written = file.write_all(text.as_bytes());
         if let Err(error) = written.and_then(|()| file.sync_data()) {
             // The next run removes a partial line if this fails too.
             file.set_len(kept).or_log("cannot remove a partial line");
@@ -196,9 +189,83 @@ impl TraceRecorder {
     }
 }
 
+/// Returns the length of the file without a last line that was cut off.
+fn complete_length(file: &File, columns: Columns) -> io::Result<u64> {
+    let mut end = file.metadata()?.len();
+    let tail = read_at(file, end.saturating_sub(WINDOW), end)?;
+    if columns.is_last_line_whole(&String::from_utf8_lossy(&tail)) {
+        return Ok(end);
+    }
+    // A power failure can leave many blocks of zeros.
+    while end > 0 {
+        let start = end.saturating_sub(WINDOW);
+        if let Some(at) = read_at(file, start, end)?
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+        {
+            return Ok(start + at as u64 + 1);
+        }
+        end = start;
+    }
+    Ok(0)
+}
+
 /// Reads from `start` up to `end`, or as much as the window holds.
 fn read_at(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from((end - start).min(WINDOW)).unwrap_or_default()];
     file.read_exact_at(&mut bytes, start)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ProbeTimes;
+
+    fn samples() -> [PathSample; 3] {
+        let times = ProbeTimes {
+            median: Duration::from_millis(50),
+            min: Some(Duration::from_millis(40)),
+            max: None,
+            is_round_trip: true,
+        };
+        [
+            PathSample::measured("a", "b", 20, 0, Some(times)),
+            PathSample::measured("a", "b", 20, 20, None),
+            PathSample::gap("a", "b"),
+        ]
+    }
+
+    #[test]
+    fn lines_have_the_columns_of_their_file() {
+        assert_eq!(
+            samples().map(|sample| Columns::Full.line("t", &sample)),
+            [
+                "t,a,b,25.000,0%,20.000,NaN,20\n",
+                "t,a,b,NaN,100%,NaN,NaN,20\n",
+                "t,a,b,NaN,NaN,NaN,NaN,0\n"
+            ]
+        );
+        assert_eq!(
+            samples().map(|sample| Columns::Short.line("t", &sample)),
+            ["t,a,b,25.000,0%\n", "t,a,b,NaN,100%\n", "t,a,b,NaN,NaN\n"]
+        );
+    }
+
+    #[test]
+    fn line_that_is_cut_anywhere_is_not_whole() {
+        for columns in [Columns::Short, Columns::Full] {
+            let lines = samples().map(|sample| columns.line("t", &sample));
+            for line in &lines {
+                for length in 1..line.len() {
+                    let tail = lines.concat() + &line[..length];
+                    assert_eq!(
+                        columns.is_last_line_whole(&tail),
+                        length == line.len() - 1,
+                        "{tail}"
+                    );
+                }
+            }
+        }
+    }
 }

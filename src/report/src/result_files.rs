@@ -351,7 +351,33 @@ pub fn measured_csv(
     source: String,
     date: String,
 ) -> Result<String, MatrixError> {
-    let (mut matrix, unmeasured) = measured_medians(names, comparison)?;
+    medians_csv(
+        names,
+        &comparison.missing,
+        one_way_medians(comparison),
+        source,
+        date,
+    )
+}
+
+fn one_way_medians(
+    comparison: &DelayComparison,
+) -> impl Iterator<Item = ((NodeIndex, NodeIndex), Delay)> {
+    let paths = comparison.paths.iter();
+    paths.filter_map(|path| Some(((path.from, path.to), path.one_way?.p50)))
+}
+
+/// Formats the `medians` of paths as a CSV matrix without the `missing` nodes, with `NA` for the
+/// other paths.
+#[doc(hidden)]
+pub fn medians_csv(
+    names: &[NodeName],
+    missing: &MissingNodes,
+    medians: impl Iterator<Item = ((NodeIndex, NodeIndex), Delay)>,
+    source: String,
+    date: String,
+) -> Result<String, MatrixError> {
+    let (mut matrix, unmeasured) = measured_medians(names, missing, medians)?;
     matrix.metadata.source = Some(source);
     matrix.metadata.date = Some(date);
     if unmeasured.is_empty() {
@@ -381,7 +407,8 @@ pub fn measured_matrix(
     names: &[NodeName],
     comparison: &DelayComparison,
 ) -> Result<DelayMatrix, MeasuredMatrixError> {
-    let (matrix, unmeasured) = measured_medians(names, comparison)?;
+    let (matrix, unmeasured) =
+        measured_medians(names, &comparison.missing, one_way_medians(comparison))?;
     if unmeasured.is_empty() {
         return Ok(matrix);
     }
@@ -395,25 +422,20 @@ pub fn measured_matrix(
 /// which are 0 in the matrix.
 fn measured_medians(
     names: &[NodeName],
-    comparison: &DelayComparison,
+    missing: &MissingNodes,
+    medians: impl Iterator<Item = ((NodeIndex, NodeIndex), Delay)>,
 ) -> Result<(DelayMatrix, Vec<(NodeIndex, NodeIndex)>), MatrixError> {
     // Maps matrix indices to the comparison's node indices.
     let present: Vec<NodeIndex> = (0..names.len())
-        .filter(|node| !comparison.missing.nodes.contains_key(node))
+        .filter(|node| !missing.nodes.contains_key(node))
         .collect();
     let names: Vec<NodeName> = present.iter().map(|node| names[*node].clone()).collect();
     let n = names.len();
     let mut delays = vec![Delay::ZERO; n * n];
     let mut measured: Vec<bool> = (0..n * n).map(|index| index / n == index % n).collect();
-    for path in &comparison.paths {
-        let (Ok(from), Ok(to)) = (
-            present.binary_search(&path.from),
-            present.binary_search(&path.to),
-        ) else {
-            continue;
-        };
-        if let Some(one_way) = path.one_way {
-            delays[from * n + to] = one_way.p50;
+    for ((from, to), median) in medians {
+        if let (Ok(from), Ok(to)) = (present.binary_search(&from), present.binary_search(&to)) {
+            delays[from * n + to] = median;
             measured[from * n + to] = true;
         }
     }

@@ -10,7 +10,7 @@ use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
 use super::{Measurement, MeasurementListener, RealDelays};
 use crate::judgement::{ExpectedResults, TestbedStatus, caveats, drops_note};
 use crate::port::ConnectedTestbed;
-use crate::{ErrorKind, MeasureOptions, OperationError, Testbed, TestbedError};
+use crate::{ErrorKind, MeasureOptions, MeasurementData, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Span};
@@ -30,9 +30,8 @@ pub struct LiveMeasurement {
     pub expected: ExpectedResults,
     pub comparison: DelayComparison,
     pub check: ImpairmentCheck,
-    /// True if some paths cannot be measured: those of nodes without an agent, and those between
-    /// containers without a common network.
-    pub is_partial: bool,
+    /// The probes as they were measured, without subtracting the latency of the real network.
+    pub raw: MeasurementData,
     /// False if no delays are applied to a real network, so that only reachability is judged.
     pub judges_delays: bool,
     /// True if the applied delays changed during the measurement.
@@ -90,7 +89,6 @@ pub fn measure_in_force(
             format!("{testbed} has only one available node, so there is no path to measure");
         return Err(TestbedError::new(ErrorKind::NoNodes, message));
     }
-    testbed.testbed().reconnect();
     let mut before = TestbedStatus::query(testbed.testbed())?;
     let status = testbed.survey()?;
     let undelayed = testbed.undelayed(&status, before.answers());
@@ -152,9 +150,13 @@ pub fn measure_in_force(
     if !has_delays && judge.judges_delays {
         details.push("note: no delays are applied, so the paths are compared with 0 ms".to_owned());
     }
-    let data = &measurement.measured;
+    let mut raw = measurement.measured;
+    // The agent of a container outlives its network, and would report the probes as lost.
+    let exited = (0..applied.len()).filter(|node| testbed.testbed().has_exited(*node));
+    raw.missing
+        .extend(exited.map(|node| (node, "the container has exited".to_owned())));
     Ok(LiveMeasurement {
-        is_partial: !data.addresses.is_empty() || !data.apart.is_empty(),
+        raw,
         judges_delays: judge.judges_delays,
         has_changed: have_rows_changed(&before, &measurement.known),
         dropped: measurement.faults.dropped,
