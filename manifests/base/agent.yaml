@@ -33,6 +33,33 @@ subjects:
     name: longhaul-agent
     namespace: longhaul
 ---
+# Lets an agent tell lost probes from the restart of a peer.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: longhaul-agent
+  namespace: longhaul
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.5.0"}
+rules:
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: longhaul-agent
+  namespace: longhaul
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.5.0"}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: longhaul-agent
+subjects:
+  - kind: ServiceAccount
+    name: longhaul-agent
+    namespace: longhaul
+---
 # Lists the agents' addresses and nodes.
 apiVersion: v1
 kind: Service

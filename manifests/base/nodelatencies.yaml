@@ -63,7 +63,7 @@ spec:
               properties:
                 measuredAt: {type: string, format: date-time}
                 paths:
-                  description: Round trips by peer.
+                  description: Round trips by peer. A peer that was not measured is left out.
                   type: array
                   maxItems: 300
                   x-kubernetes-list-type: atomic
@@ -74,7 +74,10 @@ spec:
                       to: {type: string, maxLength: 253}
                       p50: {type: string, maxLength: 20}
                       p99: {type: string, maxLength: 20}
+                      min: {type: string, maxLength: 20}
+                      max: {type: string, maxLength: 20}
                       lost: {type: integer, minimum: 0}
+                      probes: {type: integer, minimum: 0}
                 conditions:
                   type: array
                   maxItems: 10

@@ -15,7 +15,7 @@ metadata:
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
-    verbs: [list]
+    verbs: [list, watch]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [longhaul-matrix]
@@ -92,6 +92,10 @@ spec:
       serviceAccountName: longhaul-refresh
       nodeSelector: {kubernetes.io/os: linux}
       terminationGracePeriodSeconds: 1
+      # Leaves a failed node after 30 s instead of five minutes.
+      tolerations:
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

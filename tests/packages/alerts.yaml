@@ -10,7 +10,13 @@ tests:
       - {series: 'longhaul_delays_effective{node="delayed"}', values: 1x61}
       - {series: 'longhaul_lost_probes{node="lossy"}', values: 0x50 2x10}
       - {series: 'longhaul_lost_probes{node="once"}', values: 0x54 2 0x5}
+      - {series: 'longhaul_node_missing{node="near"}', values: 0x50}
     alert_rule_test:
+      - {eval_time: 400m, alertname: LonghaulMetricsAbsent, exp_alerts: []}
+      - eval_time: 550m
+        alertname: LonghaulMetricsAbsent
+        exp_alerts:
+          - exp_annotations: {summary: Latency metrics are missing; check the Deployment longhaul-refresh and its scrape target.}
       - {eval_time: 400m, alertname: LonghaulLatencyRising, exp_alerts: []}
       - eval_time: 550m
         alertname: LonghaulLatencyRising

@@ -51,6 +51,11 @@ data:
             for: 2m
             annotations:
               summary: Node {{ $labels.node }} does not delay packets as its NodeDelays object says.
+          - alert: LonghaulMetricsAbsent
+            expr: absent(longhaul_node_missing)
+            for: 5m
+            annotations:
+              summary: Latency metrics are missing; check the Deployment longhaul-refresh and its scrape target.
           - alert: LonghaulNodeNotMeasured
             expr: longhaul_node_missing == 1
             for: 30m

@@ -1,31 +1,84 @@
 //! `longhaul measure --kube` and `watch --kube`: the latencies that the cluster's agents measure.
 
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
 use serde_json::{Value, json};
 
 use super::KubeArgs;
+use super::recording::ClusterRecorder;
 use crate::cli::append_option::Recorder;
 use crate::cli::exit_codes::yes_or_no;
+use crate::cli::hold::print_notes;
 use crate::cli::json_option::{JsonOutputArgs, JsonReportArgs};
 use crate::cli::output_formatting::{self, to_json};
 use longhaul_core::formats;
+use longhaul_core::log::OrLog;
 use longhaul_core::storage;
 use longhaul_core::units::Rtt;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_kubernetes::{ClusterLatencies, PathRtt, latencies};
+use longhaul_kubernetes::kubectl::{Kubectl, KubectlError, TIMEOUT};
+use longhaul_kubernetes::node_measurement::{NodeMeasurement, current_latencies};
+use longhaul_kubernetes::{ClusterLatencies, PathRtt, measured_matrix};
 use longhaul_matrix::DelayMatrix;
-use longhaul_replay::PathSample;
 
 /// Maximum number of paths in the table. If there are more, the longest round trips are shown.
 const SHOWN_PATHS: usize = 72;
+/// Shortest time for which `watch` waits for `kubectl`.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The objects of the selected nodes.
+struct ClusterSnapshot {
+    measurements: Vec<NodeMeasurement>,
+    /// Nodes without a readable object.
+    unknown: Vec<String>,
+    at: SystemTime,
+}
+
+impl ClusterSnapshot {
+    fn latencies(&self) -> ClusterLatencies {
+        let mut found = current_latencies(&self.measurements, self.at);
+        found.missing.extend_from_slice(&self.unknown);
+        found.missing.sort();
+        found.missing.dedup();
+        found
+    }
+}
 
 impl KubeArgs {
+    /// Reads the objects and, `with_pods`, looks for agents that have none yet.
+    fn snapshot(
+        &self,
+        kubectl: &Kubectl,
+        with_pods: bool,
+    ) -> Result<ClusterSnapshot, KubectlError> {
+        let selected = self
+            .selector
+            .as_deref()
+            .map(|selector| kubectl.selected_nodes(selector))
+            .transpose()?;
+        let (measurements, mut unknown) = kubectl.measurements(selected.as_ref())?;
+        let at = SystemTime::now();
+        // The user may lack permission to list pods.
+        if with_pods && let Some(nodes) = kubectl.measuring_nodes().or_log("cannot list the agents")
+        {
+            unknown.extend(nodes.into_iter().filter(|node| {
+                selected
+                    .as_ref()
+                    .is_none_or(|selected| selected.contains(node))
+                    && measurements.iter().all(|row| row.node() != node.as_str())
+            }));
+        }
+        Ok(ClusterSnapshot {
+            measurements,
+            unknown,
+            at,
+        })
+    }
+
     pub(in super::super) fn measure(
         &self,
         csv: Option<&Path>,
@@ -33,19 +86,20 @@ impl KubeArgs {
         json: &JsonReportArgs,
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
-        let kubectl = self.kubectl()?;
-        let objects = kubectl.latencies()?;
-        let mut found = latencies(&objects, SystemTime::now());
-        // Nodes whose agents are still starting have no results yet. They are not reported if the
-        // user lacks permission to list pods.
-        let nodes = kubectl.measuring_nodes().unwrap_or_default();
-        found.missing.extend(
-            nodes
-                .into_iter()
-                .filter(|node| objects.iter().all(|row| row.metadata.name != *node)),
-        );
-        found.missing.sort();
-        recorder.record(SystemTime::now(), || samples(&found))?;
+        let mut recorder = ClusterRecorder::new(recorder);
+        let snapshot = self.snapshot(&self.kubectl()?, true).inspect_err(|_| {
+            if let Some(recorder) = &mut recorder {
+                recorder.record_gap(SystemTime::now());
+            }
+        })?;
+        if let Some(recorder) = &mut recorder
+            && recorder.record(&snapshot.measurements, &snapshot.unknown, snapshot.at)? == 0
+        {
+            print_notes([
+                "note: nothing was appended, as the agents have no new results".to_owned(),
+            ]);
+        }
+        let found = snapshot.latencies();
         let mut text = json.text(out);
         write!(text, "{}", table(&found.rounds))?;
         writeln!(text, "{}", summary(&found))?;
@@ -53,17 +107,14 @@ impl KubeArgs {
         drop(text);
         json.write(|| to_json(formats::LATENCIES, document(&found)))?;
         if let Some(file) = csv {
-            let matrix = found
-                .matrix
-                .as_ref()
-                .context("cannot write a matrix: no pair of nodes has been measured yet")?;
-            storage::write(file, to_csv(matrix, CsvOptions::default()))?;
+            write_matrix(file, &found)?;
         }
         Ok(exit_code(&found))
     }
 
     /// Runs `longhaul watch --kube` in a cluster without a testbed: prints the latencies whenever
-    /// they change, until `rounds` results were printed.
+    /// they change, until `rounds` results were printed. A failure counts as a result, and is
+    /// fatal only as the first or the last one.
     pub(in super::super) fn watch(
         &self,
         pause: Duration,
@@ -72,52 +123,102 @@ impl KubeArgs {
         json: &JsonOutputArgs,
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
+        let mut kubectl = self.kubectl()?;
+        let chosen_timeout = kubectl.timeout;
+        let mut recorder = ClusterRecorder::new(recorder);
         let mut last = None;
-        let mut printed = 0;
+        let mut last_error = None;
+        let mut results = 0_u64;
         loop {
-            let found = latencies(&self.kubectl()?.latencies()?, SystemTime::now());
-            if last.as_ref() != Some(&found) {
-                recorder.record(SystemTime::now(), || samples(&found))?;
-                let line = || formats::line(formats::LATENCIES, document(&found)) + "\n";
-                if !json.write_line_instead_of_text(out, line)? {
-                    writeln!(out, "{}{}\n", table(&found.rounds), summary(&found))?;
+            let is_last = rounds.is_some_and(|rounds| results + 1 >= u64::from(rounds));
+            let started = Instant::now();
+            let snapshot = self.snapshot(&kubectl, false);
+            // A hanging request is soon given up, but a slow server gets ever more time.
+            kubectl.timeout =
+                chosen_timeout.or(Some((started.elapsed() * 2).clamp(MIN_TIMEOUT, TIMEOUT)));
+            match snapshot {
+                Ok(snapshot) => {
+                    print_notes(
+                        last_error
+                            .take()
+                            .map(|_| "note: the cluster can be read again".to_owned()),
+                    );
+                    if let Some(recorder) = &mut recorder
+                        && let Err(error) =
+                            recorder.record(&snapshot.measurements, &snapshot.unknown, snapshot.at)
+                    {
+                        if is_last {
+                            return Err(error);
+                        }
+                        // A full disk may get room again.
+                        print_notes([format!("warning: {error}")]);
+                    }
+                    let found = snapshot.latencies();
+                    if last.as_ref() != Some(&found) {
+                        print_round(&found, json, out)?;
+                        if is_last {
+                            return Ok(exit_code(&found));
+                        }
+                        results += 1;
+                        last = Some(found);
+                    }
                 }
-                out.flush()?;
-                printed += 1;
+                Err(error) => {
+                    if let Some(recorder) = &mut recorder {
+                        recorder.record_gap(SystemTime::now());
+                    }
+                    if results == 0 || is_last {
+                        return Err(error.into());
+                    }
+                    let note = Some(format!("note: cannot read the cluster; retrying: {error}"));
+                    if last_error != note {
+                        print_notes(note.clone());
+                        last_error = note;
+                    }
+                    results += 1;
+                }
             }
-            if rounds.is_some_and(|rounds| printed >= rounds) {
-                return Ok(exit_code(&found));
-            }
-            last = Some(found);
+            let due = SystemTime::now() + pause;
             std::thread::sleep(pause);
+            if let Some(recorder) = &mut recorder {
+                recorder.record_suspension(due);
+            }
         }
     }
 }
 
-/// Returns half of each round trip as the delay, and a gap for each path of a missing node.
-fn samples(found: &ClusterLatencies) -> Vec<PathSample> {
-    let measured = found.rounds.iter().map(|round| PathSample {
-        from: round.from.clone(),
-        to: round.to.clone(),
-        delay_ms: round.p50.map(|rtt| rtt.as_millis_f64() / 2.0),
-        // The agents do not report how many probes they sent.
-        loss: match (round.p50, round.lost) {
-            (None, _) => Some(1.0),
-            (_, 0) => Some(0.0),
-            _ => None,
-        },
-    });
-    let mut samples: Vec<PathSample> = measured.collect();
-    let senders: BTreeSet<&String> = found.rounds.iter().map(|round| &round.from).collect();
-    for from in found.missing.iter().filter(|node| !senders.contains(node)) {
-        samples.extend(senders.iter().map(|to| PathSample {
-            from: from.clone(),
-            to: (*to).clone(),
-            delay_ms: None,
-            loss: None,
-        }));
+fn print_round(
+    found: &ClusterLatencies,
+    json: &JsonOutputArgs,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    if !json.write_line_instead_of_text(out, || {
+        formats::line(formats::LATENCIES, document(found)) + "\n"
+    })? {
+        writeln!(out, "{}{}\n", table(&found.rounds), summary(found))?;
     }
-    samples
+    Ok(out.flush()?)
+}
+
+fn write_matrix(file: &Path, found: &ClusterLatencies) -> anyhow::Result<()> {
+    let matrix = measured_matrix(found)
+        .context("cannot write a matrix: no pair of nodes has been measured in both directions")?;
+    let left_out: Vec<String> = found
+        .matrix
+        .iter()
+        .flat_map(DelayMatrix::names)
+        .filter(|name| !matrix.names().contains(name))
+        .map(ToString::to_string)
+        .chain(found.missing.iter().cloned())
+        .collect();
+    if !left_out.is_empty() {
+        print_notes([format!(
+            "note: the matrix leaves out {}, as some paths have no measured delay",
+            left_out.join(", ")
+        )]);
+    }
+    storage::write(file, to_csv(&matrix, CsvOptions::default()))?;
+    Ok(())
 }
 
 fn exit_code(found: &ClusterLatencies) -> ExitCode {

@@ -2,6 +2,7 @@
 
 mod latencies;
 mod manifests;
+mod recording;
 
 use std::io::Write;
 use std::path::PathBuf;

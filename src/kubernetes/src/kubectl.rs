@@ -19,6 +19,7 @@ pub use self::error::KubectlError;
 pub(crate) use self::error::{RejectionReason, default_if};
 use super::node_delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
 use super::node_latencies::{GROUP, LatenciesObject, PLURAL, read_row};
+use super::node_measurement::NodeMeasurement;
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
@@ -28,7 +29,8 @@ pub(crate) const TESTBED: &str = "longhaul-testbed";
 /// Name of the agent container in the pods of the testbed and of the agents that delay pods.
 const CONTAINER: &str = "agent";
 /// Default timeout for a `kubectl` command.
-const TIMEOUT: Duration = Duration::from_secs(40);
+#[doc(hidden)]
+pub const TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum age at which a pod counts as starting, and the timeout for waiting for it.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Polling interval while pods are starting.
@@ -113,7 +115,7 @@ pub(crate) fn by_name(nodes: &[Node]) -> BTreeMap<&str, &Node> {
 }
 
 /// Returns the nodes with a running testbed pod, sorted by name. Fails if there are none.
-fn running(pods: &[Pod], nodes: &[Node]) -> Result<Vec<TestbedNode>, KubectlError> {
+pub(crate) fn running(pods: &[Pod], nodes: &[Node]) -> Result<Vec<TestbedNode>, KubectlError> {
     let nodes = by_name(nodes);
     let mut found: Vec<TestbedNode> = Vec::new();
     for pod in pods.iter().filter(|pod| is_running(pod)) {
@@ -160,6 +162,46 @@ impl Kubectl {
             .iter()
             .filter_map(|object| read_row(object).0)
             .collect())
+    }
+
+    /// Reads the measurements between `nodes`, or between all nodes. Also returns the names of the
+    /// objects that cannot be parsed.
+    #[doc(hidden)]
+    pub fn measurements(
+        &self,
+        nodes: Option<&BTreeSet<String>>,
+    ) -> Result<(Vec<NodeMeasurement>, Vec<String>), KubectlError> {
+        let mut measurements = Vec::new();
+        let mut unreadable = Vec::new();
+        for object in self.list::<Value>(&[&format!("{PLURAL}.{GROUP}")])? {
+            let name = text(&object, "/metadata/name");
+            if nodes.is_some_and(|nodes| !nodes.contains(name)) {
+                continue;
+            }
+            let (measurement, faults) = NodeMeasurement::read(&object);
+            for fault in faults {
+                tracing::debug!("[{name}] cannot parse the NodeLatencies object: {fault}");
+            }
+            let Some(mut measurement) = measurement else {
+                unreadable.push(name.to_owned());
+                continue;
+            };
+            if let Some(nodes) = nodes {
+                measurement.restrict_to(nodes);
+            }
+            measurements.push(measurement);
+        }
+        Ok((measurements, unreadable))
+    }
+
+    /// Returns the names of the nodes that match a label selector. Fails if there are none.
+    #[doc(hidden)]
+    pub fn selected_nodes(&self, selector: &str) -> Result<BTreeSet<String>, KubectlError> {
+        let nodes = self.nodes(Some(selector))?;
+        if nodes.is_empty() {
+            return Err(KubectlError::NoNodes(selector.to_owned()));
+        }
+        Ok(nodes.into_iter().map(|node| node.metadata.name).collect())
     }
 
     /// Returns the names of the nodes that have a measuring agent, whether or not it is running

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{DelayMatrix, Metadata};
 
@@ -43,17 +44,23 @@ pub struct PathRtt {
 /// Combines the measurements of all nodes at time `now`. A path that was measured only in the
 /// reverse direction uses that round trip.
 pub fn latencies(objects: &[LatenciesObject], now: SystemTime) -> ClusterLatencies {
+    latencies_without(objects, &BTreeSet::new(), now)
+}
+
+/// Like [`latencies`], but the nodes that are known to be `stale` count as missing too.
+pub(crate) fn latencies_without(
+    objects: &[LatenciesObject],
+    stale: &BTreeSet<String>,
+    now: SystemTime,
+) -> ClusterLatencies {
     let recent: Vec<&LatenciesObject> = objects
         .iter()
-        .filter(|object| is_fresh(object, now))
+        .filter(|object| is_fresh(object, now) && !stale.contains(&object.metadata.name))
         .collect();
     let mut fresh = recent.clone();
     fresh.retain(|object| !is_lost(object, &recent));
     let rtts: Vec<PathRtt> = fresh.iter().flat_map(|object| rounds_of(object)).collect();
-    let medians: BTreeMap<(&str, &str), Rtt> = rtts
-        .iter()
-        .filter_map(|round| Some(((round.from.as_str(), round.to.as_str()), round.p50?)))
-        .collect();
+    let medians = medians(&rtts);
     let median = |from: &str, to: &str| {
         medians
             .get(&(from, to))
@@ -90,7 +97,31 @@ pub fn latencies(objects: &[LatenciesObject], now: SystemTime) -> ClusterLatenci
     }
 }
 
-fn measured_at(object: &LatenciesObject) -> Option<SystemTime> {
+/// Returns the matrix of those nodes between which every path has its own answered probes.
+#[doc(hidden)]
+pub fn measured_matrix(found: &ClusterLatencies) -> Option<DelayMatrix> {
+    let medians = medians(&found.rounds);
+    let names = found.matrix.as_ref()?.names().iter().map(NodeName::as_str);
+    let names = without_gaps(&names.collect(), |from, to| {
+        medians
+            .get(&(to, from))
+            .and(medians.get(&(from, to)))
+            .copied()
+    });
+    build_matrix(
+        &names,
+        |from, to| medians.get(&(from, to)).copied(),
+        found.since.clone(),
+    )
+}
+
+fn medians(rtts: &[PathRtt]) -> BTreeMap<(&str, &str), Rtt> {
+    rtts.iter()
+        .filter_map(|round| Some(((round.from.as_str(), round.to.as_str()), round.p50?)))
+        .collect()
+}
+
+pub(crate) fn measured_at(object: &LatenciesObject) -> Option<SystemTime> {
     humantime::parse_rfc3339(object.status.as_ref()?.measured_at.as_ref()?).ok()
 }
 
@@ -109,14 +140,14 @@ fn is_lost(object: &LatenciesObject, all: &[&LatenciesObject]) -> bool {
     paths.iter().all(|(_, p50)| p50.is_none()) && paths.iter().any(|(at, _)| *at > own)
 }
 
+/// Returns the age up to which the result of an agent of any version may be current. Agents before
+/// 0.6.0 rewrite an unchanged status only every half hour.
+pub(crate) fn max_age(interval: Duration) -> Duration {
+    (interval * STALE_INTERVALS).max(Duration::from_secs(45 * 60))
+}
+
 fn is_fresh(object: &LatenciesObject, now: SystemTime) -> bool {
-    let measured = measured_at(object);
-    // An unchanged status is only rewritten every half hour.
-    let max_age =
-        (object.spec.interval.as_duration() * STALE_INTERVALS).max(Duration::from_secs(45 * 60));
-    measured.is_some_and(|measured| {
-        now.duration_since(measured).is_ok_and(|age| age <= max_age) || measured > now
-    })
+    measured_at(object).is_some_and(|at| now <= at + max_age(object.spec.interval.as_duration()))
 }
 
 fn rounds_of(object: &LatenciesObject) -> Vec<PathRtt> {

@@ -32,6 +32,8 @@ mod manifests;
 mod metrics;
 mod node_delays;
 mod node_latencies;
+#[doc(hidden)]
+pub mod node_measurement;
 mod peer_selection;
 mod pod_delays;
 mod pod_delays_state;
@@ -44,6 +46,8 @@ mod pod_start_sync;
 mod proxy_files;
 #[cfg(feature = "cluster")]
 mod qos_labels;
+#[doc(hidden)]
+pub mod recorded_paths;
 mod region_pod;
 #[cfg(feature = "cluster")]
 pub mod scheduler_extender;
@@ -59,7 +63,7 @@ pub mod workloads;
 mod zone_latencies;
 
 pub use delay_lifetime::instant;
-pub use latency_matrix::{ClusterLatencies, PathRtt, latencies};
+pub use latency_matrix::{ClusterLatencies, PathRtt, latencies, measured_matrix};
 pub use manifests::{
     DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, KubernetesVersion, ManifestOptions, ManifestSet,
     manifests, parse_image,

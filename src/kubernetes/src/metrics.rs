@@ -94,8 +94,11 @@ fn nodes(registry: &mut Registry, input: &MetricsInput<'_>) {
         if let Some(at) = status.measured_at.as_deref().and_then(timestamp) {
             set(&measured, [("node", name)], at);
         }
-        let unanswered = status.paths.iter().map(|path| f64::from(path.lost));
-        set(&lost, [("node", name)], unanswered.sum());
+    }
+    // A stale loss must not keep an alert firing.
+    for paths in input.latencies.rounds.chunk_by(|a, b| a.from == b.from) {
+        let unanswered = paths.iter().map(|path| f64::from(path.lost));
+        set(&lost, [("node", paths[0].from.as_str())], unanswered.sum());
     }
 }
 

@@ -145,7 +145,11 @@ pub fn read_row(object: &Value) -> (Option<LatenciesObject>, Vec<String>) {
     (row, faults)
 }
 
-fn part<T: DeserializeOwned>(object: &Value, name: &str, faults: &mut Vec<String>) -> Option<T> {
+pub(crate) fn part<T: DeserializeOwned>(
+    object: &Value,
+    name: &str,
+    faults: &mut Vec<String>,
+) -> Option<T> {
     longhaul_core::json::from_ref::<T>(&object[name])
         .map_err(|error| faults.push(format!("{name}: {error}")))
         .ok()

@@ -41,11 +41,10 @@ fn every_path_is_measured(cluster: &Cluster) {
         // The command must not succeed while nodes are missing because their agents have not
         // started yet.
         assert!(nodes == NODES || code != Some(0), "{found}");
-        code == Some(0)
+        code == Some(0) && found["paths"].as_array().map(Vec::len) == Some(NODES * (NODES - 1))
     });
     let (_, found) = cluster.latencies();
     let paths = found["paths"].as_array().unwrap();
-    assert_eq!(paths.len(), NODES * (NODES - 1));
     let mut medians = paths.iter().map(|path| path["p50"].as_f64().unwrap());
     assert!(medians.all(|ms| (0.001..100.0).contains(&ms)), "{found}");
     let watched = cluster.longhaul("watch --kube --rounds=1");
@@ -110,7 +109,8 @@ fn accounts_have_least_privilege(cluster: &Cluster) {
     agent.sort();
     let status = "nodelatencies.longhaul.dev/status [] [] [patch]";
     let own = "nodelatencies.longhaul.dev [] [] [get list watch]";
-    assert_eq!(agent, [own, status]);
+    let peers = "endpointslices.discovery.k8s.io [] [] [list]";
+    assert_eq!(agent, [peers, own, status]);
     let refresh = permissions(cluster, "refresh").join("\n");
     assert!(
         refresh.contains("nodelatencies.longhaul.dev [] [] [get list create patch delete]"),

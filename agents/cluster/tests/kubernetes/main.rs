@@ -14,6 +14,7 @@ mod plans;
 mod pods;
 mod processes;
 mod proxy;
+mod recording;
 mod releases;
 mod rescheduling;
 mod rollback;

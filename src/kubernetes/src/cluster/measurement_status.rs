@@ -5,19 +5,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{ProbeError, ProbeReport, percentile};
+use serde_json::{Value, json};
 
 use super::status_conditions::{condition, rfc3339};
-use crate::node_latencies::{NodeLatenciesSpec, NodeLatenciesStatus, PathLatency, Peer};
+use crate::node_latencies::{Condition, NodeLatenciesSpec, Peer};
+use crate::node_measurement::MeasuredPath;
+use crate::peer_selection::MeasuringAgent;
 
 /// Minimum time that an agent needs to prepare a measurement.
 const LEAD: Duration = Duration::from_secs(2);
 /// New peers are measured at the next multiple of this interval, so that all agents start together.
 const NEW_PEERS_INTERVAL: Span = Span::from_millis(10_000);
-/// Thresholds above which a median RTT counts as changed: a fraction and a number of milliseconds.
-/// Both must be exceeded.
-const CHANGE_THRESHOLD: (f64, f64) = (0.1, 0.05);
-/// Age after which an unchanged status is written again.
-const MAX_STATUS_AGE: Duration = Duration::from_secs(30 * 60);
 
 /// Returns the start time of the next measurement, which is the same for all agents: a multiple of
 /// `interval`, or an earlier time if there are new peers.
@@ -39,36 +37,64 @@ pub(super) fn node_index(peers: &[Peer], node: &str) -> NodeIndex {
     peers.partition_point(|peer| peer.node.as_str() < node)
 }
 
+/// Returns the statistics of each peer that was probed.
+pub(super) fn measured_paths(
+    peers: &[Peer],
+    node: &str,
+    report: &ProbeReport,
+) -> Vec<MeasuredPath> {
+    let me = node_index(peers, node);
+    peers
+        .iter()
+        .enumerate()
+        .filter_map(|(position, peer)| {
+            path(&peer.node, position + usize::from(position >= me), report)
+        })
+        .collect()
+}
+
+/// Drops the paths that lost probes to an address at which none of the `agents` runs any more.
+/// Such a loss says nothing about the network.
+pub(super) fn drop_departed(
+    paths: &mut Vec<MeasuredPath>,
+    peers: &[Peer],
+    agents: &[MeasuringAgent],
+) {
+    for peer in peers {
+        if !agents
+            .iter()
+            .any(|agent| agent.node == peer.node && agent.address == peer.address)
+        {
+            paths.retain(|path| path.to != peer.node || path.lost == 0);
+        }
+    }
+}
+
 /// Builds the status after a successful measurement.
 pub(super) fn result(
     spec: &NodeLatenciesSpec,
-    node: &str,
-    report: &ProbeReport,
+    paths: &[MeasuredPath],
+    refusal: Option<&str>,
     start: SystemTime,
-    before: &NodeLatenciesStatus,
-) -> NodeLatenciesStatus {
-    let me = node_index(&spec.peers, node);
-    let paths: Vec<PathLatency> = spec
-        .peers
-        .iter()
-        .enumerate()
-        .map(|(position, peer)| {
-            let index = if position < me {
-                position
-            } else {
-                position + 1
-            };
-            path(&peer.node, index, spec.probes, report)
-        })
-        .collect();
+    before: &[Condition],
+) -> Value {
     let silent = paths.iter().filter(|path| path.p50.is_none()).count();
-    let (status, reason, message) = match (silent, &report.first_refusal) {
+    let (status, reason, message) = match (silent, refusal) {
+        (0, _) if paths.len() < spec.peers.len() => (
+            "False",
+            "Incomplete",
+            format!(
+                "measured {} of {} paths; other agents may be restarting",
+                paths.len(),
+                spec.peers.len()
+            ),
+        ),
         (0, _) => (
             "True",
             "Complete",
             format!("measured {} paths", paths.len()),
         ),
-        (_, Some(refusal)) => ("False", "Refused", refusal.clone()),
+        (_, Some(refusal)) => ("False", "Refused", refusal.to_owned()),
         (silent, None) => (
             "False",
             "NoAnswer",
@@ -78,35 +104,19 @@ pub(super) fn result(
             ),
         ),
     };
-    let condition = condition(
-        "Measured",
-        (status, reason, message),
-        start,
-        &before.conditions,
-    );
-    NodeLatenciesStatus {
-        measured_at: Some(rfc3339(start)),
-        paths,
-        conditions: vec![condition],
-    }
+    let condition = condition("Measured", (status, reason, message), start, before);
+    json!({ "measuredAt": rfc3339(start), "paths": paths, "conditions": [condition] })
 }
 
-/// Builds the status after a failed measurement. The previous result and its time are kept.
-pub(super) fn failure(
-    error: &ProbeError,
-    start: SystemTime,
-    before: NodeLatenciesStatus,
-) -> NodeLatenciesStatus {
+/// Builds the status patch after a failed measurement. It keeps the previous result and its time.
+pub(super) fn failure(error: &ProbeError, start: SystemTime, before: &[Condition]) -> Value {
     let condition = condition(
         "Measured",
         ("False", "Failed", error.to_string()),
         start,
-        &before.conditions,
+        before,
     );
-    NodeLatenciesStatus {
-        conditions: vec![condition],
-        ..before
-    }
+    json!({ "conditions": [condition] })
 }
 
 /// Returns the sorted round-trip times of the answered probes to node `to`.
@@ -119,47 +129,25 @@ pub(super) fn round_trips(report: &ProbeReport, to: NodeIndex) -> Vec<Rtt> {
     round_trips
 }
 
-fn path(to: &str, index: NodeIndex, probes: u32, report: &ProbeReport) -> PathLatency {
+fn path(to: &str, index: NodeIndex, report: &ProbeReport) -> Option<MeasuredPath> {
     let round_trips = round_trips(report, index);
-    PathLatency {
+    // A probe that a stalled agent never sent is not lost.
+    let sent = report.sent.iter().filter(|probe| probe.to == index).count();
+    let probes = u32::try_from(sent).ok().filter(|probes| *probes > 0)?;
+    Some(MeasuredPath {
         to: to.to_owned(),
         p50: percentile(&round_trips, 50).map(round_to_micros),
         p99: percentile(&round_trips, 99).map(round_to_micros),
-        lost: probes.saturating_sub(u32::try_from(round_trips.len()).unwrap_or(u32::MAX)),
-    }
+        min: round_trips.first().copied().map(round_to_micros),
+        max: round_trips.last().copied().map(round_to_micros),
+        lost: u32::try_from(sent - round_trips.len()).ok()?,
+        probes: Some(probes),
+    })
 }
 
 /// Rounds an RTT to microseconds, which matches the clocks' accuracy and keeps the status short.
 fn round_to_micros(rtt: Rtt) -> Rtt {
     Rtt::from_micros((rtt.as_nanos() + 500) / 1_000)
-}
-
-fn measured_at(status: &NodeLatenciesStatus) -> Option<SystemTime> {
-    humantime::parse_rfc3339(status.measured_at.as_deref()?).ok()
-}
-
-/// Returns `true` if the new status differs enough from the previous one to be written.
-pub(super) fn needs_write(before: &NodeLatenciesStatus, now: &NodeLatenciesStatus) -> bool {
-    let is_old = match (measured_at(before), measured_at(now)) {
-        (Some(before), Some(now)) => now
-            .duration_since(before)
-            .is_ok_and(|age| age >= MAX_STATUS_AGE),
-        (before, now) => before != now,
-    };
-    is_old
-        || before.conditions != now.conditions
-        || before.paths.len() != now.paths.len()
-        || before.paths.iter().zip(&now.paths).any(|(before, now)| {
-            before.to != now.to || before.lost != now.lost || has_moved(before.p50, now.p50)
-        })
-}
-
-fn has_moved(before: Option<Rtt>, now: Option<Rtt>) -> bool {
-    let (Some(before), Some(now)) = (before, now) else {
-        return before != now;
-    };
-    let change = (now.as_millis_f64() - before.as_millis_f64()).abs();
-    change > before.as_millis_f64() * CHANGE_THRESHOLD.0 && change > CHANGE_THRESHOLD.1
 }
 
 #[cfg(test)]
@@ -186,7 +174,7 @@ mod tests {
         }
     }
 
-    /// Builds a probe report with one answered probe for each `(node, RTT in microseconds)` entry.
+    /// Builds a probe report with one probe for each `(node, RTT in microseconds)`; 0 means lost.
     fn report(answers: &[(NodeIndex, u64)]) -> ProbeReport {
         ProbeReport {
             sent: answers
@@ -195,7 +183,7 @@ mod tests {
                     to: *to,
                     seq: 0,
                     tx_ns: 5,
-                    rx_ns: Some(5 + us * 1_000),
+                    rx_ns: (*us > 0).then_some(5 + us * 1_000),
                 })
                 .collect(),
             ..ProbeReport::default()
@@ -215,71 +203,37 @@ mod tests {
         }
     }
 
-    #[test]
-    fn result_maps_probe_indices_to_peers() {
-        let start = at("2026-12-21T10:10:00Z");
-        let before = NodeLatenciesStatus::default();
-        let measured = |answers: &[(NodeIndex, u64)]| {
-            result(&spec(&["a", "c"]), "b", &report(answers), start, &before)
-        };
-        let found = measured(&[(0, 400), (2, 700)]);
-        let round_trips = found
-            .paths
-            .iter()
-            .map(|path| (&*path.to, path.p50, path.lost));
-        let expected = [
-            ("a", Some(Rtt::from_micros(400)), 1),
-            ("c", Some(Rtt::from_micros(700)), 1),
-        ];
-        assert_eq!(round_trips.collect::<Vec<_>>(), expected);
-        assert_eq!(found.conditions[0].status, "True");
-        assert_eq!(found.conditions[0].message, "measured 2 paths");
-        let silent = measured(&[(0, 400)]);
-        assert_eq!(
-            silent.conditions[0].message,
-            "1 of 2 peers did not answer the probes"
-        );
+    fn status(answers: &[(NodeIndex, u64)]) -> Value {
+        let spec = spec(&["a", "c"]);
+        let paths = measured_paths(&spec.peers, "b", &report(answers));
+        result(&spec, &paths, None, at("2026-12-21T10:10:00Z"), &[])
     }
 
     #[test]
-    fn status_is_written_only_on_change() {
-        let none = NodeLatenciesStatus::default();
-        let measured = |us, time, before: &NodeLatenciesStatus| {
-            result(&spec(&["a"]), "b", &report(&[(0, us)]), at(time), before)
-        };
-        assert!(needs_write(
-            &none,
-            &measured(1_000, "2026-12-21T10:10:00Z", &none)
-        ));
-        for (before_us, us, time, expected) in [
-            (1_000, 1_090, "2026-12-21T10:20:00Z", false),
-            (1_000, 1_110, "2026-12-21T10:20:00Z", true),
-            // The status is half an hour old.
-            (1_000, 1_000, "2026-12-21T10:40:00Z", true),
-            // A change of 40 µs is below the absolute threshold.
-            (100, 140, "2026-12-21T10:20:00Z", false),
+    fn result_maps_probe_indices_to_peers() {
+        let found = status(&[(0, 500), (0, 300), (0, 0), (0, 400), (2, 0)]);
+        let expected = json!([
+            {"to": "a", "p50": "400us", "p99": "500us", "min": "300us", "max": "500us", "lost": 1, "probes": 4},
+            {"to": "c", "lost": 1, "probes": 1},
+        ]);
+        assert_eq!(found["paths"], expected);
+    }
+
+    #[test]
+    fn condition_tells_silent_peers_from_unmeasured_ones() {
+        for (answers, reason) in [
+            (&[(0, 400), (2, 700)][..], "Complete"),
+            (&[(0, 400), (2, 0)], "NoAnswer"),
+            (&[(0, 400)], "Incomplete"),
         ] {
-            let mut before = measured(before_us, "2026-12-21T10:10:00Z", &none);
-            let now = measured(us, time, &before);
-            assert_eq!(
-                needs_write(&before, &now),
-                expected,
-                "{before_us} {us} {time}"
-            );
-            before.paths[0].lost = 0;
-            assert!(needs_write(&before, &now), "a loss");
+            assert_eq!(status(answers)["conditions"][0]["reason"], reason);
         }
     }
 
     #[test]
     fn failed_measurement_keeps_previous_result() {
-        let start = at("2026-12-21T10:10:00Z");
-        let none = NodeLatenciesStatus::default();
-        let before = result(&spec(&["a"]), "b", &report(&[(0, 1)]), start, &none);
-        let later = at("2026-12-21T10:20:00Z");
-        let now = failure(&ProbeError::Stopped, later, before.clone());
-        assert_eq!(now.paths, before.paths);
-        assert_eq!(now.measured_at, before.measured_at);
-        assert_eq!(now.conditions[0].last_transition_time, rfc3339(later));
+        let patch = failure(&ProbeError::Stopped, at("2026-12-21T10:20:00Z"), &[]);
+        assert_eq!(patch.as_object().unwrap().len(), 1);
+        assert_eq!(patch["conditions"][0]["reason"], "Failed");
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use longhaul_core::topology::NodeIndex;
@@ -15,12 +15,14 @@ use longhaul_measure::{
     IcmpProber, ProbeError, ProbePattern, ProbeReport, ProbeRequest, Prober, StopSignal,
 };
 
-use super::measurement_status::{failure, needs_write, next_start, node_index, result};
+use super::agent_endpoints::{agent_slices, ready_agents};
+use super::measurement_status::{
+    drop_departed, failure, measured_paths, next_start, node_index, result,
+};
 use super::node_resource_watch::{follow, objects};
-use crate::node_latencies::{NodeLatencies, NodeLatenciesSpec, NodeLatenciesStatus};
+use crate::node_latencies::{NodeLatencies, NodeLatenciesSpec, Peer};
+use crate::node_measurement::{MeasuredPath, PROBE_INTERVAL};
 
-/// Interval between consecutive probes on one path.
-const PROBE_INTERVAL: Span = Span::from_millis(20);
 /// Timeout for the reply to a probe.
 const GRACE: Span = Span::from_millis(2_000);
 /// Lead time for the prober to open its sockets before a measurement.
@@ -82,13 +84,53 @@ where
             .and_then(|object| object.status)
             .unwrap_or_default();
         let status = match report {
-            Ok(report) => result(&current.spec, node, &report, start, &before),
-            Err(error) => failure(&error, start, before.clone()),
+            Ok(report) => {
+                let mut paths = measured_paths(&current.spec.peers, node, &report);
+                if paths.iter().any(|path| path.lost > 0) {
+                    confirm_losses(api.clone().into_client(), &mut paths, &current.spec.peers)
+                        .await;
+                }
+                result(
+                    &current.spec,
+                    &paths,
+                    report.first_refusal.as_deref(),
+                    start,
+                    &before.conditions,
+                )
+            }
+            Err(error) => failure(&error, start, &before.conditions),
         };
-        if needs_write(&before, &status) {
-            write(api, node, &status).await;
+        write(api, node, &status).await;
+    }
+}
+
+/// Keeps only the losses to agents that still run. The peer list cannot tell, because the refresh
+/// controller that maintains it restarts in the same upgrade as the agents.
+async fn confirm_losses(client: Client, paths: &mut Vec<MeasuredPath>, peers: &[Peer]) {
+    let agents = match agent_slices(client).await {
+        Ok(slices) => ready_agents(&slices).await,
+        Err(error) => Err(error),
+    };
+    match agents {
+        Ok(agents) => drop_departed(paths, peers, &agents),
+        // With the role of an earlier release, no loss would ever be reported.
+        Err(error) if is_forbidden(&error) => {
+            tracing::warn!(
+                "may not list EndpointSlices, so restarts of agents can look like loss; apply the manifests of this version"
+            );
+        }
+        Err(error) => {
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "cannot tell loss from restarts of agents; leaving those paths out"
+            );
+            drop_departed(paths, peers, &[]);
         }
     }
+}
+
+fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if status.is_forbidden())
 }
 
 /// Parses the node's `NodeLatencies` object. An invalid object is logged and treated as missing.
@@ -100,18 +142,14 @@ fn read(object: Option<DynamicObject>) -> Option<NodeLatencies> {
     .ok()
 }
 
-/// Writes the status of the node's `NodeLatencies` object. If that fails, it is retried after the
-/// next measurement.
-async fn write(api: &Api<NodeLatencies>, node: &str, status: &NodeLatenciesStatus) {
+/// Writes the status of the node's `NodeLatencies` object. If that fails, the measurement is a gap.
+async fn write(api: &Api<NodeLatencies>, node: &str, status: &Value) {
     let patch = Patch::Merge(json!({ "status": status }));
     match api
         .patch_status(node, &PatchParams::default(), &patch)
         .await
     {
-        Ok(_) => tracing::info!(
-            paths = status.paths.len(),
-            "wrote the measurement to the NodeLatencies status"
-        ),
+        Ok(_) => tracing::info!("wrote the measurement to the NodeLatencies status"),
         Err(error) => {
             tracing::warn!(%error, "cannot write the measurement to the NodeLatencies status");
         }

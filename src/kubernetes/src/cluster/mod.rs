@@ -1,6 +1,7 @@
 //! Programs that run inside a cluster: the measuring [`measuring_agent`] of each node, `refresh`,
 //! and the `scheduler` extender.
 
+mod agent_endpoints;
 mod delay_cleanup;
 mod delay_session;
 mod delay_status;
@@ -8,6 +9,8 @@ mod endpoint_slices;
 mod extender_server;
 mod health_probes;
 mod http_server;
+#[cfg(test)]
+mod interruption_tests;
 mod label_error_events;
 mod measurement_status;
 pub mod measuring_agent;

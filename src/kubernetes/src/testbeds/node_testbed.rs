@@ -1,5 +1,6 @@
 //! The nodes of a cluster as a testbed.
 
+mod node_lookup;
 mod selection;
 
 use std::collections::BTreeSet;
@@ -7,6 +8,7 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
+use self::node_lookup::NodeLookup;
 use super::exempt_services::vital;
 use super::node_delays_client::{self, NodeDelaysClient};
 use super::{
@@ -129,6 +131,7 @@ impl NodeSelection {
                     selection: self.clone(),
                     nodes,
                     new_nodes: NewNodeTracker::default(),
+                    lookup: NodeLookup::default(),
                 })
             },
         )
@@ -204,6 +207,7 @@ struct NodeTestbedAdapter {
     /// Services on the nodes themselves that are never impaired.
     protected: Vec<ProtocolPorts>,
     new_nodes: NewNodeTracker,
+    lookup: NodeLookup,
 }
 
 impl NodeTestbedAdapter {
@@ -343,7 +347,17 @@ impl TestbedAdapter for NodeTestbedAdapter {
         wait_for_hold(testbed, &shared)
     }
 
+    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+        let updated = self.lookup.update(&self.selection, &mut self.nodes);
+        testbed.follow_pods(hosts(&self.nodes)?)?;
+        updated
+    }
+
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        // `watch` has reported the failure, and its sessions may still work.
+        if self.lookup.has_failed {
+            return Ok(AdapterStatus::default());
+        }
         let objects = self.objects().declared()?;
         let now = SystemTime::now();
         let mut status = AdapterStatus {

@@ -6,9 +6,10 @@ mod label_removal;
 mod output_publisher;
 mod proxy_alias;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::{Node, ObjectReference};
@@ -18,22 +19,21 @@ use kube::api::{
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
+use tokio::sync::Notify;
 
 use self::label_removal::removals;
 pub(super) use self::label_removal::remove_labels;
 use self::output_publisher::OutputPublisher;
 use longhaul_core::units::Span;
 
-use super::endpoint_slices::slices;
-use crate::latency_matrix::latencies;
+use super::agent_endpoints::{agent_slices, notify_changes, ready_agents};
+use crate::latency_matrix::latencies_without;
 use crate::node_latencies::{
-    GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION, read_row,
+    GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION,
 };
+use crate::node_measurement::NodeMeasurement;
 use crate::peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
-use crate::proxy_files::{is_ready, read_slice};
 
-/// Label selector for the endpoint slices of the agents' headless Service.
-const SERVICE: &str = "kubernetes.io/service-name=longhaul-agent";
 /// Pause between two refreshes while measurements are missing.
 const PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
@@ -41,12 +41,21 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 const WRITE_PAUSE: Duration = Duration::from_millis(50);
 /// Number of nodes per page of a list request.
 const PAGE_SIZE: u32 = 500;
+/// Number of `NodeLatencies` objects per page. They are large until they are parsed.
+const ROWS_PER_PAGE: u32 = 100;
+/// Minimum pause between two refreshes for each agent, as one new address changes all peer lists.
+const PAUSE_PER_AGENT: Duration = Duration::from_millis(200);
+/// Time without a successful refresh after which the metrics are no longer served.
+const MAX_METRICS_AGE: Duration = Duration::from_secs(180);
 
 /// Runs the refresh loop forever. Errors are logged and retried after a short pause.
 pub(super) async fn run(client: Client, interval: Span, probes: u32) -> anyhow::Result<()> {
     let removals = removals(&client);
     let mut refresh = RefreshController {
         slices: None,
+        agents_changed: Arc::default(),
+        agents: 0,
+        refreshed_at: Instant::now(),
         nodes: Api::all(client.clone()),
         rows: Api::all(client.clone()),
         objects: Api::all_with(client.clone(), &ApiResource::erase::<NodeLatencies>(&())),
@@ -69,6 +78,10 @@ struct RefreshController {
     /// API for `EndpointSlice`s, set once the API version that the server supports has been
     /// discovered.
     slices: Option<Api<DynamicObject>>,
+    agents_changed: Arc<Notify>,
+    /// Number of ready agents at the last refresh.
+    agents: u32,
+    refreshed_at: Instant,
     nodes: Api<Node>,
     rows: Api<NodeLatencies>,
     /// Untyped API for `NodeLatencies` objects, so that invalid ones can be listed too.
@@ -79,15 +92,42 @@ struct RefreshController {
 }
 
 /// The `NodeLatencies` objects of all nodes.
+#[derive(Default)]
 struct LatencyObjects {
     /// Parsed objects by node name; `None` for an unreadable one.
     objects: BTreeMap<String, Option<LatenciesObject>>,
+    /// Nodes without a current measurement.
+    stale: BTreeSet<String>,
     /// Parse errors, each with its object.
     faults: Vec<(ObjectReference, String)>,
 }
 
+impl LatencyObjects {
+    fn add(&mut self, object: &DynamicObject) -> serde_json::Result<()> {
+        let (measurement, errors) = NodeMeasurement::read(&serde_json::to_value(object)?);
+        let object_ref = ObjectReference {
+            api_version: Some(format!("{GROUP}/{VERSION}")),
+            kind: Some(KIND.to_owned()),
+            name: object.metadata.name.clone(),
+            uid: object.metadata.uid.clone(),
+            ..ObjectReference::default()
+        };
+        self.faults
+            .extend(errors.into_iter().map(|error| (object_ref.clone(), error)));
+        if measurement
+            .as_ref()
+            .is_some_and(|row| row.fresh_at(SystemTime::now()).is_none())
+        {
+            self.stale.insert(object.name_any());
+        }
+        self.objects
+            .insert(object.name_any(), measurement.map(|row| row.object));
+        Ok(())
+    }
+}
+
 impl RefreshController {
-    /// Refreshes once, then sleeps until the next refresh is due.
+    /// Refreshes once, then sleeps until the next refresh is due or the agents change.
     async fn tick(&mut self) {
         let pause = match self.refresh().await {
             Ok(true) => MAX_PAUSE.min(self.interval.as_duration()),
@@ -97,22 +137,34 @@ impl RefreshController {
                     error = format!("{error:#}"),
                     "cannot refresh the peer lists and the delay matrix"
                 );
+                if self.refreshed_at.elapsed() > MAX_METRICS_AGE {
+                    self.outputs.withdraw_metrics();
+                }
                 PAUSE
             }
         };
-        tokio::time::sleep(pause).await;
+        let min_pause = pause.min(PAUSE_PER_AGENT * self.agents);
+        tokio::time::sleep(min_pause).await;
+        tokio::select! {
+            () = tokio::time::sleep(pause.saturating_sub(min_pause)) => {}
+            () = self.agents_changed.notified() => {}
+        }
     }
 
     /// Updates all `NodeLatencies` objects. Returns `true` if every node has a recent measurement.
     async fn refresh(&mut self) -> anyhow::Result<bool> {
-        let slices = match &self.slices {
-            Some(slices) => slices,
-            None => self
-                .slices
-                .insert(slices(self.client.clone(), Some(self.client.default_namespace())).await?),
+        let slices = if let Some(slices) = &self.slices {
+            slices.clone()
+        } else {
+            let slices = agent_slices(self.client.clone()).await?;
+            tokio::spawn(notify_changes(
+                slices.clone(),
+                Arc::clone(&self.agents_changed),
+            ));
+            self.slices.insert(slices).clone()
         };
-        let slices = slices.list(&ListParams::default().labels(SERVICE)).await?;
-        let agents = ready_agents(slices.items)?;
+        let agents = ready_agents(&slices).await?;
+        self.agents = u32::try_from(agents.len())?;
         let mut found = self.read_rows().await?;
         self.outputs.report_unreadable(&found.faults).await;
         if self.write_rows(&agents, &found.objects).await? {
@@ -123,29 +175,27 @@ impl RefreshController {
             .into_iter()
             .partition(|(_, row)| row.is_some());
         let objects: Vec<LatenciesObject> = readable.into_values().flatten().collect();
-        let mut found = latencies(&objects, SystemTime::now());
+        let mut found = latencies_without(&objects, &found.stale, SystemTime::now());
         found.missing.extend(unreadable.into_keys());
         found.missing.sort();
         self.outputs.publish(&objects, &found, &self.nodes).await?;
+        self.refreshed_at = Instant::now();
         Ok(!objects.is_empty() && found.missing.is_empty())
     }
 
     async fn read_rows(&self) -> anyhow::Result<LatencyObjects> {
-        let mut objects = BTreeMap::new();
-        let mut faults = Vec::new();
-        for object in self.objects.list(&ListParams::default()).await? {
-            let (latencies_object, errors) = read_row(&serde_json::to_value(&object)?);
-            let object_ref = ObjectReference {
-                api_version: Some(format!("{GROUP}/{VERSION}")),
-                kind: Some(KIND.to_owned()),
-                name: object.metadata.name.clone(),
-                uid: object.metadata.uid.clone(),
-                ..ObjectReference::default()
-            };
-            faults.extend(errors.into_iter().map(|error| (object_ref.clone(), error)));
-            objects.insert(object.name_any(), latencies_object);
+        let mut found = LatencyObjects::default();
+        let mut page = ListParams::default().limit(ROWS_PER_PAGE);
+        loop {
+            let list = self.objects.list(&page).await?;
+            for object in &list.items {
+                found.add(object)?;
+            }
+            page.continue_token = list.metadata.continue_.filter(|token| !token.is_empty());
+            if page.continue_token.is_none() {
+                return Ok(found);
+            }
         }
-        Ok(LatencyObjects { objects, faults })
     }
 
     /// Rewrites the `NodeLatencies` specs that have changed or cannot be parsed, and deletes the
@@ -188,7 +238,12 @@ impl RefreshController {
         for (node, spec) in &changed {
             let Some(uid) = uids.get(node) else { continue };
             let is_known = known.contains_key(node);
-            self.write_row(node, uid, spec, is_known).await?;
+            match self.write_row(node, uid, spec, is_known).await {
+                Err(kube::Error::Api(status)) if is_known && status.code == 404 => {
+                    tracing::debug!(%node, "the object was deleted meanwhile");
+                }
+                written => written?,
+            }
             if is_large {
                 tokio::time::sleep(WRITE_PAUSE).await;
             }
@@ -249,19 +304,4 @@ async fn list_nodes(api: &Api<Node>) -> kube::Result<Vec<PartialObjectMeta<Node>
             return Ok(nodes);
         }
     }
-}
-
-/// Extracts the ready agents from their endpoint slices.
-fn ready_agents(slices: Vec<DynamicObject>) -> serde_json::Result<Vec<MeasuringAgent>> {
-    let mut agents = Vec::new();
-    for slice in slices {
-        let slice = read_slice(serde_json::to_value(slice)?)?;
-        for endpoint in slice.endpoints.into_iter().filter(is_ready) {
-            let address = endpoint.addresses.first().map(|address| address.parse());
-            if let (Some(node), Some(Ok(address))) = (endpoint.node_name, address) {
-                agents.push(MeasuringAgent { node, address });
-            }
-        }
-    }
-    Ok(agents)
 }

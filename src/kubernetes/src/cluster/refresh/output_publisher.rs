@@ -90,6 +90,8 @@ impl OutputPublisher {
         {
             self.nodes = list_nodes(nodes).await?;
             self.nodes_listed_at = Some(Instant::now());
+            let names: BTreeSet<String> = self.nodes.iter().map(ResourceExt::name_any).collect();
+            self.labelled.retain(|node| names.contains(node));
         }
         let zones = self.label_values(ZONE);
         // A small cluster without a new matrix keeps the last one.
@@ -106,6 +108,13 @@ impl OutputPublisher {
         let kept = keep_alias(&self.client).await;
         self.report_failure("proxy", kept);
         Ok(())
+    }
+
+    /// Stops serving the metrics until the next refresh, so that old values do not look current.
+    pub(super) fn withdraw_metrics(&self) {
+        if let Some(shared) = &self.metrics {
+            *shared.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
     }
 
     /// Logs a failure once rather than at each refresh.

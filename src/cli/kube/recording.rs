@@ -1,0 +1,80 @@
+//! `--append` for the results of a cluster's measuring agents.
+
+use std::time::{Duration, SystemTime};
+
+use crate::cli::append_option::Recorder;
+use crate::cli::hold::print_notes;
+use longhaul_core::units::Rtt;
+use longhaul_kubernetes::node_measurement::NodeMeasurement;
+use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
+use longhaul_replay::{PathSample, ProbeTimes, RecordingTail};
+
+pub(super) struct ClusterRecorder {
+    tail: RecordingTail,
+    paths: RecordedPaths,
+}
+
+impl ClusterRecorder {
+    /// Returns `None` without `--append`.
+    pub(super) fn new(recorder: &Recorder) -> Option<Self> {
+        Some(Self {
+            tail: RecordingTail::new(recorder.clone().into_inner()?),
+            paths: RecordedPaths::default(),
+        })
+    }
+
+    /// Appends the measurements and gaps that the file lacks, and returns their number.
+    pub(super) fn record(
+        &mut self,
+        measurements: &[NodeMeasurement],
+        starting: &[String],
+        now: SystemTime,
+    ) -> anyhow::Result<usize> {
+        let since = now - RecordedPaths::look_back(measurements);
+        let paths = &mut self.paths;
+        let mut file = self.tail.lock()?;
+        file.read(since, |line| {
+            paths.add(line.at, &line.from, &line.to, line.is_gap)
+        })?;
+        let pending = paths.pending(measurements, starting, now);
+        for batch in pending.chunk_by(|a, b| a.at == b.at) {
+            let samples: Vec<_> = batch.iter().map(sample).collect();
+            print_notes(file.append(batch[0].at, &samples)?);
+        }
+        // The file may be rotated before the next call.
+        file.read(since, |line| {
+            paths.add(line.at, &line.from, &line.to, line.is_gap)
+        })?;
+        Ok(pending.len())
+    }
+
+    /// Records that the cluster was not read. The caller has its own error to report.
+    pub(super) fn record_gap(&mut self, at: SystemTime) {
+        if !self.tail.is_unused()
+            && let Err(error) = self.record(&[], &[], at)
+        {
+            print_notes([format!("warning: {error}")]);
+        }
+    }
+
+    /// Records a gap if this machine has slept through measurements since `due`.
+    pub(super) fn record_suspension(&mut self, due: SystemTime) {
+        let interval = self.paths.interval().max(Duration::from_secs(1));
+        if due.elapsed().is_ok_and(|late| late > interval * 2) {
+            self.record_gap(due);
+        }
+    }
+}
+
+fn sample(pending: &PendingSample) -> PathSample {
+    let Some((probes, path)) = &pending.result else {
+        return PathSample::gap(&pending.from, &pending.to);
+    };
+    let times = path.p50.map(|median| ProbeTimes {
+        median: median.as_duration(),
+        min: path.min.map(Rtt::as_duration),
+        max: path.max.map(Rtt::as_duration),
+        is_round_trip: true,
+    });
+    PathSample::measured(&pending.from, &pending.to, *probes, path.lost, times)
+}

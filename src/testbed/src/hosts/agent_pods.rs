@@ -1,0 +1,77 @@
+//! Follows the agent pods of a cluster, for a command that only measures.
+
+use std::sync::mpsc::channel;
+
+use super::local_namespaces::LocalNamespaces;
+use super::{HostConnection, HostTestbed, node_list};
+use crate::inventory::Inventory;
+use crate::node_loss::{LossKind, NodeLoss};
+use crate::{Testbed, TestbedError};
+use longhaul_core::topology::NodeIndex;
+
+impl HostTestbed {
+    /// Keeps the sessions of unchanged pods, closes the others, and starts logins to new pods.
+    pub(super) fn replace_pods(&mut self, mut pods: Inventory) -> Result<(), TestbedError> {
+        self.observer.follows_pods = true;
+        let local = LocalNamespaces::find(&mut pods)?;
+        let known = &self.starter.inventory.hosts;
+        if pods.hosts == *known {
+            return Ok(());
+        }
+        tracing::debug!(nodes = pods.hosts.len(), "the agents' pods have changed");
+        let nodes = node_list::build(&pods, &vec![None; pods.hosts.len()])?;
+        let origins: Vec<Option<NodeIndex>> = pods
+            .hosts
+            .iter()
+            .map(|host| known.iter().position(|old| old == host))
+            .collect();
+        // Events with the old indices stay in the old channel, which is drained below.
+        let (sender, incoming) = channel();
+        for (old, connection) in self.connections.iter_mut().enumerate() {
+            let new = origins.iter().position(|origin| *origin == Some(old));
+            if new != Some(old) {
+                self.observer.cancel_login(old);
+            }
+            match (connection, new) {
+                (HostConnection::Up(session), Some(new)) => session.redirect(new, sender.clone()),
+                (HostConnection::Up(session), None) => session.close(),
+                (HostConnection::Lost(_), _) => {}
+            }
+        }
+        self.newly_lost();
+        rearrange(&mut self.connections, &origins, || {
+            HostConnection::Lost("connecting to its new agent".to_owned().into())
+        });
+        rearrange(&mut self.interfaces, &origins, || None);
+        rearrange(&mut self.boot_ids, &origins, String::new);
+        rearrange(&mut self.agent_versions, &origins, || None);
+        self.nodes = nodes;
+        self.local = local;
+        self.incoming = incoming;
+        self.starter.incoming = sender;
+        self.starter.inventory = pods;
+        self.start_logins();
+        Ok(())
+    }
+
+    /// Corrects the reason of a pod's agent, which ends as after `longhaul panic` whenever its pod
+    /// stops.
+    pub(super) fn explain_pod_loss(&self, loss: NodeLoss) -> NodeLoss {
+        if self.observer.follows_pods && loss.kind == LossKind::Stopped {
+            return "the agent has ended: its pod was stopped, or its node was cleaned up"
+                .to_owned()
+                .into();
+        }
+        loss
+    }
+}
+
+/// Gives each position the item from its origin, or a new one if it has none.
+fn rearrange<T>(items: &mut Vec<T>, origins: &[Option<NodeIndex>], new: impl Fn() -> T) {
+    let mut old: Vec<Option<T>> = items.drain(..).map(Some).collect();
+    items.extend(origins.iter().map(|origin| {
+        origin
+            .and_then(|origin| old[origin].take())
+            .unwrap_or_else(&new)
+    }));
+}
