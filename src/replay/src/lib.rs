@@ -24,6 +24,7 @@ mod network_file_settings;
 mod path_sample;
 mod progress_tracker;
 mod recording;
+mod recording_tail;
 mod results;
 
 pub use error::ReplayError;
@@ -33,4 +34,5 @@ pub use network_file_settings::NetworkFileSettings;
 pub use path_sample::{PathSample, ProbeTimes};
 pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
 pub use recording::{RecordingError, TraceRecorder};
+pub use recording_tail::{LockedTail, RecordedLine, RecordingTail};
 pub use results::MeasuredReplay;

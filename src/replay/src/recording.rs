@@ -107,7 +107,11 @@ impl TraceRecorder {
         Ok(recorder)
     }
 
-    fn failed(&self, error: io::Error) -> RecordingError {
+    pub(crate) fn exists(&self) -> bool {
+        self.0.exists()
+    }
+
+    pub(crate) fn failed(&self, error: io::Error) -> RecordingError {
         RecordingError::Io(self.0.clone(), error)
     }
 
@@ -141,24 +145,38 @@ impl TraceRecorder {
     /// off, and has been removed.
     pub fn append(
         &self,
-        mut at: SystemTime,
+        at: SystemTime,
         samples: &[PathSample],
     ) -> Result<Option<String>, RecordingError> {
-        let failed = |error| self.failed(error);
-        let mut file = OpenOptions::new()
+        self.append_locked(&self.lock()?, at, samples)
+    }
+
+    /// Opens the file, and keeps other recorders out until it is closed.
+    pub(crate) fn lock(&self) -> Result<File, RecordingError> {
+        let file = OpenOptions::new()
             .read(true)
             .append(true)
             .create(true)
             .open(&self.0)
-            .map_err(failed)?;
-        file.lock().map_err(failed)?;
-        let columns = self.columns(&file)?;
+            .map_err(|error| self.failed(error))?;
+        file.lock().map_err(|error| self.failed(error))?;
+        Ok(file)
+    }
+
+    pub(crate) fn append_locked(
+        &self,
+        mut file: &File,
+        mut at: SystemTime,
+        samples: &[PathSample],
+    ) -> Result<Option<String>, RecordingError> {
+        let failed = |error| self.failed(error);
+        let columns = self.columns(file)?;
         let kept = columns
-            .map_or(Ok(0), |columns| complete_length(&file, columns))
+            .map_or(Ok(0), |columns| complete_length(file, columns))
             .map_err(failed)?;
         let columns = columns.unwrap_or(Columns::Full);
         let is_cut = kept < file.metadata().map_err(failed)?.len();
-        let tail = read_at(&file, kept.saturating_sub(WINDOW), kept).map_err(failed)?;
+        let tail = read_at(file, kept.saturating_sub(WINDOW), kept).map_err(failed)?;
         let tail = String::from_utf8_lossy(&tail);
         // A path can have only one line for each time.
         while tail.contains(&humantime::format_rfc3339_millis(at).to_string()) {

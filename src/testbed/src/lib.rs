@@ -134,6 +134,13 @@ pub trait Testbed: Send {
     #[doc(hidden)]
     fn observe_every(&mut self, _interval: Duration) {}
 
+    /// Replaces the nodes with those of a cluster's current agent pods. New agents are connected in
+    /// the background.
+    #[doc(hidden)]
+    fn follow_pods(&mut self, _pods: inventory::Inventory) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
     /// Connects to the lost nodes that are back. It does not wait for the others.
     #[doc(hidden)]
     fn reconnect(&mut self) {}

@@ -10,6 +10,7 @@
 
 mod adapter;
 mod address_choice;
+mod agent_pods;
 mod agent_push;
 mod agent_upgrade;
 mod agentless_hosts;
@@ -283,7 +284,7 @@ impl HostTestbed {
     fn remove(&mut self, node: NodeIndex) -> String {
         let placeholder = HostConnection::Lost(NodeLoss::default());
         let loss = match std::mem::replace(&mut self.connections[node], placeholder) {
-            HostConnection::Up(session) => session.remove(),
+            HostConnection::Up(session) => self.explain_pod_loss(session.remove()),
             HostConnection::Lost(loss) => loss,
         };
         self.connections[node] = HostConnection::Lost(loss.clone());
@@ -321,6 +322,10 @@ impl Testbed for HostTestbed {
 
     fn observe_every(&mut self, interval: Duration) {
         self.observer.interval = Some(interval);
+    }
+
+    fn follow_pods(&mut self, pods: Inventory) -> Result<(), TestbedError> {
+        self.replace_pods(pods)
     }
 
     fn reconnect(&mut self) {

@@ -41,6 +41,8 @@ const BOOT_TIME: Duration = Duration::from_secs(60);
 pub(super) struct Observer {
     /// The interval between measurements; `None` for all other commands.
     pub(super) interval: Option<Duration>,
+    /// True if the agents run in pods, which a cluster replaces.
+    pub(super) follows_pods: bool,
     logins: BTreeMap<NodeIndex, LoginThread>,
     /// The time at which a node last returned, until its networks are known.
     returned_at: Option<Instant>,
@@ -49,6 +51,10 @@ pub(super) struct Observer {
 }
 
 impl Observer {
+    pub(super) fn cancel_login(&mut self, node: NodeIndex) {
+        self.logins.remove(&node);
+    }
+
     pub(super) fn max_silence(&self) -> Option<Duration> {
         Some((self.interval? / 2).clamp(MIN_SILENCE, MAX_SILENCE))
     }
@@ -125,13 +131,13 @@ pub(super) fn ping(session: &Session) -> Result<(), TestbedError> {
 }
 
 impl HostTestbed {
-    /// Starts logging in to the ssh hosts that were lost, if this command measures periodically.
+    /// Starts logging in to the hosts that were lost, if this command measures periodically.
     pub(super) fn start_logins(&mut self) {
         let Some(interval) = self.observer.interval else {
             return;
         };
         for node in 0..self.connections.len() {
-            if !self.is_reconnected(node)
+            if !(self.is_reconnected(node) || self.observer.follows_pods)
                 || !self.is_lost(node)
                 || self.observer.logins.contains_key(&node)
             {
@@ -182,7 +188,7 @@ impl HostTestbed {
             if !login.thread.is_finished() {
                 self.observer.logins.insert(node, login);
             } else if let Ok(Some(session)) = login.thread.join() {
-                session.redirect(self.starter.incoming.clone());
+                session.redirect(node, self.starter.incoming.clone());
                 self.connections[node] = HostConnection::Up(session);
                 self.observer.returned_at = Some(Instant::now());
                 back.push(node);

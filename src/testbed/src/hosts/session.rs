@@ -28,6 +28,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 const DROP_TIMEOUT: Duration = Duration::from_millis(500);
 
 type EventSender = Sender<(NodeIndex, SessionEvent)>;
+/// The node that the events of a session belong to, and their channel.
+type EventRoute = Mutex<Option<(NodeIndex, EventSender)>>;
 
 pub(super) enum SessionEvent {
     Line {
@@ -48,7 +50,7 @@ pub(super) struct Session {
     /// Queue of lines to send. Dropping it ends the session.
     outgoing: Option<Sender<String>>,
     /// Emptied on drop, so that late events are not taken for those of the node's next session.
-    incoming: Arc<Mutex<Option<EventSender>>>,
+    incoming: Arc<EventRoute>,
 }
 
 impl Session {
@@ -77,7 +79,7 @@ impl Session {
     ) -> io::Result<Self> {
         let pipes = login.child.stdin.take().zip(login.child.stdout.take());
         let (outgoing, queued) = channel();
-        let incoming = Arc::new(Mutex::new(Some(incoming)));
+        let incoming = Arc::new(Mutex::new(Some((node, incoming))));
         let session = Self {
             login,
             has_answered: false,
@@ -86,7 +88,7 @@ impl Session {
         };
         if let Some((stdin, stdout)) = pipes {
             io_thread("write", move || write_all(stdin, &queued))?;
-            io_thread("read", move || read_all(stdout, node, &incoming, clock))?;
+            io_thread("read", move || read_all(stdout, &incoming, clock))?;
         }
         Ok(session)
     }
@@ -96,9 +98,9 @@ impl Session {
         self.login.connection
     }
 
-    /// Sends the further events of this session to `incoming`.
-    pub(super) fn redirect(&self, incoming: EventSender) {
-        *lock(&self.incoming) = Some(incoming);
+    /// Sends the further events of this session to `incoming`, as those of `node`.
+    pub(super) fn redirect(&self, node: NodeIndex, incoming: EventSender) {
+        *lock(&self.incoming) = Some((node, incoming));
     }
 
     /// Queues a line. A write failure shows up as the end of the session.
@@ -153,12 +155,7 @@ fn write_all(mut stdin: ChildStdin, outgoing: &Receiver<String>) {
     }
 }
 
-fn read_all(
-    stdout: ChildStdout,
-    node: NodeIndex,
-    incoming: &Mutex<Option<EventSender>>,
-    clock: MonotonicClock,
-) {
+fn read_all(stdout: ChildStdout, incoming: &EventRoute, clock: MonotonicClock) {
     let mut reader = BufReader::new(stdout);
     loop {
         let mut line = Vec::new();
@@ -167,18 +164,18 @@ fn read_all(
             break;
         }
         let at_ns = clock.now_ns();
-        if !deliver(incoming, node, SessionEvent::Line { line, at_ns }) {
+        if !deliver(incoming, SessionEvent::Line { line, at_ns }) {
             return;
         }
     }
-    deliver(incoming, node, SessionEvent::Ended);
+    deliver(incoming, SessionEvent::Ended);
 }
 
 /// Sends an event. Returns `false` if the session or the receiver is gone.
-fn deliver(incoming: &Mutex<Option<EventSender>>, node: NodeIndex, event: SessionEvent) -> bool {
+fn deliver(incoming: &EventRoute, event: SessionEvent) -> bool {
     lock(incoming)
         .as_ref()
-        .is_some_and(|sender| sender.send((node, event)).is_ok())
+        .is_some_and(|(node, sender)| sender.send((*node, event)).is_ok())
 }
 
 #[cfg(test)]
