@@ -54,6 +54,7 @@ mod status_links;
 mod status_members;
 mod testbed_selection;
 mod timed_change;
+mod trace_selection;
 mod unused_inputs;
 mod verbosity;
 mod verify;

@@ -39,6 +39,7 @@ mod rule_fields;
 mod security_docs;
 mod shipped_matrices;
 mod table_options;
+mod trace_selection;
 mod verdicts;
 mod watchdog;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]

@@ -100,7 +100,7 @@ pub(super) fn run(args: &ConvertArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             )
         }
     };
-    args.split.sheet.check_used()?;
+    args.split.check_used()?;
     // This comment marks the file as one that a later conversion may replace.
     let comments = &mut matrix.metadata.comments;
     if args.target.output != Path::new("-") && !comments.iter().any(|comment| comment == CONVERTED)

@@ -61,7 +61,7 @@ pub(super) fn run(args: &DiffArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     }
     let first = args.split.network(&args.first, args.split.options())?;
     let second = args.split.network(&args.second, args.split.options())?;
-    args.split.sheet.check_used()?;
+    args.split.check_used()?;
     let difference = Difference::between(first.matrix(), second.matrix())?;
     let mtu = |network: &IntendedNetwork| network.mtu().map_or(DEFAULT_MTU, Mtu::bytes);
     let settings = [

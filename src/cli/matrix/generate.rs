@@ -163,6 +163,10 @@ delay between their regions.
 
 Example:
   longhaul matrix generate table formats/cloud.csv --split-rtt halves")]
+// A recording is not a table of regions.
+#[command(mut_arg("since", |arg| arg.hide(true)))]
+#[command(mut_arg("until", |arg| arg.hide(true)))]
+#[command(mut_arg("path", |arg| arg.hide(true)))]
 struct TableArgs {
     /// Table of the delays between regions
     #[arg(value_name = "TABLE")]
@@ -281,8 +285,8 @@ fn cities(args: &CitiesArgs) -> anyhow::Result<DelayMatrix> {
 }
 
 fn pairs(args: &PairsArgs) -> anyhow::Result<DelayMatrix> {
-    let bytes = args.split.sheet.read_matrix(&args.pairs)?;
-    args.split.sheet.check_used()?;
+    let bytes = args.split.read_file(&args.pairs)?;
+    args.split.check_used()?;
     let list = parse_pairs(&shown(&args.pairs), &bytes, args.split.options())?;
     let command = format!("pairs {}{}", quoted(&args.pairs), args.split.as_flags());
     Ok(with_source(list.generate()?, &command))
@@ -317,7 +321,7 @@ fn table(args: &TableArgs) -> anyhow::Result<DelayMatrix> {
             format!("--nodes {nodes}"),
         ),
     };
-    split.sheet.check_used()?;
+    split.check_used()?;
     let within = within.map_or(String::new(), |within| format!(" --local-delay {within}"));
     let command = format!("table {}{} {which}{within}", quoted(path), split.as_flags());
     Ok(with_source(spread.generate()?, &command))

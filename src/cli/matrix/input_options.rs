@@ -1,6 +1,9 @@
 //! The options that select a matrix or network to read, and say how to read it.
 
+mod recordings;
+
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
@@ -8,17 +11,15 @@ use clap::{Args, ValueEnum};
 use super::input_notes::{noted, print_note};
 use super::worksheet_option::SheetArg;
 use crate::cli::output_formatting::stem;
+use crate::cli::trace_selection::TraceSelectionArgs;
 use longhaul_core::file_kind::FileKind;
-use longhaul_core::text_decoding::decode;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_formats::{
-    Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table,
-};
+use longhaul_formats::{Problem, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{
     ImpairmentTableFiles, IntendedNetwork, LookupNode, NetworkLoadError, is_impairment_file,
 };
-use longhaul_network::timeline::{Trace, is_trace, parse_trace_with};
+use longhaul_network::timeline::{TraceSample, TraceScan};
 use longhaul_sheet::Sheet;
 
 /// The built-in example matrix.
@@ -81,7 +82,7 @@ impl MatrixSource {
                 }
             },
         )?;
-        self.split.sheet.check_used()?;
+        self.split.check_used()?;
         Ok(noted(intended, IntendedNetwork::matrix))
     }
 
@@ -94,23 +95,24 @@ impl MatrixSource {
             return self.intended(table_files);
         };
         let intended = self.split.between_regions(file, table_files)?;
-        self.split.sheet.check_used()?;
+        self.split.check_used()?;
         Ok(intended)
     }
 
-    /// Reads the file as a trace, if it is one.
-    pub(super) fn trace(&self) -> anyhow::Result<Option<Trace>> {
-        // Only a regular file can be read again as a matrix, which also reports any error.
-        let file = self.matrix.as_deref().filter(|file| file.is_file());
-        let bytes = file.and_then(|file| self.split.sheet.read_table(file).ok());
-        let text = bytes.as_deref().and_then(|bytes| decode(bytes).ok());
-        let Some(text) = text.filter(|text| is_trace(text)) else {
+    /// Passes the selected samples to `each` and prints the notes, if the file is a trace.
+    pub(super) fn scan_trace(
+        &self,
+        each: &mut dyn FnMut(TraceSample),
+    ) -> anyhow::Result<Option<TraceScan>> {
+        let Some(file) = &self.matrix else {
             return Ok(None);
         };
-        self.split.sheet.check_used()?;
+        let Some((scan, has_round_trips)) = self.split.scan(file, each)? else {
+            return Ok(None);
+        };
+        self.split.check_used()?;
         let name = self.source_name();
-        let trace = parse_trace_with(&name, &text, self.split.options().split_rtt)?;
-        let unused = if trace.has_round_trips() {
+        let unused = if has_round_trips {
             self.split.for_one_way_delays()
         } else {
             self.split.clone()
@@ -118,13 +120,14 @@ impl MatrixSource {
         if let Some(why) = unused.without_tables() {
             bail!("{name} is a trace: {why}");
         }
-        Ok(Some(trace))
+        Ok(Some(scan))
     }
 
     /// Returns `true` if the file is a table whose corner says `region`.
     pub(super) fn is_table_of_regions(&self) -> bool {
         let file = self.matrix.as_deref().filter(|file| file.is_file());
-        let bytes = file.and_then(|file| self.split.read_file(file).ok());
+        let table = file.filter(|file| recordings::open(file).is_none());
+        let bytes = table.and_then(|file| self.split.sheet.read_matrix(file).ok());
         let text = String::from_utf8_lossy(bytes.as_deref().unwrap_or_default());
         let header = Sheet::from_text("", &*text)
             .ok()
@@ -142,7 +145,7 @@ impl MatrixSource {
             return self.intended(table_files);
         };
         let intended = self.split.for_members(file, table_files, nodes)?;
-        self.split.sheet.check_used()?;
+        self.split.check_used()?;
         Ok(intended)
     }
 
@@ -187,6 +190,10 @@ pub struct SplitRtt {
     rows: Option<RowOrientationArg>,
     #[command(flatten)]
     pub(in crate::cli) sheet: SheetArg,
+    #[command(flatten)]
+    pub(in crate::cli) selection: TraceSelectionArgs,
+    #[arg(skip)]
+    state: Arc<recordings::ReadState>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -206,7 +213,9 @@ enum RttSplitArg {
 impl SplitRtt {
     /// Reads a matrix from a file, or from standard input for `-`.
     pub fn load(&self, path: &Path) -> anyhow::Result<DelayMatrix> {
-        self.read(path, self.options())
+        let matrix = self.read(path, self.options())?;
+        self.check_selection_used()?;
+        Ok(matrix)
     }
 
     /// Reads a matrix with explicit options, or the delays of an impairment file.
@@ -239,10 +248,10 @@ impl SplitRtt {
         Ok(IntendedNetwork::plain(noted(matrix, |matrix| matrix)))
     }
 
-    /// Reads a file, or standard input for `-`. For an Excel workbook, returns the selected sheet
-    /// as a table.
-    pub(in crate::cli) fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
-        self.sheet.read_matrix(path)
+    /// Fails if an option applied to none of the files that were read.
+    pub(super) fn check_used(&self) -> anyhow::Result<()> {
+        self.sheet.check_used()?;
+        self.check_selection_used()
     }
 
     /// Reads a matrix or an impairment file.
@@ -378,7 +387,11 @@ impl SplitRtt {
             Some(RowOrientationArg::Receivers) => " --rows receivers",
             None => "",
         };
-        format!("{split}{rows}{}", self.sheet.as_flag())
+        format!(
+            "{split}{rows}{}{}",
+            self.sheet.as_flag(),
+            self.selection.as_flags()
+        )
     }
 }
 

@@ -12,7 +12,7 @@ use longhaul_formats::internal::{SheetChoice, TableFile, read_matrix_file, read_
 
 // The option applies to every workbook among the inputs, including those named by an impairment
 // file, so whether it was used is only known after all are read.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(in crate::cli) struct SheetArg {
     /// Sheet to read from an Excel workbook (.xlsx)
     #[arg(long, value_name = "NAME")]
@@ -23,7 +23,7 @@ pub(in crate::cli) struct SheetArg {
 
 impl SheetArg {
     /// Reads a file of delays, or standard input for `-`.
-    pub(super) fn read_matrix(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
+    pub(in crate::cli) fn read_matrix(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
         read_matrix_file(path, self.choice()).map(|file| self.take(file))
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use clap::Args;
 
 use crate::cli::matrix::{SplitRtt, print_note};
@@ -12,11 +13,18 @@ use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork, LookupNode};
 use longhaul_network::timeline::{RepeatCount, TraceTarget, parse_moment};
 use longhaul_replay::loading::{
-    LoadedTimeline, RateTrace, ReaderError, TimelineOptions, TimelineReader, parse_link, parse_path,
+    LoadedTimeline, RateTrace, ReaderError, TimelineOptions, TimelineReader, parse_link,
 };
+
+const UNTIL_HELP: &str = "Play a recording up to this time. A duration counts from --since if that \
+    is a date; without --since, it stops any replay [default: when the last repetition ends]";
+const PATH_HELP: &str = "Play only these paths of a trace: NODE, FROM,TO, or A+B for both \
+    directions; may be repeated. For a trace without names, the path FROM,TO that it was recorded for";
 
 /// Source of the timeline.
 #[derive(Debug, Clone, Args)]
+#[command(mut_arg("until", |arg| arg.help(UNTIL_HELP)))]
+#[command(mut_arg("path", |arg| arg.help(PATH_HELP)))]
 pub(in crate::cli) struct TimelineArgs {
     /// File of delay changes: a YAML schedule, a CSV trace (time,from,to,delay…) or a Kollaps
     /// topology. With --every, the matrices to switch between
@@ -31,15 +39,9 @@ pub(in crate::cli) struct TimelineArgs {
     /// Duration of one repetition, when --repeat loops a CSV trace or a `timeline:` schedule
     #[arg(long, value_name = "DURATION", value_parser = parse_moment, conflicts_with = "every")]
     length: Option<Span>,
-    /// Stop the replay after this time [default: when the last repetition ends]
-    #[arg(long, value_name = "DURATION", value_parser = parse_moment)]
-    until: Option<Span>,
     /// Network that a trace changes, in place of its line `# base: FILE`
     #[arg(long, value_name = "FILE", conflicts_with = "every")]
     base: Option<PathBuf>,
-    /// Path that a trace without names was recorded for, such as one with the columns time,delay
-    #[arg(long, value_name = "FROM,TO", value_parser = parse_path, conflicts_with = "every")]
-    path: Option<TraceTarget>,
     /// Link that a trace without names was recorded for; NAME@END is its direction away from END
     #[arg(long, value_name = "NAME", value_parser = parse_link, conflicts_with_all = ["every", "path"])]
     link: Option<TraceTarget>,
@@ -72,9 +74,7 @@ impl TimelineArgs {
             every: None,
             repeat: None,
             length: None,
-            until: None,
             base: None,
-            path: None,
             link: None,
             rate_trace: Vec::new(),
             split,
@@ -99,19 +99,28 @@ impl TimelineArgs {
         &self,
         nodes: Option<&[LookupNode]>,
     ) -> anyhow::Result<LoadedTimeline> {
+        // The selection is for the trace, and not for its base.
+        let mut split = self.split.clone();
+        let mut selection = std::mem::take(&mut split.selection).selection();
+        let may_stop = selection.since.is_none() && !self.has_matrix_beside;
+        let stop = selection
+            .until
+            .take_if(|until| may_stop && until.is_duration());
+        let until = stop.map(|stop| parse_moment(&stop.to_string())).transpose();
         let options = TimelineOptions {
             files: self.files.clone(),
             every: self.every,
             repeat: self.repeat,
             length: self.length,
-            until: self.until,
+            until: until.context("--until")?,
+            selection,
             base: self.base.clone(),
-            target: self.path.as_ref().or(self.link.as_ref()).cloned(),
+            target: self.link.clone(),
             rate_trace: self.rate_trace.clone(),
             needs_rates: self.needs_rates,
             has_matrix_beside: self.has_matrix_beside,
         };
-        let loaded = options.load(&FileReader(self.split.clone()), nodes)?;
+        let loaded = options.load(&FileReader(split), nodes)?;
         if !self.has_matrix_beside {
             self.sharing.note_if_unused(loaded.has_links());
         }
@@ -154,7 +163,7 @@ impl TimelineReader for FileReader {
     }
 
     fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
-        self.0.read_file(path)
+        self.0.sheet.read_matrix(path)
     }
 
     fn read_network(

@@ -44,6 +44,12 @@ impl NodeNameIndex {
         self.get_or_insert(text, line)
     }
 
+    /// Returns the index of a node that has been added in exactly this spelling.
+    #[doc(hidden)]
+    pub fn find_spelling(&self, text: &str) -> Option<NodeIndex> {
+        self.spellings.get(text).copied()
+    }
+
     fn insert(&mut self, name: NodeName, line: u64) -> Result<NodeIndex, SheetErrorKind> {
         if let Some(index) = self.indices.get(&name) {
             return Ok(*index);

@@ -22,6 +22,20 @@ pub struct Row {
 }
 
 impl Row {
+    /// Splits a line that has no quotes at its commas. Empty cells beyond `width` are left out.
+    #[doc(hidden)]
+    pub fn from_unquoted(line: u64, text: &str, width: usize) -> Self {
+        let cells: Vec<&str> = text.split(',').collect();
+        let last = cells.iter().rposition(|cell| !trimmed(cell).is_empty());
+        Self {
+            line,
+            record: StringRecord::from(cells),
+            columns: 0..width.max(last.map_or(0, |last| last + 1)),
+            order: None,
+            markdown: false,
+        }
+    }
+
     /// Returns the number of cells within the table's columns. Rows may differ in length.
     pub fn len(&self) -> usize {
         let len = self

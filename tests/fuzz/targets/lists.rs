@@ -7,6 +7,7 @@ use longhaul_formats::{
     to_tcconfig,
 };
 use longhaul_matrix::DelayMatrix;
+use longhaul_network::timeline::{TraceInput, TraceOptions};
 
 use super::matrix::{assert_round_trips, lenient};
 use crate::claims;
@@ -257,6 +258,9 @@ pub(crate) fn addresses(bytes: &[u8]) {
 pub(crate) const TRACE: &[&str] = &[
     "time,from,to,delay,jitter,loss,rate\n",
     "time_ms,from,to,delay_us\n",
+    "time,from,to,delay_ms,loss\n",
+    "1700000000,a,b,25.125,0%\n",
+    "NaN",
     "# unit: us\n",
     "# start: 1700000000\n",
     "a,b,",
@@ -275,11 +279,39 @@ pub(crate) const TRACE: &[&str] = &[
     "366d",
 ];
 
+/// Checks that a recording gives the samples that the table parser finds in it.
+fn recording(text: &str) {
+    let inputs = [TraceInput::from_text(text), TraceInput::Table(text)];
+    if matches!(inputs[0], TraceInput::Table(_)) {
+        return;
+    }
+    let [fast, general] = inputs.map(|input| {
+        let mut samples = Vec::new();
+        let scanned = input.scan(&TraceOptions::default(), &mut |sample| samples.push(sample));
+        scanned.ok().map(|_| samples)
+    });
+    // A point in a recording never groups thousands, and its last line may be torn.
+    let has_decimal_points = longhaul_sheet::Sheet::from_text("", text).is_ok_and(|sheet| {
+        sheet
+            .numbers()
+            .plain("1.250")
+            .is_ok_and(|plain| plain.as_deref() == Some("1.250"))
+    });
+    if general.is_some() && has_decimal_points && text.ends_with('\n') {
+        assert_eq!(fast, general);
+    }
+}
+
 /// Checks that the entries of a trace are in time order and refer to lines of the file.
 pub(crate) fn trace(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
+    recording(text);
+    // Few inputs have the header of a recording by themselves.
+    if let Some((_, rows)) = text.split_once('\n').filter(|_| text.len() < 1_000) {
+        recording(&format!("time,from,to,delay_ms,loss\n{rows}"));
+    }
     match longhaul_network::timeline::parse_trace("trace.csv", text) {
         Err(error) => {
             claims::message(&error);

@@ -41,6 +41,11 @@ pub use table_timeline::TableTimeline;
 pub use time_offset::{LATEST, TimeOffsetError, parse_moment};
 #[doc(hidden)]
 pub use trace::{DelaySeries, TraceTarget, TraceViewError, parse_trace_for};
+#[doc(hidden)]
+pub use trace::{
+    PathFilter, SelectionError, TimeBound, TraceInput, TraceOptions, TraceSample, TraceScan,
+    TraceSelection,
+};
 pub use trace::{Trace, TraceEntry, is_trace, parse_trace, parse_trace_with};
 pub use trace_baseline::TraceBaseline;
 pub use trace_error::{TraceError, TraceErrorKind};

@@ -7,30 +7,36 @@
 //! jitters are milliseconds. The header, a `# unit: us` line or the value itself can give another
 //! unit.
 
+mod collect;
 mod header;
 mod impairment_columns;
+mod input;
 mod line_parser;
 mod link_columns;
+mod median_sketch;
+mod medians;
 mod path_values;
+mod recording;
+mod scan;
+mod selection;
+mod selector;
 mod shared_links;
 mod to_timeline;
 mod views;
 
 pub use header::is_trace;
+pub use input::{TraceInput, TraceOptions};
 pub(super) use path_values::{PathLine, PathValues};
+pub use scan::{TraceSample, TraceScan};
+pub use selection::{PathFilter, SelectionError, TimeBound, TraceSelection};
 pub use views::{DelaySeries, TraceViewError};
 
-use super::TimeOffsetError;
-use super::time_offset::LATEST;
-use super::timestamp::Timestamp;
 use super::trace_error::{TraceError, TraceErrorKind};
 use crate::intended::RateOrNone;
-use line_parser::TraceReader;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 use longhaul_formats::RttSplit;
 use longhaul_shaping::{DeliveryTimes, Impairment, QueueConfig};
-use longhaul_sheet::Sheet;
 pub(super) use shared_links::LinkTraceLine;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,6 +57,7 @@ pub struct Trace {
     /// The numbers of the path lines that have no delay of their own.
     without_delay: std::collections::BTreeSet<u64>,
     notes: Vec<String>,
+    window_length: Option<Span>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,79 +144,13 @@ pub fn parse_trace_for(
     target: Option<&TraceTarget>,
     has_given_base: bool,
 ) -> Result<Trace, TraceError> {
-    let sheet = Sheet::from_text(file, text.strip_prefix('\u{feff}').unwrap_or(text))?;
-    let mut rows = sheet.rows();
-    let Some(header) = rows.next() else {
-        return Err(TraceError::in_file(file, TraceErrorKind::Empty));
-    };
-    let mut reader = TraceReader::new(&sheet, &header, split, target)?;
-    reader.has_given_base = has_given_base;
-    let mut lines = Vec::new();
-    for row in rows {
-        lines.push(reader.line(&row)?);
-    }
-    reader.check_last_notes()?;
-    if lines.is_empty() {
-        return Err(TraceError::in_file(file, TraceErrorKind::Empty));
-    }
-    let start = start(&sheet, &lines)?;
-    let mut entries = Vec::new();
-    let mut node_entries = Vec::new();
-    let mut shared_links = Vec::new();
-    for (when, line) in lines {
-        let since = when.nanos().saturating_sub(start);
-        let at = Span::from_nanos(u64::try_from(since).unwrap_or(u64::MAX));
-        if at > LATEST {
-            let too_late = TimeOffsetError::TooLate(format!("{}s", since / 1_000_000_000));
-            return Err(TraceError::at_line(file, line.number(), too_late));
-        }
-        match line {
-            TraceLine::Path(entry) => entries.push(PathLine { at, ..entry }),
-            TraceLine::Node(entry) => node_entries.push(NodeEntry { at, ..entry }),
-            TraceLine::Link(entry) => shared_links.push(LinkTraceLine { at, ..*entry }),
-        }
-    }
-    if reader.has_round_trips {
-        path_values::add_reverse_paths(&mut entries);
-    }
-    entries.sort_by_key(|entry| entry.at);
-    node_entries.sort_by_key(|entry| entry.at);
-    shared_links.sort_by_key(|entry| entry.at);
-    let gaps = entries.iter().filter(|entry| entry.values.delay.is_none());
-    let without_delay = gaps.map(|entry| entry.line).collect();
-    let lifted = path_values::fill_gaps(&mut entries, &mut node_entries);
-    Ok(Trace {
-        file: file.to_owned(),
-        paths: entries,
-        links: node_entries,
-        shared_links,
-        rates: Vec::new(),
-        notes: reader.remarks(&header, &lifted),
-        has_round_trips: reader.has_round_trips,
-        names: reader.name_index.into_names(),
-        base: reader.base,
-        without_delay,
+    TraceInput::from_text(text).parse(&TraceOptions {
+        file,
+        split,
+        target,
+        has_given_base,
+        selection: TraceSelection::default(),
     })
-}
-
-/// Returns the earliest timestamp if all timestamps are absolute, or 0 if all are relative. Fails
-/// if they are mixed.
-fn start(sheet: &Sheet<'_>, lines: &[(Timestamp, TraceLine)]) -> Result<u128, TraceError> {
-    let Some((first, entry)) = lines.first() else {
-        return Ok(0);
-    };
-    if let Some((when, other)) = lines
-        .iter()
-        .find(|(when, _)| when.is_clock() != first.is_clock())
-    {
-        let problem = TraceErrorKind::TwoClocks {
-            first: entry.number(),
-            is_clock: when.is_clock(),
-        };
-        return Err(TraceError::at_line(sheet.file(), other.number(), problem));
-    }
-    let earliest = lines.iter().map(|(when, _)| when.nanos()).min();
-    Ok(earliest.filter(|_| first.is_clock()).unwrap_or(0))
 }
 
 impl Trace {
@@ -248,6 +189,12 @@ impl Trace {
     /// Returns the trace lines that set a path, in chronological order.
     pub fn entries(&self) -> Vec<TraceEntry> {
         self.paths.iter().map(PathLine::entry).collect()
+    }
+
+    /// Returns the length of the selected part, if the file goes on after it.
+    #[doc(hidden)]
+    pub fn window_length(&self) -> Option<Span> {
+        self.window_length
     }
 
     /// Returns notes on how the file was read.
@@ -302,5 +249,7 @@ impl Trace {
 mod link_tests;
 #[cfg(test)]
 mod recorded_tests;
+#[cfg(test)]
+mod scan_tests;
 #[cfg(test)]
 mod tests;

@@ -10,12 +10,12 @@ use longhaul_core::file_kind::FileKind;
 use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
-use longhaul_formats::internal::LinkGraph;
+use longhaul_formats::internal::{LinkGraph, open_regular_file};
 use longhaul_formats::topology::{TopologySchedule, is_containerlab, parse_schedule_with_links};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, is_impairment_file};
 use longhaul_network::timeline::{
-    RepeatCount, ReplaySchedule, Schedule, Trace, TraceTarget, is_trace, parse_deliveries,
-    parse_schedule, parse_trace_for,
+    PathFilter, RepeatCount, ReplaySchedule, Schedule, Trace, TraceInput, TraceOptions,
+    TraceSelection, TraceTarget, is_trace, parse_deliveries, parse_schedule,
 };
 
 /// The files of a timeline and the options for playing it, named as in `longhaul replay`.
@@ -28,6 +28,8 @@ pub struct TimelineOptions {
     /// Duration of one repetition.
     pub length: Option<Span>,
     pub until: Option<Span>,
+    /// The part of a trace to play. A single direction is also the `target` of a trace without names.
+    pub selection: TraceSelection,
     /// The network that a trace changes, in place of the one that it names.
     pub base: Option<PathBuf>,
     /// The path or link that a trace without names was recorded for.
@@ -76,7 +78,9 @@ impl TimelineOptions {
     }
 
     fn describes_trace(&self) -> bool {
-        self.base.is_some() || self.target.is_some()
+        self.base.is_some()
+            || self.target.is_some()
+            || self.selection.is_given() && !self.has_matrix_beside
     }
 
     fn file(
@@ -85,6 +89,9 @@ impl TimelineOptions {
         file: &Path,
         nodes: Option<&[LookupNode]>,
     ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
+        if let Some(recording) = open_recording(file) {
+            return self.trace(reader, file, recording, nodes).map(from_trace);
+        }
         let name = file.display().to_string();
         let bytes = reader.read_table(file)?;
         let text = decode(&bytes).map_err(TimelineLoadError::Decode)?;
@@ -111,11 +118,60 @@ impl TimelineOptions {
             }
             return from_topology_schedule(reader, &name, schedule, &links);
         }
-        let (trace, base) = self.trace(reader, file, &text, nodes)?;
-        Ok((
-            TimelineSource::Trace(trace, base),
-            ReplaySchedule::default(),
-        ))
+        self.trace(reader, file, TraceInput::from_text(&text), nodes)
+            .map(from_trace)
+    }
+
+    /// Parses the selected part of the trace `name`.
+    fn parse_trace(
+        &self,
+        reader: &dyn TimelineReader,
+        name: &str,
+        input: TraceInput<'_>,
+    ) -> Result<Trace, TimelineLoadError> {
+        let table = match input {
+            TraceInput::Table(text) => Some(text),
+            TraceInput::Recording(_) => None,
+        };
+        let mut options = TraceOptions {
+            file: name,
+            split: reader.options().split_rtt,
+            target: self.target.as_ref(),
+            has_given_base: self.base.is_some(),
+            selection: self.selection.clone(),
+        };
+        if self.has_matrix_beside && table.is_some() && self.selection.is_given() {
+            reader.note(&format!(
+                "{name} is played in full; the selection applies to the matrix"
+            ));
+            options.selection = TraceSelection::default();
+        }
+        let parsed = match (input.parse(&options), table, &options.selection.paths[..]) {
+            (Err(error), Some(text), [PathFilter::Direction(from, to)]) if error.lacks_names() => {
+                let target = TraceTarget::Path(from.clone(), to.clone());
+                let nameless = TraceOptions {
+                    target: Some(&target),
+                    ..options.clone()
+                };
+                TraceInput::Table(text).parse(&nameless)
+            }
+            (parsed, ..) => parsed,
+        };
+        parsed.map_err(|error| {
+            if error.lacks_names() {
+                TimelineLoadError::MissingNames(error)
+            } else if error.is_too_long() {
+                TimelineLoadError::TooLong(error)
+            } else if !error.is_no_trace() {
+                error.into()
+            } else if table.is_some_and(|text| parse_deliveries(name, text).is_ok()) {
+                TimelineLoadError::DeliveryTrace {
+                    name: name.to_owned(),
+                }
+            } else {
+                TimelineLoadError::NotATrace(error)
+            }
+        })
     }
 
     /// Parses the trace in `file`, and reads its base.
@@ -123,29 +179,12 @@ impl TimelineOptions {
         &self,
         reader: &dyn TimelineReader,
         file: &Path,
-        text: &str,
+        input: TraceInput<'_>,
         nodes: Option<&[LookupNode]>,
     ) -> Result<(Trace, Option<TraceBaseFile>), TimelineLoadError> {
         let name = file.display().to_string();
         let folder = file.parent().unwrap_or(Path::new(""));
-        let trace = match parse_trace_for(
-            &name,
-            text,
-            reader.options().split_rtt,
-            self.target.as_ref(),
-            self.base.is_some(),
-        ) {
-            Err(error) if error.lacks_names() => {
-                return Err(TimelineLoadError::MissingNames(error));
-            }
-            Err(error) if error.is_no_trace() && parse_deliveries(&name, text).is_ok() => {
-                return Err(TimelineLoadError::DeliveryTrace { name });
-            }
-            Err(error) if error.is_no_trace() => {
-                return Err(TimelineLoadError::NotATrace(error));
-            }
-            trace => trace?,
-        };
+        let trace = self.parse_trace(reader, &name, input)?;
         for note in trace.notes() {
             reader.note(&format!("{name}: {note}"));
         }
@@ -224,16 +263,20 @@ impl TimelineOptions {
     ) -> Result<(TimelineSource, ReplaySchedule), TimelineLoadError> {
         // Only a regular file can be read twice.
         let is_stream = !file.is_file() && lookup_nodes.is_none();
+        let recording = open_recording(file);
         let bytes = if is_stream {
             reader.read_file(file)?
-        } else if file.is_file() {
+        } else if file.is_file() && recording.is_none() {
             reader.read_table(file).unwrap_or_default()
         } else {
             Vec::new()
         };
-        let (mut trace, base) = match decode(&bytes) {
-            Ok(text) if self.describes_trace() || !is_impairment_file(file) && is_trace(&text) => {
-                self.trace(reader, file, &text, lookup_nodes)?
+        let (mut trace, base) = match (recording, decode(&bytes)) {
+            (Some(recording), _) => self.trace(reader, file, recording, lookup_nodes)?,
+            (None, Ok(text))
+                if self.describes_trace() || !is_impairment_file(file) && is_trace(&text) =>
+            {
+                self.trace(reader, file, TraceInput::from_text(&text), lookup_nodes)?
             }
             _ => {
                 let name = base_name(&file.display().to_string());
@@ -291,6 +334,20 @@ impl TimelineOptions {
         }
         Ok(TimelineSource::Matrices(MatrixSchedule { steps, files }))
     }
+}
+
+/// Opens `file` if it is a recording that can be read line by line.
+fn open_recording(file: &Path) -> Option<TraceInput<'static>> {
+    TraceInput::from_recording(open_regular_file(file)?)
+}
+
+fn from_trace((trace, base): (Trace, Option<TraceBaseFile>)) -> (TimelineSource, ReplaySchedule) {
+    let schedule = ReplaySchedule {
+        // Routes may converge after the end of the window.
+        length: trace.window_length().filter(|_| !trace.changes_links()),
+        ..ReplaySchedule::default()
+    };
+    (TimelineSource::Trace(trace, base), schedule)
 }
 
 /// Converts the schedule in a topology file into timeline steps. The schedule's last event ends the

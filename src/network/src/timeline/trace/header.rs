@@ -232,3 +232,12 @@ pub(super) fn round_trip_note<'s>(sheet: &'s Sheet<'_>) -> Option<&'s SheetNote>
             || note.title().field == Some(ColumnMeaning::Rtt) && !is_one_way
     })
 }
+
+/// Returns `true` if a comment cannot change the meaning of a recording, wherever it stands.
+pub(super) fn is_neutral(note: &SheetNote) -> bool {
+    let title = note.title();
+    (note.stated().is_none() || way(note) == Some(DelayKind::OneWay))
+        && title.field != Some(ColumnMeaning::Rtt)
+        && title.delay_unit().is_ok()
+        && !gives_time_unit(note)
+}

@@ -1,6 +1,10 @@
 //! Parses the lines of a trace according to its header.
 
 mod cells;
+mod gaps;
+mod recorded;
+
+pub(super) use recorded::SampleSpread;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,12 +20,10 @@ use super::header::{
 use super::impairment_columns::ImpairmentColumns;
 use super::link_columns::{CellError, LinkColumns};
 use super::path_values::is_gap;
-use super::{LinkTraceLine, NodeEntry, PathLine, PathValues, TraceLine, TraceTarget};
+use super::{LinkTraceLine, NodeEntry, PathLine, PathValues, TraceLine, TraceOptions, TraceTarget};
 use crate::intended::{LinkState, PathRule, RateOrNone};
-use longhaul_core::sanitize::excerpt;
-use longhaul_core::topology::NodeName;
+use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{self, DeclaredUnit, DelayUnit, Span};
-use longhaul_formats::RttSplit;
 use longhaul_formats::internal::unused_columns;
 use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DirectiveKey, NodeNameIndex, NumberFormatDetector, Row, Sheet,
@@ -33,6 +35,16 @@ const REQUIRED_CELLS: usize = 4;
 
 /// The text of a numeric cell, and the default unit from its header.
 type NumericCell<'r> = (Cow<'r, str>, Option<DeclaredUnit>);
+
+/// A line whose `at` is not set yet.
+pub(super) struct ParsedLine {
+    pub(super) when: Timestamp,
+    pub(super) line: TraceLine,
+    /// The sender and the receiver, if the line is for a path.
+    pub(super) ends: [NodeIndex; 2],
+    pub(super) spread: SampleSpread,
+    pub(super) is_round_trip: bool,
+}
 
 /// Parser state for a trace file.
 pub(super) struct TraceReader<'s> {
@@ -47,18 +59,27 @@ pub(super) struct TraceReader<'s> {
     start: Option<(String, Timestamp)>,
     pub(super) base: Option<String>,
     /// True if a base is given outside the file.
-    pub(super) has_given_base: bool,
+    has_given_base: bool,
     /// Column of each of [`FIELDS`], with the unit from its header.
     columns: Vec<Option<(ColumnHeader, Option<DeclaredUnit>)>>,
     links: LinkColumns,
     further: ImpairmentColumns,
+    /// The columns that set no impairment.
     unused: Vec<usize>,
+    /// The columns `min_ms`, `max_ms` and `probes`.
+    spread_columns: [Option<usize>; 3],
+    /// The first line with an invalid value in one of them.
+    invalid_spread: Option<u64>,
+    /// The ends of the latest path.
+    ends: [NodeIndex; 2],
+    /// The latest time of a recording, which all lines of one measurement share.
+    latest_time: Option<(String, Timestamp)>,
     pub(super) has_round_trips: bool,
     is_jitter_deviation: bool,
     /// The first line and the number of the missing samples, by column.
     gaps: BTreeMap<usize, (u64, usize)>,
     /// The lines with an empty cell for a rate.
-    empty_rates: BTreeSet<u64>,
+    pub(super) empty_rates: BTreeSet<u64>,
     pub(super) name_index: NodeNameIndex,
 }
 
@@ -67,9 +88,9 @@ impl<'s> TraceReader<'s> {
     pub(super) fn new(
         sheet: &'s Sheet<'s>,
         header: &Row,
-        split: Option<RttSplit>,
-        target: Option<&'s TraceTarget>,
+        options: &TraceOptions<'s>,
     ) -> Result<Self, TraceError> {
+        let TraceOptions { split, target, .. } = *options;
         let round_trips = round_trip_note(sheet);
         if let (Some(note), None) = (round_trips, split) {
             let problem = TraceErrorKind::RoundTrips(note.title().text);
@@ -93,11 +114,15 @@ impl<'s> TraceReader<'s> {
             unit: title_unit(sheet)?,
             start: None,
             base: None,
-            has_given_base: false,
+            has_given_base: options.has_given_base,
             columns: vec![],
             links,
             further,
             unused,
+            spread_columns: recorded::spread_columns(header),
+            invalid_spread: None,
+            ends: [0; 2],
+            latest_time: None,
             has_round_trips: round_trips.is_some() || rtt.is_some(),
             is_jitter_deviation: jitter
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
@@ -135,64 +160,17 @@ impl<'s> TraceReader<'s> {
         Ok(reader)
     }
 
-    /// Returns the notes on the lines that were read. The `lifted` lines remove a rate.
-    pub(super) fn remarks(&self, header: &Row, lifted: &BTreeSet<u64>) -> Vec<String> {
-        let mut remarks = Vec::from_iter(unused_columns(self.sheet, Some(header), &self.unused));
-        for (index, (first, count)) in &self.gaps {
-            let is_sampled = self
-                .indices(FIELDS.len())
-                .chain(self.links.rate_indices())
-                .any(|known| known == *index);
-            let effect = if is_sampled {
-                "the previous value is kept"
-            } else {
-                "the base network's value applies"
-            };
+    /// Returns the notes on the columns and cells that were ignored.
+    pub(super) fn remarks(&self, header: &Row) -> Vec<String> {
+        let mut unused = self.unused.clone();
+        unused.retain(|index| !self.spread_columns.contains(&Some(*index)));
+        let mut remarks = Vec::from_iter(unused_columns(self.sheet, Some(header), &unused));
+        if let Some(line) = self.invalid_spread {
             remarks.push(format!(
-                "column `{}` has missing samples on {count} of its lines, starting at line \
-                 {first}; {effect}",
-                excerpt(header.get(*index))
-            ));
-        }
-        let mut emptied = lifted.intersection(&self.empty_rates);
-        if let Some(first) = emptied.next() {
-            remarks.push(format!(
-                "empty cells remove the rate limit on {} of the lines, starting at line {first}; \
-                 write `none` if that is intended, `NaN` for a missing sample, or 0 for an outage",
-                1 + emptied.count()
+                "invalid values of `min_ms`, `max_ms` or `probes` are ignored, starting at line {line}"
             ));
         }
         remarks
-    }
-
-    /// Records the missing samples and the empty rates of a line.
-    fn record_gaps(&mut self, row: &Row, line: &TraceLine) {
-        let mut samples: Vec<usize> = self.links.queue_index().into_iter().collect();
-        let rates: Vec<usize> = match line {
-            TraceLine::Node(_) => self.links.rate_indices().collect(),
-            TraceLine::Path(_) | TraceLine::Link(_) => {
-                samples.extend(
-                    [ColumnMeaning::Jitter, ColumnMeaning::Loss]
-                        .into_iter()
-                        .filter_map(|meaning| self.index(meaning)),
-                );
-                samples.extend(self.further.indices());
-                self.index(ColumnMeaning::Rate).into_iter().collect()
-            }
-        };
-        if rates.iter().any(|index| row.get(*index).is_empty()) {
-            self.empty_rates.insert(row.line);
-        }
-        samples.extend(rates);
-        samples.retain(|index| is_gap(row.get(*index)));
-        samples.extend(self.index(ColumnMeaning::Delay).filter(|index| match line {
-            TraceLine::Path(path) => path.values.delay.is_none(),
-            TraceLine::Link(entry) if entry.values.is_empty() && entry.target.puts_back() => true,
-            _ => is_gap(row.get(*index)),
-        }));
-        for index in samples {
-            self.gaps.entry(index).or_insert((row.line, 0)).1 += 1;
-        }
     }
 
     fn index(&self, meaning: ColumnMeaning) -> Option<usize> {
@@ -237,15 +215,22 @@ impl<'s> TraceReader<'s> {
         Ok(())
     }
 
-    /// Parses a trace line. The caller sets the line's `at` field from the returned timestamp.
-    pub(super) fn line(&mut self, row: &Row) -> Result<(Timestamp, TraceLine), TraceError> {
+    pub(super) fn line(&mut self, row: &Row) -> Result<ParsedLine, TraceError> {
         self.apply_notes_before(row.line)?;
-        self.path_or_node(row)
-            .inspect(|(_, line)| self.record_gaps(row, line))
+        let (when, line) = self
+            .path_or_node(row)
             .map_err(|(column, problem)| TraceError {
                 column: column.map(|(index, name)| (self.sheet.column(index), name)),
                 ..TraceError::at_line(self.sheet.file(), row.line, problem)
-            })
+            })?;
+        self.record_gaps(row, &line);
+        Ok(ParsedLine {
+            when,
+            line,
+            ends: self.ends,
+            spread: self.spread(row),
+            is_round_trip: self.has_round_trips,
+        })
     }
 
     fn path_or_node(&mut self, row: &Row) -> Result<(Timestamp, TraceLine), CellError> {
@@ -409,6 +394,8 @@ impl<'s> TraceReader<'s> {
     fn entry(&mut self, row: &Row) -> Result<PathLine, CellError> {
         let from = self.node(row, ColumnMeaning::From)?;
         let to = self.node(row, ColumnMeaning::To)?;
+        self.ends = [from, to];
+        let [from, to] = self.ends.map(|node| self.name_index.names()[node].clone());
         // With a base, the name may be that of a region.
         if from == to && self.base.is_none() && !self.has_given_base {
             let problem = TraceErrorKind::Itself(to.to_string());
@@ -482,15 +469,13 @@ impl<'s> TraceReader<'s> {
             .map_or("", |(column, _)| row.get(column.place))
     }
 
-    fn node(&mut self, row: &Row, meaning: ColumnMeaning) -> Result<NodeName, CellError> {
+    fn node(&mut self, row: &Row, meaning: ColumnMeaning) -> Result<NodeIndex, CellError> {
         let text = match self.target {
             Some(TraceTarget::Path(from, _)) if meaning == ColumnMeaning::From => from.as_str(),
             Some(TraceTarget::Path(_, to)) => to.as_str(),
             _ => self.text(row, meaning),
         };
-        match self.name_index.get_or_insert(text, row.line) {
-            Ok(index) => Ok(self.name_index.names()[index].clone()),
-            Err(problem) => Err(self.in_column(Some(meaning), problem.into())),
-        }
+        let index = self.name_index.get_or_insert(text, row.line);
+        index.map_err(|problem| self.in_column(Some(meaning), problem.into()))
     }
 }

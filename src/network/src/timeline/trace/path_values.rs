@@ -157,11 +157,19 @@ pub(super) fn fill_gaps(paths: &mut [PathLine], nodes: &mut [NodeEntry]) -> BTre
 
 /// Gives the other half of each round trip to the reverse path, unless that has lines of its own.
 pub(super) fn add_reverse_paths(lines: &mut Vec<PathLine>) {
-    let listed: BTreeSet<_> = lines.iter().map(|line| (&line.from, &line.to)).collect();
-    let reversed: Vec<PathLine> = lines
-        .iter()
-        .filter(|line| !listed.contains(&(&line.to, &line.from)))
-        .map(PathLine::reversed)
-        .collect();
-    lines.extend(reversed);
+    let mut listed = BTreeSet::new();
+    for line in &*lines {
+        listed.insert((line.from.clone(), line.to.clone()));
+    }
+    for index in 0..lines.len() {
+        let reversed = lines[index].reversed();
+        if !listed.contains(&(reversed.from.clone(), reversed.to.clone())) {
+            lines.push(reversed);
+        }
+    }
+}
+
+/// Sorts by time and then by line number, without the copy that a stable sort makes.
+pub(super) fn sort_by_time(lines: &mut [PathLine]) {
+    lines.sort_unstable_by_key(|line| (line.at, line.is_implied, line.line));
 }

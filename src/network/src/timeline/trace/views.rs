@@ -155,33 +155,34 @@ impl Trace {
             Vec::new()
         };
         self.require_only_paths()?;
-        let directions = [[0, 1], [1, 0]].map(|[from, to]| {
-            let lines = self.paths.iter().filter(|line| !line.is_implied);
-            lines
-                .filter(|line| line.from == ends[from] && line.to == ends[to])
-                .collect::<Vec<_>>()
-        });
-        let mut paths = Vec::new();
-        for (from, to) in [(0, 1), (1, 0)] {
-            let lines = if directions[from].is_empty() {
-                &directions[to]
-            } else {
-                &directions[from]
+        let mut paths = std::mem::take(&mut self.paths);
+        let mut has_lines = [false; 2];
+        paths.retain_mut(|line| {
+            let direction =
+                (0..2_usize).find(|from| line.from == ends[*from] && line.to == ends[1 - *from]);
+            let Some(from) = direction.filter(|_| !line.is_implied) else {
+                return false;
             };
-            // The loss of round trips includes both directions.
-            let lacks_loss = directions[from].is_empty() && self.has_round_trips;
-            paths.extend(lines.iter().map(|line| {
-                let mut line = (*line).clone();
-                (line.from, line.to) = (names[from].clone(), names[to].clone());
-                line.values.loss = line.values.loss.filter(|_| !lacks_loss);
-                line
-            }));
+            has_lines[from] = true;
+            line.from.clone_from(&names[from]);
+            line.to.clone_from(&names[1 - from]);
+            true
+        });
+        if has_lines.contains(&false) {
+            let count = paths.len();
+            paths.extend_from_within(..);
+            for line in &mut paths[count..] {
+                std::mem::swap(&mut line.from, &mut line.to);
+                // The loss of round trips includes both directions.
+                line.values.loss = line.values.loss.filter(|_| !self.has_round_trips);
+            }
         }
         if paths.is_empty() && access.is_empty() {
             let [first, second] = ends;
             return Err(TraceViewError::NoPath(first, second));
         }
-        paths.sort_by_key(|line| line.at);
+        paths.sort_unstable_by_key(|line| (line.at, line.from != names[0], line.line));
+        paths.shrink_to_fit();
         Ok(Self {
             paths,
             links: access,

@@ -1,0 +1,179 @@
+//! Reads a trace in longhaul's own columns line by line, in constant memory.
+//!
+//! Any line of a table can change the meaning of all others, as a caption or a decimal comma does.
+//! A first pass therefore checks that the file has no such line.
+
+use std::io::{self, BufRead, Read, Seek};
+
+use super::header::is_neutral;
+use super::input::{LineHandler, TraceOptions, TraceSummary};
+use super::line_parser::TraceReader;
+use crate::timeline::timestamp::Timestamp;
+use crate::timeline::trace_error::{TraceError, TraceErrorKind};
+use longhaul_sheet::{Row, Sheet, SheetErrorKind, SheetNote, trimmed};
+
+const SHORT_HEADER: &str = "time,from,to,delay_ms,loss";
+const SHORT_WIDTH: usize = 5;
+const FULL_HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes";
+const FULL_WIDTH: usize = 8;
+
+/// A line that shows the table parser the number format of recordings.
+const EXAMPLE_LINE: &str = "0,a,b,0.5,0%,0.5,0.5,1";
+
+const MAX_LINE_BYTES: u64 = 4_096;
+
+/// One or more concatenated files of `measure --append`.
+pub struct Recording<'a> {
+    /// The checked lines, without those that were appended since.
+    reader: Box<dyn BufRead + 'a>,
+    /// The number of a last line that is cut off.
+    torn_line: Option<u64>,
+}
+
+impl<'a> Recording<'a> {
+    /// Returns `None` if the file is anything else, or cannot be read.
+    pub(super) fn detect(mut reader: impl BufRead + Seek + 'a) -> Option<Self> {
+        let mut bytes = Vec::new();
+        let mut previous = Vec::new();
+        let mut neutral_comment = String::new();
+        let mut width = None;
+        let mut length = 0;
+        let mut torn_line = None;
+        for number in 1..u64::MAX {
+            bytes.clear();
+            let mut limited = reader.by_ref().take(MAX_LINE_BYTES);
+            limited.read_until(b'\n', &mut bytes).ok()?;
+            if limited.limit() == 0 {
+                return None;
+            }
+            let is_last = !bytes.ends_with(b"\n");
+            if is_last && is_torn(&bytes, &previous, width?) {
+                torn_line = Some(number);
+                break;
+            }
+            length += bytes.len() as u64;
+            let line = content(str::from_utf8(&bytes).ok()?);
+            if line.starts_with('#') {
+                if line != neutral_comment && !is_neutral_comment(line) {
+                    return None;
+                }
+                line.clone_into(&mut neutral_comment);
+            } else if width.is_some() && is_plain_row(line) {
+                std::mem::swap(&mut bytes, &mut previous);
+            } else if !line.is_empty() {
+                width = Some(header_width(line)?);
+            }
+            if is_last {
+                break;
+            }
+        }
+        reader.rewind().ok()?;
+        Some(Self {
+            reader: Box::new(reader.take(length)),
+            torn_line,
+        })
+    }
+
+    pub(super) fn read(
+        mut self,
+        options: &TraceOptions<'_>,
+        each: &mut LineHandler<'_>,
+    ) -> Result<TraceSummary, TraceError> {
+        let file = options.file;
+        let sheet = Sheet::from_text(file, format!("{FULL_HEADER}\n{EXAMPLE_LINE}\n"))?;
+        let mut text = String::new();
+        let mut number = 0;
+        let mut width = SHORT_WIDTH;
+        while self.next_line(file, &mut text)? {
+            number += 1;
+            if let Some(first) = header_width(content(&text)) {
+                width = first;
+                break;
+            }
+        }
+        let header = Row::from_unquoted(number, FULL_HEADER, FULL_WIDTH);
+        let mut parser = TraceReader::new(&sheet, &header, options)?;
+        while self.next_line(file, &mut text)? {
+            number += 1;
+            let line = content(&text);
+            if let Some(usual) = parser.recorded_line(number, line, width == FULL_WIDTH) {
+                each(usual)?;
+            } else if let Some(next) = header_width(line) {
+                width = next;
+            } else if !line.is_empty() && !line.starts_with('#') {
+                let row = Row::from_unquoted(number, line, width);
+                // Only the cells after the delay are optional.
+                if !(SHORT_WIDTH - 1..=width).contains(&row.len()) {
+                    let problem = TraceErrorKind::Fields {
+                        found: row.len(),
+                        wanted: width,
+                    };
+                    return Err(TraceError::at_line(file, number, problem));
+                }
+                each(parser.line(&row)?)?;
+            }
+        }
+        let mut summary = TraceSummary::new(parser, &header);
+        if let Some(line) = self.torn_line {
+            summary.notes.push(format!(
+                "line {line} is incomplete and is left out; it may still be being written"
+            ));
+        }
+        Ok(summary)
+    }
+
+    /// Replaces `text` with the next line. Returns `false` at the end.
+    fn next_line(&mut self, file: &str, text: &mut String) -> Result<bool, TraceError> {
+        text.clear();
+        let count = self.reader.read_line(text).map_err(|error: io::Error| {
+            TraceError::in_file(file, SheetErrorKind::Text(error.into()))
+        })?;
+        Ok(count > 0)
+    }
+}
+
+fn content(line: &str) -> &str {
+    let line = line.strip_prefix('\u{feff}').unwrap_or(line);
+    line.trim_end_matches(['\r', '\n'])
+}
+
+fn header_width(line: &str) -> Option<usize> {
+    match line {
+        SHORT_HEADER => Some(SHORT_WIDTH),
+        FULL_HEADER => Some(FULL_WIDTH),
+        _ => None,
+    }
+}
+
+fn is_neutral_comment(line: &str) -> bool {
+    !line.contains(['\r', '\0']) && is_neutral(&SheetNote::comment(0, line))
+}
+
+/// Returns `true` for a line that cannot be a caption, and whose commas all separate cells.
+fn is_plain_row(line: &str) -> bool {
+    line.starts_with(|first: char| first.is_ascii_digit())
+        && line
+            .split(',')
+            .skip(1)
+            .any(|cell| !trimmed(cell).is_empty())
+        && !line.bytes().any(|byte| matches!(byte, b'"' | b'\r' | 0))
+}
+
+/// Returns `true` if the `last` line, which has no line break, is the start of a recorded one. A
+/// hand-written line may leave out cells, so the `previous` line must look recorded.
+fn is_torn(last: &[u8], previous: &[u8], width: usize) -> bool {
+    let previous = String::from_utf8_lossy(previous);
+    let time = previous.split(',').next().unwrap_or_default();
+    last.first().is_some_and(u8::is_ascii_digit)
+        && Timestamp::parse(time, None).is_ok_and(Timestamp::is_clock)
+        && is_complete(&previous, width)
+        && !is_complete(&String::from_utf8_lossy(last), width)
+}
+
+fn is_complete(line: &str, width: usize) -> bool {
+    match line.trim_end().split(',').nth(width - 1) {
+        Some(probes) if width == FULL_WIDTH => !probes.is_empty(),
+        Some(loss) => loss.ends_with('%') || loss == "NaN",
+        None => false,
+    }
+}

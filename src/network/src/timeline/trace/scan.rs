@@ -1,0 +1,145 @@
+//! Passes on the samples of a trace without keeping them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::input::{TraceInput, TraceOptions, TraceSummary};
+use super::line_parser::SampleSpread;
+use super::selector::Selector;
+use super::{PathLine, SelectionError, TraceLine};
+use crate::timeline::trace_error::TraceError;
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::units::{Delay, Probability};
+
+/// One line of a path. A value is `None` if the line has none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceSample {
+    /// The time since the Unix epoch if the trace has dates, or else since its start.
+    pub at: Duration,
+    /// An index into [`TraceScan::names`].
+    pub from: usize,
+    pub to: usize,
+    pub delay: Option<Delay>,
+    pub min: Option<Delay>,
+    pub max: Option<Delay>,
+    pub loss: Option<Probability>,
+    pub probes: Option<u32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TraceScan {
+    /// The nodes of the samples, in order of first mention.
+    pub names: Vec<NodeName>,
+    pub has_dates: bool,
+    /// True for samples at intervals, and false for values that hold until the next line.
+    pub is_measured: bool,
+    pub notes: Vec<String>,
+}
+
+/// Numbers the nodes of the selected lines.
+#[derive(Default)]
+struct SampledNodes {
+    names: Vec<NodeName>,
+    /// The index in `names` of each node of the file.
+    indices: Vec<Option<usize>>,
+}
+
+impl SampledNodes {
+    fn index(&mut self, node: NodeIndex, name: &NodeName) -> usize {
+        if self.indices.len() <= node {
+            self.indices.resize(node + 1, None);
+        }
+        *self.indices[node].get_or_insert_with(|| {
+            self.names.push(name.clone());
+            self.names.len() - 1
+        })
+    }
+
+    fn sample(
+        &mut self,
+        time: u128,
+        ends: [NodeIndex; 2],
+        line: &PathLine,
+        spread: SampleSpread,
+    ) -> TraceSample {
+        let at = u64::try_from(time).map_or_else(
+            |_| Duration::from_millis(u64::try_from(time / 1_000_000).unwrap_or(u64::MAX)),
+            Duration::from_nanos,
+        );
+        TraceSample {
+            at,
+            from: self.index(ends[0], &line.from),
+            to: self.index(ends[1], &line.to),
+            delay: line.values.delay,
+            min: spread.min,
+            max: spread.max,
+            loss: line.values.loss,
+            probes: spread.probes,
+        }
+    }
+}
+
+impl TraceInput<'_> {
+    /// Passes the selected lines of paths to `each`, in the order of the file. Unless the trace is
+    /// measured, the values in force at the start of the window follow them.
+    ///
+    /// Also returns `true` if the delays are halves of the file's round-trip times.
+    pub fn scan(
+        self,
+        options: &TraceOptions<'_>,
+        each: &mut dyn FnMut(TraceSample),
+    ) -> Result<(TraceScan, bool), TraceError> {
+        let (scan, summary) = self.scan_with_summary(options, each)?;
+        Ok((scan, summary.has_round_trips))
+    }
+
+    pub(super) fn scan_with_summary(
+        self,
+        options: &TraceOptions<'_>,
+        each: &mut dyn FnMut(TraceSample),
+    ) -> Result<(TraceScan, TraceSummary), TraceError> {
+        let mut selector = Selector::new(options);
+        let mut nodes = SampledNodes::default();
+        let mut set_at_start = BTreeSet::new();
+        let mut has_other_lines = false;
+        let mut summary = self.read(options, &mut |parsed| {
+            if !selector.accepts(&parsed)? {
+                return Ok(());
+            }
+            let TraceLine::Path(line) = &parsed.line else {
+                has_other_lines = true;
+                return Ok(());
+            };
+            let time = parsed.when.nanos();
+            if selector.since == Some(time) && line.values.delay.is_some() {
+                set_at_start.insert(parsed.ends);
+            }
+            each(nodes.sample(time, parsed.ends, line, parsed.spread));
+            Ok(())
+        })?;
+        selector.finish(&mut summary)?;
+        let is_measured = selector.is_measured(&summary);
+        if let Some(since) = selector.since.filter(|_| !is_measured) {
+            for (ends, earlier) in &selector.earlier {
+                if !set_at_start.contains(ends) {
+                    each(nodes.sample(since, *ends, &earlier.line, SampleSpread::default()));
+                }
+            }
+        }
+        if nodes.names.is_empty() {
+            return Err(selector.error(SelectionError::NoPaths));
+        }
+        if has_other_lines {
+            summary
+                .notes
+                .push("the lines for nodes and links are left out".to_owned());
+        }
+        let scan = TraceScan {
+            names: nodes.names,
+            has_dates: selector.has_dates,
+            is_measured,
+            notes: std::mem::take(&mut summary.notes),
+        };
+        Ok((scan, summary))
+    }
+}

@@ -1,0 +1,210 @@
+//! Tests of recordings, selections and medians.
+#![allow(clippy::unwrap_used)]
+
+use std::time::UNIX_EPOCH;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::{TraceInput, TraceOptions, TraceSample, TraceScan};
+use longhaul_core::units::{Delay, write_moment};
+
+const SHORT: &str = "time,from,to,delay_ms,loss\n";
+const FULL: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
+const COMMENT: &str =
+    "# source: longhaul; medians, which are halves of round trips unless the hosts share a clock\n";
+
+/// More than a year, with a retired node, a gap and a line out of order.
+const YEARS: &str = "time,from,to,delay_ms,loss
+2024-01-01T00:00:00Z,old,a,90.000,0%
+2026-11-17T13:58:00Z,a,b,NaN,NaN
+2026-11-17T13:50:00Z,a,b,4.000,0%
+2026-11-17T13:55:00Z,a,b,5.000,1%
+2026-11-17T13:55:00Z,b,a,6.000,0%
+2026-11-17T14:00:00Z,b,a,7.000,0%
+2026-11-17T14:05:00Z,a,b,50.000,0%
+2026-11-17T15:00:00Z,a,b,8.000,0%
+";
+
+/// Parses words such as `since=2h`, at 16:00 on the last day of [`YEARS`].
+fn options(words: &str) -> TraceOptions<'static> {
+    let mut options = TraceOptions {
+        file: "t.csv",
+        ..TraceOptions::default()
+    };
+    options.selection.now = humantime::parse_rfc3339("2026-11-17T16:00:00Z")
+        .unwrap()
+        .duration_since(UNIX_EPOCH)
+        .unwrap();
+    for word in words.split_whitespace() {
+        match word.split_once('=').unwrap() {
+            ("since", time) => options.selection.since = Some(time.parse().unwrap()),
+            ("until", time) => options.selection.until = Some(time.parse().unwrap()),
+            (_, path) => options.selection.paths.push(path.parse().unwrap()),
+        }
+    }
+    options
+}
+
+fn scan(input: TraceInput<'_>, words: &str) -> Result<(Vec<TraceSample>, TraceScan), String> {
+    let mut samples = Vec::new();
+    let scanned = input.scan(&options(words), &mut |sample| samples.push(sample));
+    Ok((samples, scanned.map_err(|error| error.to_string())?.0))
+}
+
+fn replayed(text: &str, words: &str) -> Vec<String> {
+    let trace = TraceInput::from_text(text).parse(&options(words)).unwrap();
+    let entries = trace.entries().into_iter();
+    entries
+        .map(|entry| format!("{} {} {}", write_moment(entry.at), entry.from, entry.does))
+        .collect()
+}
+
+/// Generates the cells of a full line, of which one may be unusual or wrong.
+fn cells() -> impl Strategy<Value = Vec<&'static str>> {
+    const ODD: &[&str] = &[
+        "", " 5", "5ms", "1e1", "-1", "nan", "0", "A", "b", "101%", "70000", ".", "1,", "1,2",
+    ];
+    const TIMES: &[&str] = &[
+        "2026-11-17T14:00:00.250Z",
+        "2026-11-17 15:01+01:00",
+        "1794924000",
+        "1794924000.125",
+    ];
+    const DELAYS: &[&str] = &["25.125", "0.004", "7", "1250.500", "NaN"];
+    let usual = vec![
+        select(TIMES),
+        select(vec!["a", "10.0.0.1"]),
+        select(vec!["b", "São Paulo"]),
+        select(DELAYS),
+        select(vec!["0%", "33.33%", "100%", "NaN"]),
+        select(DELAYS),
+        select(DELAYS),
+        select(vec!["0", "20"]),
+    ];
+    (usual, 1..40_usize, select(ODD)).prop_map(|(mut cells, index, odd)| {
+        if let Some(cell) = cells.get_mut(index) {
+            *cell = odd;
+        }
+        cells
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(64) })]
+
+    #[test]
+    fn recording_agrees_with_the_table_parser(
+        lines in prop::collection::vec(cells(), 1..16),
+        (header, width) in select(vec![(SHORT, 5_usize), (FULL, 8)]),
+        comment in select(vec!["", COMMENT]),
+        end in select(vec!["\n", "\r\n", "\n\n"]),
+    ) {
+        let rows: Vec<String> = lines.iter().map(|cells| cells[..width].join(",")).collect();
+        let text = format!("{comment}{header}{}\n", rows.join("\n")).replace('\n', end);
+        let is_recording = matches!(TraceInput::from_text(&text), TraceInput::Recording(_));
+        prop_assert!(is_recording);
+        let [fast, general] = [TraceInput::from_text(&text), TraceInput::Table(&text)]
+            .map(|input| input.parse(&options("")).map_err(|error| error.to_string()));
+        if rows.iter().any(|row| row.split(',').count() > width && !row.ends_with(',')) {
+            // The table parser widens the whole table, so it may object to an earlier line.
+            prop_assert!(fast.is_err() && general.is_err());
+        } else {
+            prop_assert_eq!(fast, general);
+            prop_assert_eq!(scan(TraceInput::from_text(&text), ""), scan(TraceInput::Table(&text), ""));
+        }
+    }
+}
+
+#[test]
+fn lines_that_affect_others_need_the_table_parser() {
+    for line in [
+        "# kind: rtt",
+        "# start: 5",
+        "Latency in us",
+        "1,a,b,\"2,5\",0%",
+    ] {
+        let text = format!("{SHORT}0,a,b,1.250,0%\n{line}\n");
+        assert!(
+            matches!(TraceInput::from_text(&text), TraceInput::Table(_)),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn concatenated_files_and_a_torn_line_are_read() {
+    let line = "2026-11-17T15:05:00Z,a,b,25.000,0%,24.000,26.000,20";
+    for cut in [3, 27, line.len() - 2] {
+        let text = format!("{YEARS}{COMMENT}{FULL}{line}\n{}", &line[..cut]);
+        let (samples, scanned) = scan(TraceInput::from_text(&text), "").unwrap();
+        assert_eq!(samples.len(), 9);
+        assert_eq!(samples[8].max, Some(Delay::from_millis(26)));
+        assert_eq!(samples[8].probes, Some(20));
+        assert!(
+            scanned.notes.concat().starts_with("line 13 is incomplete"),
+            "{scanned:?}"
+        );
+    }
+    let by_hand = format!("{SHORT}0,a,b,5,0%\n1,a,b,9");
+    assert_eq!(replayed(&by_hand, ""), ["0s a 5ms", "1s a 9ms"]);
+}
+
+#[test]
+fn window_starts_with_the_values_in_force() {
+    for words in [
+        "since=2026-11-17T14:00 until=2026-11-17T15:00Z",
+        "since=2026-11-17T15:00+01:00 until=1h",
+        "since=2h until=1h path=b+a",
+    ] {
+        assert_eq!(
+            replayed(YEARS, words),
+            ["0s a 5ms loss 1%", "0s b 7ms", "5m a 50ms"],
+            "{words}"
+        );
+    }
+    assert_eq!(replayed(YEARS, "path=b,a"), ["0s b 6ms", "5m b 7ms"]);
+    let undated = "time,from,to,delay\n0,a,b,5\n10,a,b,6\n20,a,b,7\n";
+    assert_eq!(
+        replayed(undated, "since=4s until=20s"),
+        ["0s a 5ms", "6s a 6ms"]
+    );
+}
+
+#[test]
+fn wrong_selections_are_explained() {
+    for (words, expected) in [
+        ("path=odl", "did you mean `old`?"),
+        ("path=a,old", "no line of the trace is for `a,old`"),
+        ("since=1h until=2h", "(2026-11-17T15:00:00Z) is not before"),
+        (
+            "since=1m",
+            "runs from 2024-01-01T00:00:00Z to 2026-11-17T15:00:00Z",
+        ),
+    ] {
+        let error = scan(TraceInput::from_text(YEARS), words).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn medians_never_invent_a_delay() {
+    let error = TraceInput::from_text(YEARS)
+        .medians(&options(""))
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("between `old` and `b`"),
+        "{error}"
+    );
+    for words in ["since=1d", "path=a,b"] {
+        let medians = TraceInput::from_text(YEARS)
+            .medians(&options(words))
+            .unwrap()
+            .unwrap();
+        assert!(
+            medians.list.ends_with("_ms\na,b,6.5\nb,a,6.5\n"),
+            "{medians:?}"
+        );
+    }
+}

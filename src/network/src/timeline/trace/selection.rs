@@ -1,0 +1,209 @@
+//! [`TraceSelection`]: a time window and a filter of paths, as the user gives them.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::timeline::timestamp::Timestamp;
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::topology::{NameError, NodeName, lookup};
+
+#[derive(Debug, thiserror::Error)]
+pub enum SelectionError {
+    #[error(
+        "`{0}` is not a time; write a date such as 2026-11-17, 2026-11-17T14:00 (UTC) or \
+         2026-11-17T14:00+01:00, or a duration such as 90m or 2d"
+    )]
+    Time(String),
+    #[error(
+        "the trace has no dates, so `{0}` cannot select a part of it; give --since and --until as \
+         offsets from its start, such as 90s"
+    )]
+    NoDates(String),
+    #[error("--since ({since}) is not before --until ({until}); change one of them")]
+    Reversed { since: String, until: String },
+    #[error("--path: the trace has no node `{name}`; {hint}")]
+    UnknownNode { name: NodeName, hint: String },
+    #[error("--path: no line of the trace is for `{0}`; name another path")]
+    UnknownPath(PathFilter),
+    #[error(
+        "nothing is selected {window}; the trace runs from {first} to {last}, so change --since, \
+         --until or --path"
+    )]
+    Nothing {
+        window: String,
+        first: String,
+        last: String,
+    },
+    #[error("the trace has no lines for paths; only `longhaul replay` takes it")]
+    NoPaths,
+    #[error("--since cannot skip this change of a link; replay the trace from its start")]
+    SkippedLink,
+    #[error("a trace with `# base:` cannot stand for a matrix; pass it to `longhaul replay`")]
+    Base,
+    #[error("--path names the nodes of the matrix; name at least two, as in `--path paris,tokyo`")]
+    SingleNode,
+    #[error(
+        "no delay was measured between `{0}` and `{1}`; choose another time with --since and \
+         --until, or name the nodes to keep with --path"
+    )]
+    NoDelay(NodeName, NodeName),
+}
+
+/// The part of a trace to use. The default is all of it.
+#[derive(Debug, Clone, Default)]
+pub struct TraceSelection {
+    pub since: Option<TimeBound>,
+    /// The first time after the window.
+    pub until: Option<TimeBound>,
+    pub paths: Vec<PathFilter>,
+    /// The current time, since the Unix epoch.
+    pub now: Duration,
+}
+
+impl TraceSelection {
+    pub fn is_given(&self) -> bool {
+        self.has_window() || !self.paths.is_empty()
+    }
+
+    pub(super) fn has_window(&self) -> bool {
+        self.since.is_some() || self.until.is_some()
+    }
+
+    /// Returns the ends of the window in nanoseconds, as the trace counts them.
+    pub(super) fn window(&self, has_dates: bool) -> Result<[Option<u128>; 2], SelectionError> {
+        let mut window = [None; 2];
+        let mut date = None;
+        for (end, bound) in window.iter_mut().zip([&self.since, &self.until]) {
+            let Some(bound) = bound else { continue };
+            *end = Some(match (bound.kind, date) {
+                (BoundKind::Duration(offset), _) if !has_dates => offset,
+                _ if !has_dates => return Err(SelectionError::NoDates(bound.to_string())),
+                (BoundKind::Date(time), _) => *date.insert(time),
+                (BoundKind::Duration(length), Some(start)) => length.saturating_add(start),
+                (BoundKind::Duration(age) | BoundKind::Ago(age), _) => {
+                    self.now.as_nanos().saturating_sub(age)
+                }
+            });
+        }
+        Ok(window)
+    }
+
+    /// Returns `true` if a filter names the node.
+    pub(super) fn names(&self, node: &NodeName) -> bool {
+        self.paths
+            .iter()
+            .any(|filter| filter.nodes().contains(&node))
+    }
+
+    /// Fails if a filter names a node that is not `known`.
+    pub(super) fn check_names(&self, known: &[NodeName]) -> Result<(), SelectionError> {
+        let mut named = self.paths.iter().flat_map(PathFilter::nodes);
+        let Some(name) = named.find(|name| !known.contains(name)) else {
+            return Ok(());
+        };
+        let known: Vec<&str> = known.iter().map(NodeName::as_str).collect();
+        Err(SelectionError::UnknownNode {
+            name: name.clone(),
+            hint: lookup::suggest_or_list(name.as_str(), &known),
+        })
+    }
+}
+
+/// One end of a time window.
+#[derive(Debug, Clone)]
+pub struct TimeBound {
+    text: String,
+    kind: BoundKind,
+}
+
+/// A time in nanoseconds.
+#[derive(Debug, Clone, Copy)]
+enum BoundKind {
+    Date(u128),
+    Ago(u128),
+    /// An offset in a trace without dates, the length of a window that starts at a date, or an age.
+    Duration(u128),
+}
+
+impl TimeBound {
+    /// Returns `true` for a bare duration such as `10m`.
+    pub fn is_duration(&self) -> bool {
+        matches!(self.kind, BoundKind::Duration(_))
+    }
+}
+
+impl FromStr for TimeBound {
+    type Err = SelectionError;
+
+    fn from_str(text: &str) -> Result<Self, SelectionError> {
+        let text = text.trim();
+        let age = text.strip_suffix("ago");
+        let kind = match (Timestamp::parse(age.unwrap_or(text), None), age) {
+            (Ok(Timestamp::Clock(ns)), None) => BoundKind::Date(ns),
+            (Ok(Timestamp::Since(ns)), None) => BoundKind::Duration(ns),
+            (Ok(Timestamp::Since(ns)), Some(_)) => BoundKind::Ago(ns),
+            _ if text == "now" => BoundKind::Ago(0),
+            _ => return Err(SelectionError::Time(excerpt(text))),
+        };
+        Ok(Self {
+            text: text.to_owned(),
+            kind,
+        })
+    }
+}
+
+impl fmt::Display for TimeBound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PathFilter {
+    /// `paris`: all paths from and to a node.
+    Node(NodeName),
+    /// `paris+tokyo`: both directions.
+    Pair(NodeName, NodeName),
+    /// `paris,tokyo`: from the first node to the second.
+    Direction(NodeName, NodeName),
+}
+
+impl PathFilter {
+    pub(super) fn matches(&self, from: &NodeName, to: &NodeName) -> bool {
+        match self {
+            Self::Node(node) => node == from || node == to,
+            Self::Pair(first, second) => [[from, to], [to, from]].contains(&[first, second]),
+            Self::Direction(first, second) => first == from && second == to,
+        }
+    }
+
+    fn nodes(&self) -> [&NodeName; 2] {
+        match self {
+            Self::Node(node) => [node, node],
+            Self::Pair(first, second) | Self::Direction(first, second) => [first, second],
+        }
+    }
+}
+
+impl FromStr for PathFilter {
+    type Err = NameError;
+
+    fn from_str(text: &str) -> Result<Self, NameError> {
+        Ok(match (text.split_once(','), text.split_once('+')) {
+            (Some((from, to)), _) => Self::Direction(from.parse()?, to.parse()?),
+            (None, Some((first, second))) => Self::Pair(first.parse()?, second.parse()?),
+            (None, None) => Self::Node(text.parse()?),
+        })
+    }
+}
+
+impl fmt::Display for PathFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(node) => write!(f, "{node}"),
+            Self::Pair(first, second) => write!(f, "{first}+{second}"),
+            Self::Direction(from, to) => write!(f, "{from},{to}"),
+        }
+    }
+}
