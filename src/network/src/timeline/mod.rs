@@ -40,7 +40,7 @@ pub use step_updates::{PathUpdate, StepUpdate};
 pub use table_timeline::TableTimeline;
 pub use time_offset::{LATEST, TimeOffsetError, parse_moment};
 #[doc(hidden)]
-pub use trace::{DelaySeries, TraceTarget, TraceViewError, parse_trace_for};
+pub use trace::{DelaySeries, TraceTarget, TraceViewError};
 #[doc(hidden)]
 pub use trace::{
     PathFilter, SelectionError, TimeBound, TraceInput, TraceOptions, TraceSample, TraceScan,

@@ -132,24 +132,10 @@ pub fn parse_trace_with(
     text: &str,
     split: Option<RttSplit>,
 ) -> Result<Trace, TraceError> {
-    parse_trace_for(file, text, split, None, false)
-}
-
-/// Like [`parse_trace_with`]. If a `target` is given, all lines are for it. If it
-/// `has_given_base`, names may be those of regions.
-pub fn parse_trace_for(
-    file: &str,
-    text: &str,
-    split: Option<RttSplit>,
-    target: Option<&TraceTarget>,
-    has_given_base: bool,
-) -> Result<Trace, TraceError> {
     TraceInput::from_text(text).parse(&TraceOptions {
         file,
         split,
-        target,
-        has_given_base,
-        selection: TraceSelection::default(),
+        ..TraceOptions::default()
     })
 }
 
