@@ -1,4 +1,4 @@
-//! `longhaul matrix plot`: a heat map, or a map of the links, as SVG, PNG or PDF.
+//! `longhaul matrix plot`: a heat map, a map of the links, or graphs of a trace, as SVG, PNG or PDF.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,11 +11,11 @@ use super::input_options::MatrixSource;
 use crate::cli::overwrite_protection::write_picture;
 use crate::cli::unused_inputs;
 use longhaul_core::sanitize::shown_path;
-use longhaul_core::units::Delay;
 use longhaul_network::intended::ImpairmentTableFiles;
-use longhaul_network::timeline::Trace;
 use longhaul_report::HeatMap;
-use longhaul_report::plot::{LinkMap, PathHistory, delay_history, heat_map, link_map};
+use longhaul_report::plot::{LinkMap, heat_map, link_map};
+use longhaul_report::recording::{History, HistoryBuilder};
+use longhaul_report::recording_report::{self, MAX_PICTURE_GRAPHS};
 
 /// Plot a delay matrix as a heat map, or a trace over time, in SVG, PNG or PDF.
 #[derive(Debug, Clone, Args)]
@@ -50,8 +50,9 @@ pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     if args.scale.is_some() && !extension.eq_ignore_ascii_case("png") {
         unused_inputs::warn("--scale has no effect on SVG and PDF files, which have no pixels");
     }
-    if let Some(trace) = args.source.trace()? {
-        return plot_trace(args, &trace, out);
+    let mut builder = HistoryBuilder::default();
+    if let Some(scan) = args.source.scan_trace(&mut |sample| builder.add(sample))? {
+        return plot_trace(args, &builder.finish(scan), out);
     }
     let intended = args.source.intended(&ImpairmentTableFiles::default())?;
     let matrix = intended.matrix();
@@ -75,35 +76,28 @@ pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
-fn plot_trace(args: &PlotArgs, trace: &Trace, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+fn plot_trace(args: &PlotArgs, history: &History, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let name = args.source.source_name();
     anyhow::ensure!(
         !args.links,
         "{name} is a trace, which has no links to draw; remove --links"
     );
-    let paths = trace.delay_series().into_iter().map(|series| {
-        let samples = series.samples.into_iter();
-        PathHistory {
-            name: format!("{} → {}", series.from, series.to),
-            samples: samples
-                .map(|(at, delay)| {
-                    (
-                        at.as_duration().as_secs_f64(),
-                        delay.map(Delay::as_millis_f64),
-                    )
-                })
-                .collect(),
-        }
-    });
-    let paths: Vec<PathHistory> = paths.collect();
-    let count = paths.len();
-    anyhow::ensure!(count > 0, "{name} has no delays of paths to draw");
-    let svg = delay_history(&args.title, &args.source.stem(), paths);
+    let count = history.paths.len();
+    let svg = recording_report::picture(history, &args.title, &args.source.stem());
     write_picture(&args.output, &svg, args.scale.unwrap_or(2.0))?;
     writeln!(
         out,
         "wrote {} (paths over time: {count})",
         shown_path(&args.output)
     )?;
+    if count > MAX_PICTURE_GRAPHS {
+        writeln!(
+            out,
+            "note: drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
+        )?;
+    }
+    for note in &history.notes {
+        writeln!(out, "note: {note}")?;
+    }
     Ok(ExitCode::SUCCESS)
 }

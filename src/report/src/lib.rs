@@ -30,6 +30,10 @@ mod palette;
 pub mod path_tables;
 pub mod plot;
 pub mod rate_check_results;
+#[doc(hidden)]
+pub mod recording;
+#[doc(hidden)]
+pub mod recording_report;
 pub mod replay;
 pub mod result_files;
 mod run_record;
@@ -37,6 +41,7 @@ pub mod statistics;
 pub mod terminal_heat_map;
 #[cfg(test)]
 mod test_fixtures;
+mod time_format;
 #[doc(hidden)]
 pub mod traffic_counts;
 pub mod unverified_properties;

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use longhaul_core::units::{Delay, Probability};
+
 /// Formats a count with its noun: `1 path`, `2,000 paths`.
 pub(super) fn counted(count: impl Display, noun: &str) -> String {
     let count = thousands(count);
@@ -18,6 +20,27 @@ pub fn number(value: f64, decimals: usize, signed: bool) -> String {
         (true, _) => format!("−{digits}"),
         (false, true) => format!("+{digits}"),
         (false, false) => digits,
+    }
+}
+
+/// Formats a delay with about three digits: `0.125 ms`, `25.1 ms`, `180 ms`.
+pub(super) fn delay_text(delay: Delay) -> String {
+    let millis = delay.as_millis_f64();
+    let limits = [0.9995, 9.995, 99.95].into_iter();
+    let decimals = limits.filter(|limit| millis < *limit).count();
+    format!("{millis:.decimals$} ms")
+}
+
+/// Formats a loss with about two digits. Partial loss is never rounded to 0 % or 100 %.
+pub(super) fn loss_text(loss: Probability) -> String {
+    match loss.as_f64() * 100.0 {
+        _ if loss == Probability::ZERO => "0 %".to_owned(),
+        _ if loss == Probability::ONE => "100 %".to_owned(),
+        percent if percent < 0.01 => "under 0.01 %".to_owned(),
+        percent if percent < 0.995 => format!("{percent:.2} %"),
+        percent if percent < 9.95 => format!("{percent:.1} %"),
+        percent if percent < 99.5 => format!("{percent:.0} %"),
+        _ => "over 99 %".to_owned(),
     }
 }
 

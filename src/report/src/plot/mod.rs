@@ -14,7 +14,6 @@ mod boxes;
 mod category_labels;
 mod cdf;
 mod chart_frame;
-mod delay_history;
 mod export;
 mod font;
 mod forest;
@@ -28,6 +27,7 @@ mod lines;
 mod link_map;
 mod page_format;
 mod panels;
+mod path_graphs;
 mod pdf;
 mod picture;
 mod stacks;
@@ -42,8 +42,6 @@ pub use axes::{Axis, AxisScale};
 pub use bars::{Bar, BarChart, BarGroup, bars};
 pub use boxes::{BoxPlot, BoxSeries, boxes};
 pub use cdf::{ErrorCdf, error_cdf};
-#[doc(hidden)]
-pub use delay_history::{PathHistory, delay_history};
 pub use export::{ENDINGS, PlotError, converted, png};
 #[doc(hidden)]
 pub use forest::{ForestPanel, ForestRow, forest};
@@ -59,6 +57,7 @@ pub use link_map::{LinkDirection, LinkMap, link_map};
 pub use page_format::PageFormat;
 #[doc(hidden)]
 pub use panels::panels;
+pub(super) use path_graphs::path_graphs;
 pub use picture::Picture;
 pub use stacks::{StackPanel, StackSegment, StackedBarChart, stacks};
 pub(super) use svg::EscapedXml;

@@ -1,0 +1,161 @@
+//! Describes a recording and its incidents in words.
+
+use longhaul_core::units::Delay;
+
+use crate::heat_map::node_name;
+use crate::number_format::{counted, delay_text, loss_text};
+use crate::recording::{History, Incident, IncidentKind, PathHistory, Period, Subject};
+use crate::time_format::{TimeFormat, duration_text};
+
+/// Number of samples that a path needs before the absence of incidents means anything.
+const MIN_SAMPLES: u64 = 12;
+
+pub(super) fn period(history: &History) -> String {
+    let period = TimeFormat::new(history).period(Period {
+        start: history.start,
+        end: history.end,
+    });
+    if history.has_dates {
+        format!("{period}; times are UTC")
+    } else {
+        format!("{period}; times count from the start of the trace")
+    }
+}
+
+pub(super) fn size(history: &History) -> String {
+    let nodes = counted(history.names.len(), "node");
+    let paths = counted(history.paths.len(), "path");
+    match history.interval.filter(|_| history.is_measured) {
+        Some(interval) => format!(
+            "{nodes}, {paths}, measured every {}",
+            duration_text(interval)
+        ),
+        None => format!("{nodes}, {paths}"),
+    }
+}
+
+/// Explains why there are no incidents.
+pub(super) fn no_incidents(history: &History) -> String {
+    if !history.is_measured {
+        return "This trace lists changes rather than periodic measurements, so it has no incidents.".to_owned();
+    }
+    let most = history
+        .paths
+        .iter()
+        .map(measured_samples)
+        .max()
+        .unwrap_or(0);
+    if most < MIN_SAMPLES {
+        return format!(
+            "Too few samples to tell whether anything changed: {most} per path, and {MIN_SAMPLES} are needed."
+        );
+    }
+    "Nothing changed: no significant loss or change of delay.".to_owned()
+}
+
+fn measured_samples(path: &PathHistory) -> u64 {
+    path.buckets
+        .iter()
+        .map(|bucket| u64::from(bucket.measured))
+        .sum()
+}
+
+pub(super) fn path_name(history: &History, path: &PathHistory) -> String {
+    let [from, to] = [path.from, path.to].map(|node| node_name(&history.names, node));
+    format!("{from} → {to}")
+}
+
+fn place(history: &History, incident: &Incident) -> String {
+    let names = &history.names;
+    match incident.subject {
+        Subject::Network if incident.paths.len() >= history.paths.len() => "All paths".to_owned(),
+        Subject::Network => format!("{} of {} paths", incident.paths.len(), history.paths.len()),
+        Subject::Node(node) => format!("Node {}", node_name(names, node)),
+        Subject::Outgoing(node) => format!("Paths from node {}", node_name(names, node)),
+        Subject::Incoming(node) => format!("Paths to node {}", node_name(names, node)),
+        Subject::Pair(a, b) => format!("{} ↔ {}", node_name(names, a), node_name(names, b)),
+        Subject::Path { from, to } => {
+            format!("{} → {}", node_name(names, from), node_name(names, to))
+        }
+    }
+}
+
+pub(super) fn difference(before: Delay, after: Delay) -> String {
+    delay_text(Delay::from_nanos(
+        before.as_nanos().abs_diff(after.as_nanos()),
+    ))
+}
+
+fn delay_change(subject: Subject, before: Delay, after: Delay) -> String {
+    let verb = if after > before { "rose" } else { "fell" };
+    if matches!(subject, Subject::Pair(..) | Subject::Path { .. }) {
+        format!(
+            "delay {verb} from {} to {}",
+            delay_text(before),
+            delay_text(after)
+        )
+    } else {
+        // The paths of a node have different delays, and share only the change.
+        format!("delay {verb} by {}", difference(before, after))
+    }
+}
+
+/// Returns `true` if no other lasting change follows on the most affected path.
+fn is_final_level(history: &History, incident: &Incident) -> bool {
+    let changes_again = history.incidents.iter().any(|other| {
+        matches!(
+            other.kind,
+            IncidentKind::LastingChange { .. } | IncidentKind::Drift { .. }
+        ) && other.period.start > incident.period.start
+            && incident
+                .paths
+                .first()
+                .is_some_and(|path| other.paths.contains(path))
+    });
+    incident.is_ongoing && incident.count == 1 && !changes_again
+}
+
+/// Describes an incident as "place: change, time".
+pub(super) fn incident(history: &History, incident: &Incident) -> String {
+    let times = TimeFormat::new(history);
+    let subject = incident.subject;
+    let start = times.time(incident.period.start);
+    let period = if incident.is_ongoing {
+        format!("from {start} to the end")
+    } else {
+        times.period(incident.period)
+    };
+    let event = match incident.kind {
+        IncidentKind::LastingChange { before, after } => {
+            let change = delay_change(subject, before, after);
+            if is_final_level(history, incident) {
+                format!("{change} at {start} and stayed there")
+            } else {
+                format!("{change} at {start}")
+            }
+        }
+        IncidentKind::TemporaryChange { usual, during } => {
+            format!("{}, {period}", delay_change(subject, usual, during))
+        }
+        IncidentKind::Drift { before, after } => {
+            format!(
+                "{} gradually, {period}",
+                delay_change(subject, before, after)
+            )
+        }
+        IncidentKind::Loss { loss } => format!("{} loss, {period}", loss_text(loss)),
+        IncidentKind::Outage => format!("outage (all probes lost), {period}"),
+        IncidentKind::Gap => format!("gap (not measured), {period}"),
+        IncidentKind::Joined => format!("first measured at {}", times.time(incident.period.end)),
+        IncidentKind::Left => format!("not measured since {start}"),
+    };
+    let place = place(history, incident);
+    match incident.count {
+        0 | 1 => format!("{place}: {event}"),
+        count => format!(
+            "{place}: {event}; the worst of {count} between {} and {}",
+            times.time(incident.overall.start),
+            times.time(incident.overall.end)
+        ),
+    }
+}

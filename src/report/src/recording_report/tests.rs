@@ -1,0 +1,133 @@
+//! Tests of the graphs and the page, on generated samples.
+
+use std::time::Duration;
+
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Delay, Probability};
+use longhaul_network::timeline::{TraceSample, TraceScan};
+use roxmltree::{Document, ParsingOptions};
+
+use super::{MAX_PAGE_GRAPHS, PAGE_START, page, picture, summary};
+use crate::recording::{History, HistoryBuilder};
+
+/// Returns a sample of a recording that has a round every five minutes.
+fn sample(round: u64, millis: u64) -> TraceSample {
+    TraceSample {
+        at: Duration::from_secs(1_800_000_000 + round * 300),
+        from: 0,
+        to: 1,
+        delay: Some(Delay::from_millis(millis)),
+        min: None,
+        max: None,
+        loss: Some(Probability::ZERO),
+        probes: Some(20),
+    }
+}
+
+fn history(nodes: usize, samples: impl IntoIterator<Item = TraceSample>) -> History {
+    let mut builder = HistoryBuilder::default();
+    for sample in samples {
+        builder.add(sample);
+    }
+    builder.finish(TraceScan {
+        names: (1..=nodes).map(NodeName::numbered).collect(),
+        has_dates: true,
+        is_measured: true,
+        notes: Vec::new(),
+    })
+}
+
+/// Returns the shapes in a layer of the graphs, as path data.
+fn shapes(svg: &str, class: &str) -> Vec<String> {
+    let document = Document::parse(svg).expect("well-formed");
+    document
+        .descendants()
+        .filter(|node| node.attribute("class") == Some(class))
+        .filter_map(|node| node.attribute("d"))
+        .flat_map(|data| data.split('M').skip(1))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn five_minutes_stay_visible_in_a_year() {
+    let samples = (0..365 * 288).map(|round| {
+        let mut sample = sample(round, 20);
+        if round == 30_000 || round == 60_000 {
+            sample.delay = None;
+            sample.loss = (round == 30_000).then_some(Probability::ONE);
+            sample.probes = None;
+        }
+        sample
+    });
+    let svg = picture(&history(2, samples), "Delay", "year");
+    for class in ["outage", "gap"] {
+        let shapes = shapes(&svg, class);
+        assert!(
+            shapes.len() == 1 && shapes[0].contains("h3v"),
+            "{class}: {shapes:?}"
+        );
+    }
+    assert!(svg.len() < 20_000, "{}", svg.len());
+}
+
+#[test]
+fn missing_lines_interrupt_the_median() {
+    let samples = (0..40).chain(60..100).map(|round| sample(round, 20));
+    let svg = picture(&history(2, samples), "Delay", "day");
+    assert_eq!(shapes(&svg, "median").len(), 2);
+    assert_eq!(shapes(&svg, "gap").len(), 1);
+    assert!(shapes(&svg, "outage").is_empty());
+}
+
+#[test]
+fn spike_is_clipped_and_marked() {
+    let samples = (0..30).map(|round| sample(round, if round == 9 { 3_000 } else { 20 }));
+    let svg = picture(&history(2, samples), "Delay", "day");
+    assert!(
+        svg.contains(">20 ms<") && svg.contains("peak 3000 ms"),
+        "{svg}"
+    );
+    assert!(!shapes(&svg, "clipped").is_empty());
+}
+
+#[test]
+fn single_sample_is_drawn_but_not_judged() {
+    let history = history(2, [sample(0, 20)]);
+    assert!(summary(&history, "day.csv").contains("Too few samples"));
+    assert_eq!(
+        shapes(&picture(&history, "Delay", "day"), "median").len(),
+        1
+    );
+}
+
+#[test]
+fn large_page_starts_with_the_incident_and_counts_omitted_graphs() {
+    let mut samples = Vec::new();
+    for round in 0..40 {
+        for from in 0..12 {
+            for to in (0..12).filter(|to| *to != from) {
+                let is_slow = from == 11 && to == 10 && round >= 25;
+                let millis = if is_slow { 60 } else { 20 };
+                samples.push(TraceSample {
+                    from,
+                    to,
+                    ..sample(round, millis)
+                });
+            }
+        }
+    }
+    let history = history(12, samples);
+    let html = page(&history, "<script>&.csv", "");
+    let options = ParsingOptions {
+        allow_dtd: true,
+        ..ParsingOptions::default()
+    };
+    Document::parse_with_options(&html, options).expect("well-formed");
+    assert!(html.starts_with(PAGE_START) && !html.contains("<script"));
+    assert!(html.contains("leaves out 32 paths"));
+    let graphs: Vec<&str> = html.split("class=\"graph\"").skip(1).collect();
+    assert_eq!(graphs.len(), MAX_PAGE_GRAPHS);
+    let slow = format!(">{} → {}<", history.names[11], history.names[10]);
+    assert!(graphs[0].contains(&slow), "{}", graphs[0]);
+}

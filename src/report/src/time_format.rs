@@ -1,0 +1,216 @@
+//! Formats the times of a recording, and chooses calendar ticks for a time axis. Dates are in UTC.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use crate::number_format::{number, ticks};
+use crate::recording::{History, Period};
+
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+const UNITS: [(u64, &str); 4] = [(DAY, "d"), (HOUR, "h"), (MINUTE, "min"), (1, "s")];
+
+/// End of the year 9999, after which RFC 3339 has no dates.
+const LAST_SECOND: u64 = 253_402_300_799;
+/// The Unix epoch is a Thursday.
+const FIRST_MONDAY: u64 = 4 * DAY;
+/// Maximum number of steps along an axis, so that full dates fit side by side.
+const MAX_STEPS: u64 = 8;
+/// Distances between ticks, as multiples of a unit in seconds.
+const STEPS: [(u64, &[u64]); 4] = [
+    (1, &[1, 2, 5, 10, 15, 30]),
+    (MINUTE, &[1, 2, 5, 10, 15, 30]),
+    (HOUR, &[1, 2, 3, 6, 12]),
+    (DAY, &[1, 2, 7, 14]),
+];
+const MONTH_STEPS: [usize; 9] = [1, 2, 3, 6, 12, 24, 60, 120, 1_200];
+
+/// Formats a time as `2027-01-12T14:00:00Z`.
+fn timestamp(seconds: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_secs(seconds.min(LAST_SECOND));
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+fn date(seconds: u64) -> String {
+    timestamp(seconds)[..10].to_owned()
+}
+
+fn time_of_day(seconds: u64, has_seconds: bool) -> String {
+    let end = if has_seconds { 19 } else { 16 };
+    timestamp(seconds)[11..end].to_owned()
+}
+
+/// Formats a duration in its two largest units: `1 h 5 min`.
+pub(crate) fn duration_text(duration: Duration) -> String {
+    let seconds = duration.as_secs_f64();
+    for (&(large, large_name), &(small, small_name)) in UNITS.iter().zip(&UNITS[1..]) {
+        let count = (seconds / small as f64).round();
+        let per_large = (large / small) as f64;
+        let whole = (count / per_large).floor();
+        let rest = count % per_large;
+        if whole > 0.0 && rest > 0.0 {
+            return format!("{whole} {large_name} {rest} {small_name}");
+        }
+        if whole > 0.0 {
+            return format!("{whole} {large_name}");
+        }
+    }
+    let precision = if seconds < 1.0 { 1_000.0 } else { 10.0 };
+    format!("{} s", (seconds * precision).round() / precision)
+}
+
+/// Formats times as precisely as the samples of a recording allow.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TimeFormat {
+    has_dates: bool,
+    has_seconds: bool,
+}
+
+impl TimeFormat {
+    pub(crate) fn new(history: &History) -> Self {
+        Self {
+            has_dates: history.has_dates,
+            // Samples from cron can be slightly less than a minute apart.
+            has_seconds: history.interval.is_none_or(|step| step.as_secs() < 55),
+        }
+    }
+
+    pub(crate) fn time(self, at: Duration) -> String {
+        if !self.has_dates {
+            return duration_text(at);
+        }
+        let clock = time_of_day(at.as_secs(), self.has_seconds);
+        format!("{} {clock}", date(at.as_secs()))
+    }
+
+    /// Formats a period as `2027-01-12 14:00 to 15:00 (1 h)`.
+    pub(crate) fn period(self, period: Period) -> String {
+        let start = self.time(period.start);
+        if period.length().is_zero() {
+            return start;
+        }
+        if !self.has_dates {
+            return format!("{start} to {}", self.time(period.end));
+        }
+        let end = if period.start.as_secs() / DAY == period.end.as_secs() / DAY {
+            time_of_day(period.end.as_secs(), self.has_seconds)
+        } else {
+            self.time(period.end)
+        };
+        format!("{start} to {end} ({})", duration_text(period.length()))
+    }
+}
+
+/// Returns the ticks of a time axis, each as seconds with a label.
+pub(crate) fn time_ticks(period: Period, has_dates: bool) -> Vec<(f64, String)> {
+    if !has_dates {
+        return elapsed_ticks(period);
+    }
+    let first = period.start.as_secs() + u64::from(period.start.subsec_nanos() > 0);
+    let last = period.end.as_secs();
+    let step = STEPS
+        .into_iter()
+        .flat_map(|(unit, counts)| counts.iter().map(move |count| count * unit))
+        .find(|step| step * MAX_STEPS >= period.length().as_secs());
+    let Some(step) = step else {
+        return month_ticks(first, last);
+    };
+    let origin = if step > 2 * DAY { FIRST_MONDAY } else { 0 };
+    let mut at = origin + first.saturating_sub(origin).next_multiple_of(step);
+    let mut marks = Vec::new();
+    while at <= last {
+        let label = if at.is_multiple_of(DAY) {
+            date(at)
+        } else {
+            time_of_day(at, step < MINUTE)
+        };
+        marks.push((at as f64, label));
+        at += step;
+    }
+    marks
+}
+
+fn month_ticks(first: u64, last: u64) -> Vec<(f64, String)> {
+    let step = MONTH_STEPS
+        .into_iter()
+        .find(|months| *months as u64 * 31 * DAY * MAX_STEPS >= last - first)
+        .unwrap_or(12_000);
+    let label_length = if step < 12 { 7 } else { 4 };
+    ((1970_usize * 12).next_multiple_of(step)..)
+        .step_by(step)
+        .map_while(month_start)
+        .skip_while(|at| *at < first)
+        .take_while(|at| *at <= last)
+        .map(|at| (at as f64, date(at)[..label_length].to_owned()))
+        .collect()
+}
+
+/// Returns the Unix time at which a month starts. Months count from January of the year 0.
+fn month_start(month: usize) -> Option<u64> {
+    let text = format!("{}-{:02}-01T00:00:00Z", month / 12, month % 12 + 1);
+    let time = humantime::parse_rfc3339(&text).ok()?;
+    Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+fn elapsed_ticks(period: Period) -> Vec<(f64, String)> {
+    let (unit, name) = UNITS
+        .into_iter()
+        .find(|(unit, _)| period.length().as_secs() >= 3 * unit)
+        .unwrap_or(UNITS[3]);
+    let unit = unit as f64;
+    let start = period.start.as_secs_f64() / unit;
+    let (marks, decimals) = ticks(start, period.end.as_secs_f64() / unit, 8);
+    marks
+        .into_iter()
+        .map(|mark| {
+            (
+                mark * unit,
+                format!("{} {name}", number(mark, decimals, false)),
+            )
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Friday, 2027-01-15 08:00.
+    const START: u64 = 1_800_000_000;
+
+    fn labels(seconds: u64) -> Vec<String> {
+        let period = Period {
+            start: Duration::from_secs(START),
+            end: Duration::from_secs(START + seconds),
+        };
+        time_ticks(period, true)
+            .into_iter()
+            .map(|(_, label)| label)
+            .collect()
+    }
+
+    #[test]
+    fn ticks_follow_the_calendar() {
+        assert_eq!(labels(30)[..2], ["08:00:00", "08:00:05"]);
+        assert_eq!(labels(DAY)[4..7], ["21:00", "2027-01-16", "03:00"]);
+        assert_eq!(labels(30 * DAY)[..2], ["2027-01-18", "2027-01-25"]);
+        assert_eq!(labels(365 * DAY)[..2], ["2027-03", "2027-05"]);
+        assert_eq!(labels(3_650 * DAY)[..2], ["2028", "2030"]);
+        for power in 1..32 {
+            let labels = labels(1 << power);
+            assert!((2..=9).contains(&labels.len()), "{power}: {labels:?}");
+        }
+    }
+
+    #[test]
+    fn durations_are_rounded_to_two_units() {
+        for (millis, text) in [
+            (250, "0.25 s"),
+            (299_900, "5 min"),
+            (3_910_000, "1 h 5 min"),
+            (2_591_700_000, "30 d"),
+        ] {
+            assert_eq!(duration_text(Duration::from_millis(millis)), text);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Tests of `longhaul report` and `longhaul matrix plot` on recordings.
+
+use std::fmt::Write;
+use std::fs;
+
+use tempfile::TempDir;
+
+use crate::campaigns::assert_has;
+use crate::program::expect_exit;
+
+const NODES: [&str; 4] = ["web1", "web2", "db1", "db2"];
+/// 2027-01-01 00:00 UTC.
+const START: usize = 1_798_761_600;
+const ROUNDS_PER_HOUR: usize = 4;
+
+/// The incidents of the generated month, as the manual shows them.
+const INCIDENTS: [&str; 4] = [
+    "web1 ↔ db1: delay rose from 20.0 ms to 35.0 ms at 2027-01-20 09:00 and stayed there",
+    "web2 → db1: 30 % loss, 2027-01-12 14:00 to 15:00 (1 h)",
+    "Node db2: delay rose by 40.0 ms, 2027-01-07 06:00 to 12:00 (6 h)",
+    "All paths: gap (not measured), 2027-01-25 02:00 to 08:00 (6 h)",
+];
+
+/// Returns a folder with a recording named `day.csv`.
+fn recording(days: usize, has_incidents: bool) -> TempDir {
+    let mut text = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n".to_owned();
+    for round in 0..days * 24 * ROUNDS_PER_HOUR {
+        let time = START + round * 3_600 / ROUNDS_PER_HOUR;
+        let hour = round / ROUNDS_PER_HOUR % 24;
+        let day = round / ROUNDS_PER_HOUR / 24 + 1;
+        for from in NODES {
+            for to in NODES.into_iter().filter(|to| *to != from) {
+                let (delay, loss) = match (from, to) {
+                    _ if !has_incidents => (20, 0),
+                    _ if day == 25 && (2..8).contains(&hour) => continue,
+                    ("web1", "db1") | ("db1", "web1") if (day, hour) >= (20, 9) => (35, 0),
+                    ("web2", "db1") if (day, hour) == (12, 14) => (20, 30),
+                    ("db2", _) | (_, "db2") if day == 7 && (6..12).contains(&hour) => (60, 0),
+                    _ => (20, 0),
+                };
+                let noise = round * round % 41;
+                let min = delay - 1;
+                let max = delay + 1 + noise % 4;
+                writeln!(
+                    text,
+                    "{time},{from},{to},{delay}.{noise:03},{loss}%,{min},{max},20"
+                )
+                .unwrap();
+            }
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("day.csv"), text).unwrap();
+    folder
+}
+
+fn read(folder: &TempDir, file: &str) -> String {
+    fs::read_to_string(folder.path().join(file))
+        .unwrap()
+        .replace('\u{a0}', " ")
+}
+
+#[test]
+fn summary_and_top_of_page_name_all_incidents() {
+    let folder = recording(30, true);
+    let printed = expect_exit(folder.path(), "report day.csv", 0);
+    assert_has(&printed, "\n4 incidents:");
+    let page = read(&folder, "day.html");
+    let (top, rest) = page.split_once("</section>").unwrap();
+    for incident in INCIDENTS {
+        assert_has(&printed, incident);
+        assert_has(top, incident);
+        assert_has(include_str!("../../docs/network/recordings.md"), incident);
+    }
+    assert_eq!(rest.matches("class=\"graph\"").count(), 12);
+    assert_eq!(rest.matches("<table>").count(), 2);
+
+    let line = "report day.csv --since 2027-01-12 --until 2027-01-13";
+    let printed = expect_exit(folder.path(), line, 0);
+    assert_has(&printed, &format!("1 incident:\n  {}", INCIDENTS[1]));
+    assert!(!read(&folder, "day.html").contains(INCIDENTS[0]));
+}
+
+#[test]
+fn healthy_month_has_no_incident() {
+    let folder = recording(30, false);
+    let printed = expect_exit(folder.path(), "report day.csv", 0);
+    assert_has(&printed, "Nothing changed");
+    assert_has(&read(&folder, "day.html"), "Nothing changed");
+}
+
+#[test]
+fn page_replaces_no_other_file() {
+    let folder = recording(1, false);
+    let path = folder.path();
+    let before = read(&folder, "day.csv");
+    fs::write(path.join("day.html"), "<!DOCTYPE html>mine").unwrap();
+    std::os::unix::fs::symlink("day.csv", path.join("link.html")).unwrap();
+    for (line, message) in [
+        ("report day.csv", "day.html already exists"),
+        ("report day.csv -o link.html", "link.html already exists"),
+        ("report day.csv -o day.csv", "ends in .html"),
+        ("report -", "pass --output"),
+    ] {
+        assert_has(&expect_exit(path, line, 2), message);
+    }
+    assert_eq!(read(&folder, "day.html"), "<!DOCTYPE html>mine");
+    assert_eq!(read(&folder, "day.csv"), before);
+
+    let printed = expect_exit(path, "report day.csv -o www --width 85mm", 0);
+    assert_has(&printed, "--width has no effect");
+    expect_exit(path, "report day.csv -o www/index.html", 0);
+    assert_eq!(
+        read(&folder, "www/day.html"),
+        read(&folder, "www/index.html")
+    );
+}
+
+#[test]
+fn plot_shows_loss_in_every_format() {
+    let folder = tempfile::tempdir().unwrap();
+    for file in ["day.svg", "day.png", "day.pdf"] {
+        let [healthy, lossy] = [0, 30].map(|percent| {
+            let mut text = "time,from,to,delay_ms,loss\n".to_owned();
+            for day in 0..400 {
+                let loss = if day == 200 { percent } else { 0 };
+                writeln!(text, "{},a,b,20,{loss}%", START + day * 86_400).unwrap();
+            }
+            fs::write(folder.path().join("day.csv"), text).unwrap();
+            expect_exit(folder.path(), &format!("matrix plot day.csv -o {file}"), 0);
+            fs::read(folder.path().join(file)).unwrap()
+        });
+        assert!(healthy != lossy, "{file}");
+    }
+    let svg = read(&folder, "day.svg");
+    assert_has(&svg, "class=\"loss\"");
+    assert_has(&svg, ">2028-01<");
+}
+
+#[test]
+fn hand_written_trace_is_plotted_as_steps() {
+    let folder = tempfile::tempdir().unwrap();
+    let trace = "time,from,to,delay\n0,a,b,10\n1,a,b,20\n2,a,b,500\n60,a,b,10\n";
+    fs::write(folder.path().join("trace.csv"), trace).unwrap();
+    expect_exit(folder.path(), "matrix plot trace.csv -o trace.svg", 0);
+    let svg = read(&folder, "trace.svg");
+    assert_has(&svg, ">60 s<");
+    assert!(
+        !svg.contains("class=\"gap\"") && !svg.contains("clipped"),
+        "{svg}"
+    );
+}
