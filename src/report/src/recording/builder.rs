@@ -1,0 +1,339 @@
+//! Collects samples in batches, keeps the summaries within their bounds, and builds the history.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_network::timeline::{TraceSample, TraceScan};
+
+use super::buckets::{Buckets, medians};
+use super::coverage::{Coverage, sample_ends};
+use super::delay_changes::DelayAnalysis;
+use super::finding::Finding;
+use super::incidents::{self, PathFindings};
+use super::loss::{LossLog, is_part_of_episode};
+use super::sample::{Sample, median, nanos, period, to_delay, to_probability};
+use super::segments::DelayLog;
+use super::{History, IncidentKind, PathHistory};
+
+/// Samples of all paths that are collected, in any order, before they are reduced.
+const BATCH: usize = 400_000;
+/// Samples on each side of a path's batch that it is compared with.
+const CONTEXT: usize = 32;
+/// Fewest samples of a path that are worth reducing.
+const MIN_PATH_BATCH: usize = 5 * CONTEXT;
+
+/// Bounds for one path, which shrink as paths are added.
+#[derive(Debug, Clone, Copy)]
+struct Bounds {
+    buckets: usize,
+    segments: usize,
+    episodes: usize,
+}
+
+impl Bounds {
+    fn new(paths: usize) -> Self {
+        let paths = paths.max(1);
+        Self {
+            buckets: (1_000_000 / paths).clamp(64, 1000),
+            segments: (800_000 / paths).clamp(64, 4000),
+            episodes: (320_000 / paths).clamp(16, 1000),
+        }
+    }
+}
+
+/// Builds a [`History`] from samples, in memory that depends only on the number of paths.
+#[derive(Debug)]
+pub struct HistoryBuilder {
+    paths: BTreeMap<(usize, usize), Box<PathLog>>,
+    batch: usize,
+    pending: usize,
+}
+
+impl Default for HistoryBuilder {
+    fn default() -> Self {
+        Self::with_batch(BATCH)
+    }
+}
+
+impl HistoryBuilder {
+    pub(super) fn with_batch(batch: usize) -> Self {
+        Self {
+            paths: BTreeMap::new(),
+            batch,
+            pending: 0,
+        }
+    }
+
+    pub fn add(&mut self, sample: TraceSample) {
+        self.paths
+            .entry((sample.from, sample.to))
+            .or_default()
+            .pending
+            .push(sample.into());
+        self.pending += 1;
+        if self.pending >= self.batch.max(self.paths.len() * MIN_PATH_BATCH) {
+            self.pending = 0;
+            let bounds = Bounds::new(self.paths.len());
+            for path in self.paths.values_mut() {
+                if path.pending.len() >= MIN_PATH_BATCH {
+                    path.reduce(CONTEXT, bounds);
+                }
+                path.shrink(bounds);
+            }
+        }
+    }
+
+    pub fn finish(mut self, scan: TraceScan) -> History {
+        let bounds = Bounds::new(self.paths.len());
+        for path in self.paths.values_mut() {
+            path.reduce(0, bounds);
+            path.shrink(bounds);
+        }
+        let logs = self.paths.values();
+        let whole = period(
+            logs.clone().map(|path| path.first).min().unwrap_or(0),
+            logs.clone().map(|path| path.last).max().unwrap_or(0),
+        );
+        let samples: u64 = logs.clone().map(|path| path.samples).sum();
+        let mut intervals: Vec<u64> = logs
+            .map(|path| path.interval)
+            .filter(|&time| time > 1)
+            .collect();
+        intervals.sort_unstable();
+        let mut history = History {
+            names: scan.names,
+            has_dates: scan.has_dates,
+            is_measured: scan.is_measured,
+            start: whole.start,
+            end: whole.end,
+            interval: intervals
+                .get(intervals.len() / 2)
+                .copied()
+                .map(Duration::from_nanos),
+            samples,
+            paths: Vec::new(),
+            incidents: Vec::new(),
+            notes: if scan.is_measured {
+                self.notes()
+            } else {
+                Vec::new()
+            },
+        };
+        let mut findings = Vec::new();
+        for ((from, to), mut log) in self.paths {
+            let mut path = log.take_history(from, to);
+            if history.is_measured {
+                findings.push(log.analyse(&mut path, &history));
+            }
+            history.paths.push(path);
+        }
+        history.incidents = incidents::combine(&history, &findings);
+        history
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.paths.values().any(|path| path.is_disordered) {
+            notes.push("the lines are out of order, so incidents may be missing or wrong; sort the file by time".to_owned());
+        }
+        let dropped: usize = self
+            .paths
+            .values()
+            .map(|path| path.coverage.dropped + path.delays.dropped + path.losses.dropped)
+            .sum();
+        if dropped > 0 {
+            notes.push(format!(
+                "the recording has too many gaps, losses and changes to keep, so the smallest are \
+                 left out ({dropped} on all paths together); select less with --since, --until or \
+                 --path"
+            ));
+        }
+        notes
+    }
+}
+
+#[derive(Debug, Default)]
+struct PathLog {
+    /// In file order, starting with the context from the previous batch.
+    pending: Vec<Sample>,
+    buckets: Buckets,
+    coverage: Coverage,
+    delays: DelayLog,
+    losses: LossLog,
+    samples: u64,
+    first: u64,
+    last: u64,
+    /// End of the period that the last sample stands for.
+    end: u64,
+    /// Mean of the batches' median intervals.
+    interval: u64,
+    is_disordered: bool,
+}
+
+impl PathLog {
+    /// Adds the pending samples to the summaries, except for the last `held_back`.
+    fn reduce(&mut self, held_back: usize, bounds: Bounds) {
+        let mut batch = std::mem::take(&mut self.pending);
+        let split = batch.len() - held_back;
+        if held_back > 0 {
+            self.pending = context(&batch[..split]);
+            self.pending.extend(&batch[split..]);
+        }
+        for sample in &mut batch[split..] {
+            sample.is_context = true;
+        }
+        batch.sort_by_key(|sample| sample.at);
+        self.delays.add(&batch);
+        let ends: Vec<u64> = sample_ends(&batch)
+            .into_iter()
+            .zip(&batch)
+            .filter(|(_, sample)| !sample.is_context)
+            .map(|(end, _)| end)
+            .collect();
+        batch.retain(|sample| !sample.is_context);
+        self.buckets.add(&batch, bounds.buckets);
+        self.coverage.add(&batch, &ends);
+        self.losses.add(&batch, &ends);
+        self.note_times(&batch, &ends);
+    }
+
+    fn note_times(&mut self, batch: &[Sample], ends: &[u64]) {
+        let last = batch.len() - 1;
+        if self.samples == 0 {
+            self.first = batch[0].at;
+        }
+        self.is_disordered |= batch[0].at < self.last && batch[last].at > self.first;
+        self.first = self.first.min(batch[0].at);
+        self.last = self.last.max(batch[last].at);
+        self.end = self.end.max(ends[last]);
+
+        let mut intervals: Vec<u64> = batch
+            .iter()
+            .zip(ends)
+            .map(|(sample, end)| end - sample.at)
+            .collect();
+        let interval = *intervals.select_nth_unstable(last / 2).1;
+        let total = u128::from(self.interval) * u128::from(self.samples)
+            + u128::from(interval) * batch.len() as u128;
+        self.samples += batch.len() as u64;
+        self.interval = u64::try_from(total / u128::from(self.samples)).unwrap_or(u64::MAX);
+    }
+
+    fn shrink(&mut self, bounds: Bounds) {
+        self.buckets.add(&[], bounds.buckets);
+        self.coverage.shrink(bounds.episodes);
+        self.delays.shrink(bounds.segments);
+        self.losses.shrink(bounds.episodes);
+    }
+
+    fn take_history(&mut self, from: usize, to: usize) -> PathHistory {
+        let buckets = std::mem::take(&mut self.buckets).finish();
+        let usual_delay = median(medians(&buckets)).map(to_delay);
+        PathHistory {
+            from,
+            to,
+            buckets,
+            gaps: Vec::new(),
+            samples: self.samples,
+            usual_delay,
+            loss: self.losses.mean().map(to_probability),
+            worst_loss: None,
+            largest_change: None,
+        }
+    }
+
+    /// Finds the incidents of the path, and enters its gaps and extremes in `path`.
+    fn analyse(&self, path: &mut PathHistory, history: &History) -> PathFindings {
+        // Every sample is a chance for a false alarm (Bonferroni's correction).
+        let chances = (history.samples as f64).ln();
+        let delays = DelayAnalysis {
+            log: &self.delays,
+            limits: self.delays.limits(self.interval),
+            buckets: &path.buckets,
+            usual: path.usual_delay.unwrap_or_default().as_millis_f64(),
+            end: self.end,
+            needed_evidence: chances + 7.0,
+        };
+        let resolution = delays.resolution();
+        let active = period(self.first, self.end);
+        let mut findings = self.losses.findings(&path.buckets, active, chances + 4.0);
+        let outages: Vec<Finding> = self
+            .coverage
+            .outages()
+            .filter(|&outage| !is_part_of_episode(outage, &findings))
+            .map(|outage| Finding::new(IncidentKind::Outage, outage))
+            .collect();
+        findings.extend(outages);
+        findings.extend(delays.findings());
+        findings.extend(self.absences(history));
+        path.gaps = self.coverage.gaps(self.first..self.end);
+        if self.is_disordered {
+            // Jitter leaves slivers where the parts of the file meet.
+            path.gaps
+                .retain(|gap| nanos(gap.length()) > self.interval / 2);
+        }
+        for gap in &mut path.gaps {
+            findings.push(Finding::new(IncidentKind::Gap, *gap));
+            *gap = gap.until(history.end);
+        }
+        let clipped = findings.iter().map(|finding| Finding {
+            period: finding.period.until(history.end),
+            ..*finding
+        });
+        path.worst_loss = clipped
+            .clone()
+            .filter(|finding| finding.loss_episode().is_some())
+            .max_by(|a, b| a.severity().total_cmp(&b.severity()))
+            .and_then(|finding| finding.loss_episode());
+        path.largest_change = clipped
+            .max_by(|a, b| a.shift().abs().total_cmp(&b.shift().abs()))
+            .and_then(|finding| finding.delay_change());
+        PathFindings {
+            findings,
+            active,
+            resolution,
+        }
+    }
+
+    /// Reports a path that starts later or ends earlier than the recording.
+    fn absences(&self, history: &History) -> Vec<Finding> {
+        let Some(interval) = history.interval else {
+            return Vec::new();
+        };
+        let tolerance = nanos(interval)
+            .max(self.interval)
+            .max(self.end - self.last)
+            .saturating_mul(2);
+        let mut findings = vec![
+            Finding::new(
+                IncidentKind::Joined,
+                period(nanos(history.start), self.first),
+            ),
+            Finding::new(
+                IncidentKind::Left,
+                period(self.end, nanos(history.end + interval)),
+            ),
+        ];
+        findings.retain(|finding| nanos(finding.period.length()) > tolerance);
+        findings
+    }
+}
+
+/// Returns the last lines and the last delays, which differ after an outage or a gap.
+fn context(samples: &[Sample]) -> Vec<Sample> {
+    let (older, recent) = samples.split_at(samples.len() - CONTEXT);
+    let missing = recent.iter().filter(|sample| !sample.has_delay()).count();
+    let mut context: Vec<Sample> = older
+        .iter()
+        .rev()
+        .copied()
+        .filter(Sample::has_delay)
+        .take(missing)
+        .collect();
+    context.reverse();
+    context.extend(recent);
+    for sample in &mut context {
+        sample.is_context = true;
+    }
+    context
+}

@@ -1,0 +1,174 @@
+//! The result of analysing a recording. All times count from the same origin as the samples.
+
+use std::time::Duration;
+
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Delay, Probability};
+
+/// A recording, reduced to graphs and incidents.
+#[derive(Debug, Clone, PartialEq)]
+pub struct History {
+    pub names: Vec<NodeName>,
+    /// Times count from the Unix epoch, rather than from the start of the trace.
+    pub has_dates: bool,
+    /// False for a hand-written trace: its values hold until the next line, and it has no
+    /// incidents.
+    pub is_measured: bool,
+    /// Time of the first sample.
+    pub start: Duration,
+    /// Time of the last sample.
+    pub end: Duration,
+    /// Typical time between two samples of a path, if any path has two.
+    pub interval: Option<Duration>,
+    pub samples: u64,
+    /// Sorted by `from`, then `to`.
+    pub paths: Vec<PathHistory>,
+    /// Most important first. The first eight include each kind that is present.
+    pub incidents: Vec<Incident>,
+    /// Sentences about anything that the analysis had to leave out.
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct PathHistory {
+    /// Index into [`History::names`], as is `to`.
+    pub from: usize,
+    pub to: usize,
+    /// In order of time. Periods without lines have no bucket.
+    pub buckets: Vec<Bucket>,
+    /// Periods without a measurement, in order of time: `NaN` lines and missing lines alike.
+    pub gaps: Vec<Period>,
+    pub samples: u64,
+    /// Median of the buckets' medians.
+    pub usual_delay: Option<Delay>,
+    /// Mean loss of the samples that state one.
+    pub loss: Option<Probability>,
+    /// The most severe significant loss. Stray lost probes have none.
+    pub worst_loss: Option<LossEpisode>,
+    /// The largest significant change of delay. Noise has none.
+    pub largest_change: Option<DelayChange>,
+}
+
+/// Consecutive samples of a path, drawn as one column of its graph.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Bucket {
+    /// Time of the first sample.
+    pub first: Duration,
+    /// Time of the last sample.
+    pub last: Duration,
+    /// `None` if no sample has a delay.
+    pub delay: Option<DelaySpread>,
+    /// Highest loss of one sample.
+    pub worst_loss: Probability,
+    pub mean_loss: Probability,
+    /// Number of samples with a delay or a loss. Zero if all are gaps.
+    pub measured: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DelaySpread {
+    /// Median of the samples; an estimate if there are many.
+    pub median: Delay,
+    /// Lowest and highest sample.
+    pub low: Delay,
+    pub high: Delay,
+    /// Fastest and slowest probe. Equal to `low` and `high` if the file has no such columns.
+    pub min: Delay,
+    pub max: Delay,
+}
+
+/// From the first affected sample to the first unaffected one, or to the end of the recording.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Period {
+    pub start: Duration,
+    pub end: Duration,
+}
+
+impl Period {
+    pub(super) fn until(self, end: Duration) -> Self {
+        Self {
+            start: self.start.min(end),
+            end: self.end.min(end),
+        }
+    }
+
+    pub(super) fn overlap(self, other: Self) -> Duration {
+        self.end
+            .min(other.end)
+            .saturating_sub(self.start.max(other.start))
+    }
+
+    pub fn length(self) -> Duration {
+        self.end.saturating_sub(self.start)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LossEpisode {
+    pub period: Period,
+    pub loss: Probability,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DelayChange {
+    pub period: Period,
+    pub before: Delay,
+    pub after: Delay,
+}
+
+/// A change in the network, with its place and time.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Incident {
+    /// Has the values of the median path if several are affected.
+    pub kind: IncidentKind,
+    pub subject: Subject,
+    /// The most severe occurrence.
+    pub period: Period,
+    /// `period` lasts until the end of the recording.
+    pub is_ongoing: bool,
+    /// Number of occurrences, at least 1.
+    pub count: usize,
+    /// From the start of the first occurrence to the end of the last.
+    pub overall: Period,
+    /// Indices into [`History::paths`], most affected first.
+    pub paths: Vec<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IncidentKind {
+    /// The delay stepped to another level and did not return.
+    LastingChange { before: Delay, after: Delay },
+    /// The delay left its level and returned.
+    TemporaryChange { usual: Delay, during: Delay },
+    /// The delay moved gradually.
+    Drift { before: Delay, after: Delay },
+    /// Mean loss during the period.
+    Loss { loss: Probability },
+    /// All probes were lost.
+    Outage,
+    /// Nothing was measured.
+    Gap,
+    /// The first line is at `period.end`, later than that of other paths.
+    Joined,
+    /// The lines stop at `period.start`, while other paths go on.
+    Left,
+}
+
+/// The place of an incident. Numbers are indices into [`History::names`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    /// Nearly all paths.
+    Network,
+    /// Nearly all paths from and to a node.
+    Node(usize),
+    /// Nearly all paths from a node.
+    Outgoing(usize),
+    /// Nearly all paths to a node.
+    Incoming(usize),
+    /// Both directions between two nodes.
+    Pair(usize, usize),
+    Path {
+        from: usize,
+        to: usize,
+    },
+}

@@ -1,0 +1,331 @@
+//! Combines simultaneous findings into incidents of pairs, nodes or the network, and ranks them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::finding::Finding;
+use super::sample::median;
+use super::{History, Incident, IncidentKind, Period, Subject};
+
+/// Number of leading incidents that include each kind.
+const HEADLINES: usize = 8;
+/// Number of occurrences from which they are reported as one incident.
+const RECURRING: usize = 3;
+
+pub(super) struct PathFindings {
+    pub findings: Vec<Finding>,
+    /// From the first line to the last.
+    pub active: Period,
+    /// Smallest detectable step, in milliseconds.
+    pub resolution: f64,
+}
+
+/// Simultaneous findings of one class, by path.
+type Cluster<'a> = BTreeMap<usize, &'a Finding>;
+
+struct Occurrence {
+    finding: Finding,
+    paths: Vec<usize>,
+}
+
+impl Occurrence {
+    /// Returns `None` if all findings are weak.
+    fn new(cluster: &Cluster) -> Option<Self> {
+        let mut paths: Vec<usize> = cluster.keys().copied().collect();
+        paths.sort_by(|a, b| cluster[b].severity().total_cmp(&cluster[a].severity()));
+        let mut strong: Vec<&Finding> = paths
+            .iter()
+            .map(|path| cluster[path])
+            .filter(|finding| !finding.is_weak)
+            .collect();
+        let middle = strong.len().checked_sub(1)? / 2;
+        let kind = strong[middle].kind;
+        strong.sort_by_key(|finding| finding.period.start);
+        let start = strong[middle].period.start;
+        strong.sort_by_key(|finding| Reverse(finding.period.end));
+        let end = strong[middle].period.end;
+        Some(Self {
+            finding: Finding::new(kind, Period { start, end }),
+            paths,
+        })
+    }
+}
+
+pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident> {
+    let locator = Locator::new(history, paths);
+    let mut series: BTreeMap<_, Vec<Occurrence>> = BTreeMap::new();
+    for cluster in clusters(paths, history.interval.unwrap_or(Duration::from_secs(30))) {
+        for (subject, members) in locator.split(cluster) {
+            if let Some(occurrence) = Occurrence::new(&members) {
+                series
+                    .entry((subject, occurrence.finding.class()))
+                    .or_default()
+                    .push(occurrence);
+            }
+        }
+    }
+    let mut incidents = Vec::new();
+    for ((subject, _), mut occurrences) in series {
+        occurrences.sort_by(|a, b| b.finding.severity().total_cmp(&a.finding.severity()));
+        // An occurrence that stands out from the others is an incident of its own.
+        for alike in occurrences.chunk_by(|a, b| a.finding.severity() < 1.8 * b.finding.severity())
+        {
+            let is_lasting = matches!(alike[0].finding.kind, IncidentKind::LastingChange { .. });
+            let size = if alike.len() >= RECURRING && !is_lasting {
+                alike.len()
+            } else {
+                1
+            };
+            incidents.extend(
+                alike
+                    .chunks(size)
+                    .map(|group| incident(subject, group, history.end)),
+            );
+        }
+    }
+    rank(incidents)
+}
+
+/// Returns the period by which findings are matched: that around the moment for lasting ones.
+fn signature(finding: &Finding, interval: Duration) -> Period {
+    let Period { start, end } = finding.period;
+    match finding.kind {
+        IncidentKind::LastingChange { .. } => Period {
+            start,
+            end: start + 24 * interval,
+        },
+        IncidentKind::Left => Period {
+            start,
+            end: start + 4 * interval,
+        },
+        IncidentKind::Joined => Period {
+            start: end,
+            end: end + 4 * interval,
+        },
+        _ => Period {
+            start,
+            end: end + 2 * interval,
+        },
+    }
+}
+
+fn clusters(paths: &[PathFindings], interval: Duration) -> Vec<Cluster<'_>> {
+    let mut all: Vec<(usize, &Finding)> = Vec::new();
+    for (index, path) in paths.iter().enumerate() {
+        all.extend(path.findings.iter().map(|finding| (index, finding)));
+    }
+    all.sort_by_key(|(_, finding)| (finding.class(), signature(finding, interval)));
+    let mut closed = Vec::new();
+    for class in all.chunk_by(|a, b| a.1.class() == b.1.class()) {
+        // The ends of a loss episode are a matter of chance.
+        let is_loss = matches!(class[0].1.kind, IncidentKind::Loss { .. });
+        let needed = if is_loss { 0.2 } else { 0.5 };
+        let mut open: Vec<(Period, Cluster)> = Vec::new();
+        for &(path, finding) in class {
+            let period = signature(finding, interval);
+            closed.extend(
+                open.extract_if(.., |entry| entry.0.end < period.start)
+                    .map(|entry| entry.1),
+            );
+            let matching = open.iter_mut().find(|(other, cluster)| {
+                period.overlap(*other) >= period.length().max(other.length()).mul_f64(needed)
+                    && !cluster.contains_key(&path)
+            });
+            match matching {
+                Some((_, cluster)) => {
+                    cluster.insert(path, finding);
+                }
+                None => open.push((period, Cluster::from([(path, finding)]))),
+            }
+        }
+        closed.extend(open.into_iter().map(|entry| entry.1));
+    }
+    closed
+}
+
+/// Finds the subjects that explain a cluster.
+struct Locator<'a> {
+    history: &'a History,
+    paths: &'a [PathFindings],
+    /// Paths of each node, in both directions and in each.
+    members: BTreeMap<Subject, Vec<usize>>,
+}
+
+impl<'a> Locator<'a> {
+    fn new(history: &'a History, paths: &'a [PathFindings]) -> Self {
+        let mut members: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for (index, path) in history.paths.iter().enumerate() {
+            for subject in [
+                Subject::Network,
+                Subject::Node(path.from),
+                Subject::Node(path.to),
+                Subject::Outgoing(path.from),
+                Subject::Incoming(path.to),
+            ] {
+                members.entry(subject).or_default().push(index);
+            }
+        }
+        Self {
+            history,
+            paths,
+            members,
+        }
+    }
+
+    fn pair(&self, path: usize) -> [usize; 2] {
+        let path = &self.history.paths[path];
+        [path.from.min(path.to), path.from.max(path.to)]
+    }
+
+    fn split<'f>(&self, cluster: Cluster<'f>) -> Vec<(Subject, Cluster<'f>)> {
+        let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+        for node in cluster.keys().flat_map(|&path| self.pair(path)) {
+            *counts.entry(node).or_default() += 1;
+        }
+        let has_common_node = counts.values().any(|&count| count >= cluster.len());
+        if !has_common_node && self.is_affected(Subject::Network, &cluster) {
+            return vec![(Subject::Network, cluster)];
+        }
+        let mut nodes: Vec<usize> = counts.keys().copied().collect();
+        nodes.sort_by_key(|node| Reverse(counts[node]));
+        let mut rest = cluster.clone();
+        let mut parts = Vec::new();
+        for node in nodes {
+            let Some(subject) = self.node_subject(node, &cluster) else {
+                continue;
+            };
+            let part: Cluster = self.members[&subject]
+                .iter()
+                .filter_map(|&path| Some((path, *rest.get(&path)?)))
+                .collect();
+            let pairs: BTreeSet<_> = part.keys().map(|&path| self.pair(path)).collect();
+            if pairs.len() >= 2 {
+                rest.retain(|path, _| !part.contains_key(path));
+                parts.push((subject, part));
+            }
+        }
+        let mut pairs: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for &path in rest.keys() {
+            pairs.entry(self.pair(path)).or_default().push(path);
+        }
+        for ([a, b], paths) in pairs {
+            let path = &self.history.paths[paths[0]];
+            let subject = if paths.len() == 1 {
+                Subject::Path {
+                    from: path.from,
+                    to: path.to,
+                }
+            } else {
+                Subject::Pair(a, b)
+            };
+            parts.push((
+                subject,
+                paths.into_iter().map(|path| (path, rest[&path])).collect(),
+            ));
+        }
+        parts
+    }
+
+    fn node_subject(&self, node: usize, cluster: &Cluster) -> Option<Subject> {
+        let directions = [Subject::Outgoing(node), Subject::Incoming(node)];
+        let has_both = directions.iter().all(|subject| {
+            self.members
+                .get(subject)
+                .is_some_and(|paths| paths.iter().any(|path| cluster.contains_key(path)))
+        });
+        has_both
+            .then_some(Subject::Node(node))
+            .into_iter()
+            .chain(directions)
+            .find(|&subject| self.is_affected(subject, cluster))
+    }
+
+    /// Returns `true` if nearly all paths of `subject` that could show the incident do.
+    fn is_affected(&self, subject: Subject, cluster: &Cluster) -> bool {
+        let Some(members) = self
+            .members
+            .get(&subject)
+            .filter(|members| members.len() <= 20 * cluster.len())
+        else {
+            return false;
+        };
+        let hits: Vec<&Finding> = members
+            .iter()
+            .filter_map(|path| cluster.get(path).copied())
+            .collect();
+        let Some(size) = median(hits.iter().map(|finding| finding.shift().abs())) else {
+            return false;
+        };
+        let others = members
+            .iter()
+            .filter(|&&path| !cluster.contains_key(&path) && self.was_measured(path, hits[0]));
+        // A path that is too long or too noisy for a change of this size says little against it.
+        let misses: f64 = others
+            .map(|&path| {
+                if size > 0.0 && size < 1.3 * self.paths[path].resolution {
+                    0.15
+                } else {
+                    1.0
+                }
+            })
+            .sum();
+        let needed = match (subject, hits[0].kind) {
+            (Subject::Network, IncidentKind::Joined | IncidentKind::Left) => return false,
+            (Subject::Network, _) => 0.85,
+            _ => 0.75,
+        };
+        hits.len() as f64 >= needed * (hits.len() as f64 + misses)
+    }
+
+    fn was_measured(&self, path: usize, finding: &Finding) -> bool {
+        let time = match finding.kind {
+            IncidentKind::Joined => finding.period.end,
+            _ => finding.period.start,
+        };
+        let path = &self.paths[path];
+        let is_interrupted = path.findings.iter().any(|other| {
+            matches!(other.kind, IncidentKind::Gap | IncidentKind::Outage)
+                && (other.period.start..other.period.end).contains(&time)
+        });
+        let slack = self.history.interval.unwrap_or(Duration::MAX);
+        let active = path.active.start.saturating_sub(slack)..path.active.end.saturating_add(slack);
+        active.contains(&time) && !is_interrupted
+    }
+}
+
+/// Summarises occurrences, of which the first is the most severe.
+fn incident(subject: Subject, occurrences: &[Occurrence], end: Duration) -> Incident {
+    let worst = &occurrences[0];
+    let mut overall = worst.finding.period;
+    for occurrence in occurrences {
+        overall.start = overall.start.min(occurrence.finding.period.start);
+        overall.end = overall.end.max(occurrence.finding.period.end);
+    }
+    Incident {
+        kind: worst.finding.kind,
+        subject,
+        period: worst.finding.period.until(end),
+        is_ongoing: worst.finding.period.end > end,
+        count: occurrences.len(),
+        overall: overall.until(end),
+        paths: worst.paths.clone(),
+    }
+}
+
+fn score(incident: &Incident) -> f64 {
+    let extent = incident.count as f64 * incident.paths.len() as f64;
+    Finding::new(incident.kind, incident.period).severity() * extent.powf(0.25)
+}
+
+fn rank(mut incidents: Vec<Incident>) -> Vec<Incident> {
+    incidents.sort_by(|a, b| score(b).total_cmp(&score(a)));
+    let mut kinds = BTreeSet::new();
+    let (mut ranked, mut rest): (Vec<_>, Vec<_>) = incidents
+        .into_iter()
+        .partition(|incident| kinds.insert(Finding::new(incident.kind, incident.period).class().0));
+    ranked.extend(rest.drain(..rest.len().min(HEADLINES - ranked.len())));
+    ranked.sort_by(|a, b| score(b).total_cmp(&score(a)));
+    ranked.extend(rest);
+    ranked
+}

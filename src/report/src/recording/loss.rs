@@ -1,0 +1,270 @@
+//! Finds periods in which a path lost more probes than its background loss explains.
+
+use std::ops::Range;
+
+use super::finding::Finding;
+use super::sample::{HOUR, Sample, median, period, to_probability};
+use super::{Bucket, IncidentKind, Period};
+
+/// Loss of a healthy path.
+const STRAY_LOSS: f64 = 0.001;
+/// Background loss from which a path counts as always lossy.
+const CHRONIC_LOSS: f64 = 0.0075;
+/// Loss that the search for bursts is most sensitive to.
+const BURST_LOSS: f64 = 0.04;
+/// Loss at which a sample may lose all its probes by chance.
+const HEAVY_LOSS: f64 = 0.25;
+/// Log-likelihood ratio that ends a burst, or lets it support those of other paths.
+const WEAK_EVIDENCE: f64 = 6.0;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Burst {
+    start: u64,
+    end: u64,
+    samples: f64,
+    lossy_samples: f64,
+    loss_sum: f64,
+    /// Zero if the file does not state it.
+    probes: f64,
+    /// Loss of the longer burst of which this one is a peak.
+    surrounding: Option<f64>,
+}
+
+impl Burst {
+    fn new(samples: &[Sample], ends: &[u64]) -> Self {
+        let mut burst = Self {
+            start: samples[0].at,
+            end: ends[ends.len() - 1],
+            ..Self::default()
+        };
+        for sample in samples.iter().filter(|sample| is_partial(sample)) {
+            burst.samples += 1.0;
+            burst.lossy_samples += f64::from(sample.loss > 0.0);
+            burst.loss_sum += f64::from(sample.loss);
+            burst.probes += f64::from(sample.probes);
+        }
+        burst
+    }
+
+    fn loss(&self) -> f64 {
+        self.loss_sum / self.samples.max(1.0)
+    }
+
+    /// Returns the Poisson log-likelihood ratio against the `background` loss.
+    fn evidence(&self, background: f64, assumed_probes: f64) -> f64 {
+        let expected = self
+            .surrounding
+            .map_or(background, |loss| background.max(2.0 * loss));
+        let loss = self.loss().max(expected);
+        let probes = if self.probes > 0.0 {
+            self.probes
+        } else {
+            self.samples * assumed_probes
+        };
+        probes * (loss * (loss / expected).ln() - loss + expected)
+    }
+
+    /// Absorbs a later burst if the pause between the two is plausible at their rates of loss.
+    fn try_absorb(&mut self, later: &Self) -> bool {
+        let length = (self.end - self.start).max(1) as f64;
+        let pause = later.start.saturating_sub(self.end) as f64 * self.samples / length;
+        let smaller = self.lossy_samples.min(later.lossy_samples);
+        let is_continuation = self.surrounding.is_some() == later.surrounding.is_some()
+            && pause * self.lossy_samples / self.samples
+                < (2.0 * smaller).min(12.0 + smaller / 10.0)
+            && pause < self.samples.max(later.samples)
+            && (0.2..5.0).contains(&(self.loss() / later.loss()));
+        if is_continuation {
+            self.end = self.end.max(later.end);
+            self.probes += later.probes + pause * self.probes / self.samples;
+            self.samples += later.samples + pause;
+            self.lossy_samples += later.lossy_samples;
+            self.loss_sum += later.loss_sum;
+        }
+        is_continuation
+    }
+}
+
+fn is_partial(sample: &Sample) -> bool {
+    sample.has_loss() && !sample.is_outage()
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LossLog {
+    bursts: Vec<Burst>,
+    /// Reciprocal of the smallest loss, which stands in for a missing number of probes.
+    granularity: f64,
+    samples: f64,
+    loss_sum: f64,
+    probes: f64,
+    pub dropped: usize,
+}
+
+impl LossLog {
+    pub(super) fn add(&mut self, samples: &[Sample], ends: &[u64]) {
+        for sample in samples.iter().filter(|sample| sample.has_loss()) {
+            self.samples += 1.0;
+            self.loss_sum += f64::from(sample.loss);
+            self.probes += f64::from(sample.probes);
+            if sample.loss > 0.0 {
+                self.granularity = self.granularity.max(f64::from(sample.loss.recip()));
+            }
+        }
+        for range in self.search(samples, STRAY_LOSS, BURST_LOSS) {
+            self.add_burst(&samples[range.clone()], &ends[range]);
+        }
+    }
+
+    fn add_burst(&mut self, samples: &[Sample], ends: &[u64]) {
+        let loss = Burst::new(samples, ends).loss();
+        // A search at the burst's own rate trims stray losses from its ends.
+        for range in self.search(samples, STRAY_LOSS, loss.max(BURST_LOSS)) {
+            self.bursts
+                .push(Burst::new(&samples[range.clone()], &ends[range]));
+        }
+        for range in self.search(samples, loss, 6.0 * loss) {
+            let peak = Burst {
+                surrounding: Some(loss),
+                ..Burst::new(&samples[range.clone()], &ends[range])
+            };
+            if peak.evidence(STRAY_LOSS, self.assumed_probes()) > WEAK_EVIDENCE {
+                self.bursts.push(peak);
+            }
+        }
+    }
+
+    fn assumed_probes(&self) -> f64 {
+        self.granularity.clamp(5.0, 100.0)
+    }
+
+    /// Returns the ranges that the loss `high` explains better than `low`, by Page's CUSUM.
+    fn search(&self, samples: &[Sample], low: f64, high: f64) -> Vec<Range<usize>> {
+        let weight = (high / low).ln();
+        let mut ranges = Vec::new();
+        let mut open: Option<Range<usize>> = None;
+        let mut score = 0.0;
+        let mut best = 0.0;
+        for (index, sample) in samples.iter().enumerate() {
+            if sample.is_outage() && high >= HEAVY_LOSS {
+                continue;
+            }
+            let probes = match sample.probes {
+                0 => self.assumed_probes(),
+                probes => f64::from(probes),
+            };
+            let loss = if is_partial(sample) {
+                f64::from(sample.loss)
+            } else {
+                0.0
+            };
+            score += probes * (loss * weight - high + low);
+            if score > best {
+                best = score;
+                open.get_or_insert(index..index).end = index + 1;
+            } else if score <= 0.0 || score < best - 2.0 * WEAK_EVIDENCE {
+                ranges.extend(open.take());
+                score = 0.0;
+                best = 0.0;
+            }
+        }
+        ranges.extend(open);
+        ranges
+    }
+
+    /// Keeps the `limit` most significant bursts.
+    pub(super) fn shrink(&mut self, limit: usize) {
+        self.bursts
+            .sort_by_key(|burst| (burst.surrounding.is_some(), burst.start));
+        self.bursts
+            .dedup_by(|later, earlier| earlier.try_absorb(later));
+        if self.bursts.len() > limit {
+            let probes = self.assumed_probes();
+            let background = self.mean().unwrap_or(0.0).clamp(STRAY_LOSS, CHRONIC_LOSS);
+            self.bursts.select_nth_unstable_by(limit, |a, b| {
+                b.evidence(background, probes)
+                    .total_cmp(&a.evidence(background, probes))
+            });
+            self.dropped += self
+                .bursts
+                .drain(limit..)
+                .filter(|burst| burst.evidence(background, probes) > 4.0 * WEAK_EVIDENCE)
+                .count();
+        }
+        self.bursts.shrink_to(limit);
+    }
+
+    pub(super) fn mean(&self) -> Option<f64> {
+        (self.samples > 0.0).then(|| self.loss_sum / self.samples)
+    }
+
+    pub(super) fn findings(
+        &self,
+        buckets: &[Bucket],
+        whole: Period,
+        needed_evidence: f64,
+    ) -> Vec<Finding> {
+        let probes = self.assumed_probes();
+        let parts = losses_of_parts(buckets);
+        let typical = median(parts.iter().copied()).unwrap_or(0.0);
+        let is_steady = parts.iter().all(|&loss| loss > typical / 4.0);
+        let background = if is_steady {
+            typical
+        } else {
+            typical.min(CHRONIC_LOSS / 2.0)
+        };
+        let all = Burst {
+            samples: self.samples,
+            loss_sum: background * self.samples,
+            probes: self.probes,
+            ..Burst::default()
+        };
+        let mut findings = Vec::new();
+        if background >= CHRONIC_LOSS && all.evidence(STRAY_LOSS, probes) > needed_evidence {
+            let loss = to_probability(background);
+            findings.push(Finding::new(IncidentKind::Loss { loss }, whole));
+        }
+        for burst in &self.bursts {
+            let evidence = burst.evidence(STRAY_LOSS.max(1.25 * background), probes);
+            // Probes of one sample are often lost together, which overstates the evidence.
+            let is_blip = burst.lossy_samples < 3.0
+                && burst.loss() < HEAVY_LOSS
+                && burst.end - burst.start < HOUR / 2;
+            if evidence > WEAK_EVIDENCE {
+                findings.push(Finding {
+                    kind: IncidentKind::Loss {
+                        loss: to_probability(burst.loss()),
+                    },
+                    period: period(burst.start, burst.end),
+                    is_weak: is_blip || evidence < needed_evidence,
+                });
+            }
+        }
+        findings
+    }
+}
+
+/// Returns `true` if `outage` is a small part of an episode of heavy loss.
+pub(super) fn is_part_of_episode(outage: Period, findings: &[Finding]) -> bool {
+    findings
+        .iter()
+        .filter_map(Finding::loss_episode)
+        .any(|episode| {
+            episode.loss.as_f64() >= HEAVY_LOSS
+                && episode.period.overlap(outage) == outage.length()
+                && 5 * outage.length() < episode.period.length()
+        })
+}
+
+/// Returns the mean loss in each ninth of the recording, without outages.
+fn losses_of_parts(buckets: &[Bucket]) -> Vec<f64> {
+    let losses: Vec<f64> = buckets
+        .iter()
+        .filter(|bucket| bucket.measured > 0)
+        .filter(|bucket| bucket.worst_loss.as_f64() < 1.0)
+        .map(|bucket| bucket.mean_loss.as_f64())
+        .collect();
+    losses
+        .chunks(losses.len().div_ceil(9).max(1))
+        .map(|part| part.iter().sum::<f64>() / part.len() as f64)
+        .collect()
+}
