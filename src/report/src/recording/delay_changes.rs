@@ -347,7 +347,8 @@ impl DelayAnalysis<'_> {
         let length = self.end - start;
         let has_days = length >= 3 * DAY;
         let edge = if has_days {
-            DAY.max(length / 30)
+            // A few wide buckets would show the phase of a daily cycle.
+            DAY.max(length / (self.buckets.len() as u64 / 10).clamp(3, 30))
         } else {
             length / 10
         };
