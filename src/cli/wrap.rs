@@ -13,8 +13,11 @@ use super::matrix::print_note;
 use super::path_options::PathOptions;
 use super::shared_args::table_text;
 use super::terminal;
+use super::trace_selection::TimeWindowArgs;
 use longhaul_core::topology::NodeName;
+use longhaul_formats::internal::open_regular_file;
 use longhaul_network::intended::{NameScope, Regions, Rules};
+use longhaul_network::timeline::TraceInput;
 use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
@@ -37,6 +40,8 @@ Delay, loss and rate apply to each direction; the side that opens a connection i
 Inside, `longhaul set --rtt 300ms`, `partition` and `heal` change the network.
 
 Exit code: the command's own; 127 if it is not found; 2 an input or system error.")]
+#[command(mut_arg("since", |arg| arg.requires("trace")))]
+#[command(mut_arg("until", |arg| arg.requires("trace")))]
 pub(super) struct WrapArgs {
     #[command(flatten)]
     options: PathOptions,
@@ -46,6 +51,8 @@ pub(super) struct WrapArgs {
     /// Nodes of the trace that stand for the client and the server [default: its only two]
     #[arg(long, value_name = "CLIENT,SERVER", requires = "trace", value_parser = parse_ends)]
     path: Option<[NodeName; 2]>,
+    #[command(flatten)]
+    window: TimeWindowArgs,
     /// Program and its arguments, after `--` [default: $SHELL]
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -59,9 +66,24 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let unimpaired = [Row::default(), Row::default()];
     let timeline = match &args.trace {
         Some(file) => {
-            let text = table_text(file)?;
+            let text;
+            let recording = open_regular_file(file).and_then(TraceInput::from_recording);
+            let input = if let Some(recording) = recording {
+                recording
+            } else {
+                text = table_text(file)?;
+                TraceInput::from_text(&text)
+            };
+            let window = args.window.selection();
             let ends = args.path.clone();
-            Some(wrapped_trace::load(file, &text, ends, &scope, &print_note)?)
+            Some(wrapped_trace::load(
+                file,
+                input,
+                window,
+                ends,
+                &scope,
+                &print_note,
+            )?)
         }
         None => None,
     };

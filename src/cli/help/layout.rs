@@ -9,6 +9,16 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         &["split_rtt", "rows", "sheet"],
     ),
     (
+        "Part of a recording",
+        &["since", "split_rtt"],
+        &["since", "until", "path"],
+    ),
+    (
+        "Part of a recording",
+        &["since", "trace"],
+        &["since", "until"],
+    ),
+    (
         "Other impairments",
         &["split_rtt", "loss"],
         &["jitter", "loss", "rate"],
@@ -17,14 +27,7 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
     (
         "Timeline",
         &["every", "length"],
-        &[
-            "length",
-            "until",
-            "rate_trace",
-            "interval",
-            "tolerance",
-            "ipv6",
-        ],
+        &["length", "rate_trace", "interval", "tolerance", "ipv6"],
     ),
     (
         "Access links and queues",
@@ -234,7 +237,9 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
 ];
 
 /// Options that `-h` shows although `--help` lists them under a heading, as `(command, options)`.
-pub(super) const COMMON: [(&str, &[&str]); 14] = [
+pub(super) const COMMON: [(&str, &[&str]); 16] = [
+    ("replay", &["since"]),
+    ("plot", &["since", "until", "path"]),
     ("wrap", &["up", "down"]),
     ("set", &["hosts", "containers", "push"]),
     ("partition", &["hosts", "containers", "compose", "push"]),

@@ -161,6 +161,9 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         return Ok(ExitCode::SUCCESS);
     }
     if args.namespace.has_cluster() {
+        if args.delays.is_none() {
+            args.split.check_selection_used()?;
+        }
         let options = Options {
             goal: &args.goal,
             traffic: args.traffic.as_deref(),

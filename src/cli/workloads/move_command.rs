@@ -243,6 +243,9 @@ impl MoveArgs {
             gain_range: None,
             is_withheld: false,
         };
+        if self.delays.is_none() {
+            self.split.check_selection_used()?;
+        }
         if let (Some(workload), Some(from), Some(to)) = (&self.workload, &self.from, &self.to) {
             plan.moves.push(self.spec(workload, from, to));
             return Ok(plan);

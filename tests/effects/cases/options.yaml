@@ -13,6 +13,7 @@ shared:
 
 elsewhere:
   --sheet: needs a workbook; see tests/commands
+  --since --until --path: needs a recording; see tests/commands/trace_selection.rs
   --push --interface: acts once the hosts have answered; see tests/hosts
   --host-region --project: acts on running containers; see tests/containers
   --map --no-protect --nodes-only --local-delay --object-name --namespace: acts once the cluster has answered
@@ -25,6 +26,9 @@ samples:
   - MATRIX=abc-rtt.csv --split-rtt=halves
   - --rows=receivers
   - --sheet=First
+  - --since=1s
+  - --until=1s
+  - --path=a,b
   - --json=out.json
   - --output=out.txt
   - --json=net.csv --force
@@ -90,6 +94,7 @@ subjects:
   - name: matrix stats
     forms: {plain: {settings: MATRIX=abc.csv, samples: [MATRIX=trade.csv --rows=receivers]}}
   - name: matrix show
+    samples: [MATRIX=recorded.csv --since=1s, MATRIX=recorded.csv --until=1s, "MATRIX=recorded.csv --path=a,b"]
     forms: {plain: {settings: MATRIX=abc.csv, samples: [MATRIX=trade.csv --width=12, --colour=ansi256]}}
   - name: matrix plot
     samples: [--output=other.svg, --title=Other, --output=out.png --scale=1, --output=foreign.svg --force]

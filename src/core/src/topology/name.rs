@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
@@ -29,12 +30,12 @@ pub enum NameError {
 /// removed, accents are composed (Unicode NFC), and Markdown emphasis and links are stripped.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct NodeName(String);
+pub struct NodeName(Arc<str>);
 
 impl NodeName {
     /// Returns the default name for the 1-based node `number`: `n1`, `n2` and so on.
     pub fn numbered(number: usize) -> Self {
-        Self(format!("n{number}"))
+        Self(format!("n{number}").into())
     }
 
     /// Returns the name in lowercase NFKC form without trailing dots, for detecting names that
@@ -129,7 +130,7 @@ impl FromStr for NodeName {
         if name.chars().any(char::is_control) {
             return Err(NameError::Control(name.to_owned()));
         }
-        Ok(Self(name.to_owned()))
+        Ok(Self(name.into()))
     }
 }
 
@@ -143,7 +144,7 @@ impl TryFrom<String> for NodeName {
 
 impl From<NodeName> for String {
     fn from(name: NodeName) -> Self {
-        name.0
+        name.as_str().to_owned()
     }
 }
 

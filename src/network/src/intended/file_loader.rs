@@ -13,6 +13,7 @@ use super::node_resolver::NodeResolver;
 use super::region_delay_files::between_members;
 use super::shared_links::topology_of;
 use super::{ImpairmentTableFiles, IntendedNetwork};
+use crate::timeline::{TraceInput, TraceOptions};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_formats::internal::{NonDelayImpairments, cloud_selection, import};
@@ -106,7 +107,19 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         file: &str,
         bytes: &[u8],
     ) -> Result<(DelayMatrix, ImportedQuantities), ReadError> {
-        let import = import(file, bytes, self.options)?;
+        let options = TraceOptions {
+            file,
+            split: self.options.split_rtt,
+            ..TraceOptions::default()
+        };
+        let medians = TraceInput::from_text(&String::from_utf8_lossy(bytes)).medians(&options)?;
+        let table = medians
+            .as_ref()
+            .map_or(bytes, |medians| medians.list.as_bytes());
+        let mut import = import(file, table, self.options)?;
+        for note in medians.into_iter().flat_map(|medians| medians.notes) {
+            import.matrix.remark(note);
+        }
         let imported = ImportedQuantities {
             file: file.to_owned(),
             impairments: import.impairments,

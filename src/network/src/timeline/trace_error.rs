@@ -39,6 +39,15 @@ impl TraceError {
         matches!(*self.problem, TraceErrorKind::NoHeader("time"))
     }
 
+    /// Returns `true` if the trace lasts longer than a replay can.
+    #[doc(hidden)]
+    pub fn is_too_long(&self) -> bool {
+        matches!(
+            *self.problem,
+            TraceErrorKind::Time(TimeOffsetError::TooLate(_))
+        )
+    }
+
     /// Returns `true` if the file has times, but does not say what changes at them.
     #[doc(hidden)]
     pub fn lacks_names(&self) -> bool {
@@ -120,6 +129,9 @@ pub enum TraceErrorKind {
     TooLow(String),
     #[error(transparent)]
     Time(#[from] TimeOffsetError),
+
+    #[error(transparent)]
+    Selection(#[from] super::SelectionError),
     #[error("`{}` is not a time; write seconds from the start, or date and time such as 2026-11-21T10:00:00Z", excerpt(.0))]
     Clock(String),
     #[error(

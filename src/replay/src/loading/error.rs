@@ -23,7 +23,7 @@ pub enum TimelineLoadError {
         "several files need --every, which sets how long each matrix lasts, such as --every 10m"
     )]
     MissingInterval,
-    #[error("--base, --path and --link only apply to a CSV trace; remove them")]
+    #[error("--base, --path, --link and a time window only apply to a CSV trace; remove them")]
     UnusedTraceOptions,
     #[error(
         "{name} is a containerlab topology, which has no schedule; apply it with \
@@ -43,6 +43,14 @@ pub enum TimelineLoadError {
     TableOptionForTrace { name: String, why: &'static str },
     #[error("{0}; or give the path with `--path FROM,TO`, or the link with `--link NAME`")]
     MissingNames(TraceError),
+    #[error(
+        "{0}. Select a part with both --since and --until, as in `--since 2026-11-17 --until 1h`"
+    )]
+    TooLong(TraceError),
+    #[error(
+        "{name} is a Mahimahi trace, which is always played in full; remove --since and --until"
+    )]
+    WindowForDeliveries { name: String },
     #[error(
         "{name} is a Mahimahi packet-delivery trace, which gives the bandwidth of one \
          path; replay it on top of a delay matrix: `longhaul replay net.csv \
@@ -64,7 +72,7 @@ pub enum TimelineLoadError {
     },
     #[error(
         "the timeline changes the network {0} times, but the limit is {MAX_SWITCHES}; \
-         split the trace, or merge changes that are close in time"
+         split the trace, or merge changes that are close in time, or select a part with --since and --until"
     )]
     TooManySwitches(usize),
     #[error("--rate-trace: there is no node `{node}` in {}; {hint}", .file.display())]

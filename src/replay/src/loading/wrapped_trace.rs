@@ -9,7 +9,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_formats::RttSplit;
 use longhaul_network::intended::{NameScope, Rules};
 use longhaul_network::timeline::{
-    ReplaySchedule, Timeline, Trace, TraceTarget, parse_deliveries, parse_trace_for,
+    ReplaySchedule, Timeline, Trace, TraceInput, TraceOptions, TraceSelection, TraceTarget,
+    parse_deliveries,
 };
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::{OperationError, Testbed};
@@ -23,10 +24,11 @@ pub fn parse_ends(text: &str) -> Result<[NodeName; 2], ParseTargetError> {
     }
 }
 
-/// Parses the `text` of `file` as the timeline of both directions. `ends` selects two of its nodes.
+/// Parses a `window` of `file` as the timeline of both directions. `ends` selects two of its nodes.
 pub fn load(
     file: &Path,
-    text: &str,
+    input: TraceInput<'_>,
+    window: TraceSelection,
     ends: Option<[NodeName; 2]>,
     scope: &NameScope,
     on_note: &dyn Fn(&str),
@@ -34,7 +36,14 @@ pub fn load(
     let names = [0, 1].map(|node| scope.nodes[node].name.clone());
     let [client, server] = names.clone();
     let name = file.display().to_string();
-    if parse_deliveries(&name, text).is_ok() {
+    let table = match input {
+        TraceInput::Table(text) => Some(text),
+        TraceInput::Recording(_) => None,
+    };
+    if table.is_some_and(|text| parse_deliveries(&name, text).is_ok()) {
+        if window.is_given() {
+            return Err(TimelineLoadError::WindowForDeliveries { name });
+        }
         if ends.is_some() {
             return Err(TimelineLoadError::PathForDeliveries { name });
         }
@@ -50,14 +59,23 @@ pub fn load(
         };
         return Ok(Timeline::from_trace(names.to_vec(), &trace)?.paced(schedule)?);
     }
-    let split = Some(RttSplit::Halves);
     let nameless = TraceTarget::Path(client, server);
-    let trace = match parse_trace_for(&name, text, split, None, false) {
-        Err(error) if error.lacks_names() => {
-            parse_trace_for(&name, text, split, Some(&nameless), false)?
+    let mut options = TraceOptions {
+        file: &name,
+        split: Some(RttSplit::Halves),
+        selection: window,
+        ..TraceOptions::default()
+    };
+    let trace = match (input.parse(&options), table) {
+        (Err(error), Some(text)) if error.lacks_names() => {
+            options.target = Some(&nameless);
+            TraceInput::Table(text).parse(&options)?
         }
-        Err(error) if error.is_no_trace() => return Err(TimelineLoadError::MissingTime { name }),
-        trace => trace?,
+        (Err(error), _) if error.is_no_trace() => {
+            return Err(TimelineLoadError::MissingTime { name });
+        }
+        (Err(error), _) if error.is_too_long() => return Err(TimelineLoadError::TooLong(error)),
+        (trace, _) => trace?,
     };
     for note in trace.notes() {
         on_note(&format!("{name}: {note}"));
