@@ -41,9 +41,10 @@ pub(super) fn with_changes(format: &'static str, json: String, changes: &Network
 /// Prints the notes of the first step whose paths differ from their values because of links.
 pub(super) fn print_link_notes(timeline: &Timeline) {
     let mut notes = timeline.steps().iter().map(|step| {
+        let paths: Vec<_> = step.paths.iter().collect();
         link_notes(
             timeline.names(),
-            step.paths.iter().map(|(ends, path)| (*ends, path)),
+            paths.iter().map(|(ends, path)| (*ends, path)),
         )
     });
     hold::print_notes(notes.find(|notes| !notes.is_empty()).unwrap_or_default());

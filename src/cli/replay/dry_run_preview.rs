@@ -84,21 +84,22 @@ fn compare_steps(
     choices: &[BackendChoice],
 ) -> anyhow::Result<Vec<RowDiff>> {
     let nodes = testbed.nodes().to_vec();
-    let changes: Vec<_> = (0..nodes.len())
-        .map(|from| timeline.rows_of(&nodes, from))
+    let mut changes: Vec<_> = (0..nodes.len())
+        .map(|from| timeline.row_changes(&nodes, from))
         .collect();
     let mut rows = vec![Row::default(); nodes.len()];
     let mut first = None;
     let mut seen = BTreeSet::new();
     let mut seen_downlinks = BTreeSet::new();
     for (index, step) in timeline.steps().iter().enumerate() {
-        for (row, changes) in rows.iter_mut().zip(&changes) {
-            *row = changes[index].on(row);
+        let due = changes.iter_mut().filter_map(Iterator::next);
+        for (row, change) in rows.iter_mut().zip(due) {
+            *row = change.on(row);
         }
         let beyond_delay = step
             .paths
             .values()
-            .map(|impairment| impairment.clone().with_delay(Delay::ZERO));
+            .map(|impairment| impairment.with_delay(Delay::ZERO));
         // Traces can have hundreds of thousands of steps, so skip those that only change delays.
         let is_new = beyond_delay
             .filter(|impairment| seen.insert(impairment.clone()))

@@ -285,7 +285,8 @@ impl ReplaySession<'_> {
         if args.detach || args.stay.is_some() {
             return self.detach(testbed, out);
         }
-        let mut tracker = ReplayTracker::new(timeline, begun);
+        let keeps_history = measure.measure || args.json.is_wanted();
+        let mut tracker = ReplayTracker::new(timeline, begun, keeps_history);
         let to_the_end = args.lab || measurement.is_some();
         let ending = tracker.run(testbed, &ReplayConsole(&signals), to_the_end, out)?;
         for line in tracker.lines() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use longhaul_core::log::{LogLine, OrLog, Verbosity};
+use serde::Serialize;
 use serde_json::Value;
 
 use super::saved_replay::continues_replay;
@@ -10,6 +11,7 @@ use super::{AgentDaemon, LeaseTime};
 use crate::protocol::{
     CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
 };
+use crate::replay_steps::ForwardedReplay;
 use crate::request_failure::RequestFailure;
 
 /// A request that the worker has yet to answer.
@@ -96,6 +98,9 @@ impl AgentDaemon<'_> {
         if let Some(line) = CancelMessage::read(line) {
             return self.cancel(session, line.cancel);
         }
+        if let Ok(message) = longhaul_core::json::from_slice(line) {
+            return self.handle_replay(session, message);
+        }
         match longhaul_core::json::from_str::<RequestMessage<Value>>(&String::from_utf8_lossy(line))
         {
             Ok(line) => self.handle_request(session, line),
@@ -123,6 +128,29 @@ impl AgentDaemon<'_> {
                 let _ = worker.lines.write_json(&CancelMessage { cancel: *number });
             }
         }
+    }
+
+    fn handle_replay(&mut self, session: u64, message: RequestMessage<ForwardedReplay>) {
+        let RequestMessage { id, request, log } = message;
+        // The keeper needs only the first step, which carries the rules.
+        let head = serde_json::json!({ "replay": { "steps": [request.replay.steps.first()] } });
+        if let Some(response) = self.answer_lock_request(session, &head) {
+            return self.answer(session, id, response);
+        }
+        let kind = match serde_json::to_string(&request.replay) {
+            Ok(text) => RequestKind::Replay(text),
+            Err(error) => {
+                let failure = RequestFailure::unknown_request(error);
+                return self.answer(session, id, Response::Failed(failure));
+            }
+        };
+        self.leases.hold(session);
+        self.note_ends(&head);
+        self.send_logged(
+            PendingRequest::Forwarded { session, id, kind },
+            request,
+            log,
+        );
     }
 
     fn handle_request(&mut self, session: u64, mut line: RequestMessage<Value>) {
@@ -191,7 +219,12 @@ impl AgentDaemon<'_> {
         self.send_logged(pending, request, None);
     }
 
-    fn send_logged(&mut self, pending: PendingRequest, request: Value, log: Option<Verbosity>) {
+    fn send_logged(
+        &mut self,
+        pending: PendingRequest,
+        request: impl Serialize,
+        log: Option<Verbosity>,
+    ) {
         if self.worker.is_none() {
             self.start_worker().or_log("cannot start the worker");
         }

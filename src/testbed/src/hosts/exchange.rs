@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
+use serde::Serialize;
 use serde_json::Value;
 
 use super::observer::{PING_INTERVAL, ping};
@@ -21,7 +22,7 @@ impl HostTestbed {
     pub(super) fn send(
         &mut self,
         node: NodeIndex,
-        request: Value,
+        request: impl Serialize,
     ) -> Result<(u64, u64), TestbedError> {
         self.last_id += 1;
         let id = self.last_id;
@@ -38,7 +39,7 @@ impl HostTestbed {
     /// Sends requests concurrently and waits up to `timeout`. Answers are in request order.
     pub(super) fn ask_values(
         &mut self,
-        requests: Vec<(NodeIndex, Value)>,
+        requests: Vec<(NodeIndex, impl Serialize)>,
         timeout: Duration,
     ) -> Result<Vec<Result<TimedResponse, String>>, TestbedError> {
         let mut answers = BTreeMap::new();

@@ -124,9 +124,9 @@ impl HostTestbed {
             if refusal.is_none() {
                 // An agent handles requests in order, so the settings need no round trip.
                 if let Some(settings) = self.settings_for(node, &request) {
-                    self.send(node, serde_json::to_value(settings)?)?;
+                    self.send(node, settings)?;
                 }
-                values.push((node, serde_json::to_value(request)?));
+                values.push((node, request));
             }
             refusals.push((node, refusal));
         }

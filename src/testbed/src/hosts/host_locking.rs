@@ -167,8 +167,7 @@ impl HostTestbed {
     /// releases them too.
     pub(super) fn unlock(&mut self, nodes: &[NodeIndex]) {
         for node in nodes {
-            self.send(*node, "release".into())
-                .or_log("cannot release a host");
+            self.send(*node, "release").or_log("cannot release a host");
         }
     }
 }
