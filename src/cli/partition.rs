@@ -195,7 +195,12 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     }
     let left = lines(&rules);
     if left.is_empty() && leaks.is_empty() {
-        writeln!(out, "{testbed} has no partitions now")?;
+        let scope = if args.target.is_list()? {
+            " among the listed nodes"
+        } else {
+            ""
+        };
+        writeln!(out, "{testbed} has no partitions now{scope}")?;
     }
     for line in left
         .into_iter()

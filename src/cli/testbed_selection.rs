@@ -132,6 +132,11 @@ impl TestbedSelectionArgs {
         select_local(self.name.clone())
     }
 
+    /// Returns `true` for a list of names, which may be only a part of a testbed.
+    pub(super) fn is_list(&self) -> anyhow::Result<bool> {
+        self.hosts.is_list()
+    }
+
     /// Returns the names of the hosts that were selected, if there are paths between them.
     pub(super) fn host_names(&self) -> Vec<String> {
         match self.hosts.inventory.get() {
@@ -266,11 +271,15 @@ impl RemoteTestbedArgs {
             self.require_paths()?;
         }
         let testbed = selection.connect(purpose)?;
-        if self.containers.is_some() || self.inventory()?.is_some_and(Inventory::is_name_list) {
+        if self.is_list()? {
             super::hold::print_notes(testbed.discovered());
         }
         super::hold::print_notes(testbed.layout_warnings());
         Ok(testbed)
+    }
+
+    fn is_list(&self) -> anyhow::Result<bool> {
+        Ok(self.containers.is_some() || self.inventory()?.is_some_and(Inventory::is_name_list))
     }
 
     /// Fails if only one host or container is named.

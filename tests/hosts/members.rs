@@ -253,5 +253,8 @@ fn heal_keeps_failing_while_a_cut_host_is_unreachable() {
         site.run("heal --hosts h1,h2,h3", 1);
         site.run("set h1 h2 --delay 5ms --hosts h1,h2,h3", 0);
         assert_line(&site.run("heal --hosts h1,h2,h3", 1), &["h3 may still"]);
+        site.write_matrix("two.csv", 2);
+        site.run("apply two.csv --for 10m --hosts h1,h2", 0);
+        assert_line(&site.run("heal --hosts h1,h2,h3", 1), &["h3 may still"]);
     });
 }

@@ -173,6 +173,11 @@ fn member_that_routes_fails_verification() {
         });
         let printed = site.run("set n1 n3 --delay 50ms --hosts edge.yaml", 0);
         assert_line(&printed, &["`n1` is the router of n2"]);
+
+        site.run("clear --hosts edge.yaml", 0);
+        write_inventory(&site, "eth1");
+        let printed = site.run("set n1 n3 --delay 50ms --hosts edge.yaml", 0);
+        assert!(!printed.contains("is the router"), "{printed}");
     });
 }
 

@@ -276,11 +276,9 @@ impl HostLayout {
     pub(super) fn router_warnings(&self) -> Vec<String> {
         let mut clients: BTreeMap<NodeIndex, BTreeSet<String>> = BTreeMap::new();
         for (node, host) in self.hosts.iter().enumerate() {
-            for router in host
-                .survey
-                .routes
-                .keys()
-                .filter_map(|address| self.router(node, *address))
+            for router in self
+                .routes(node)
+                .filter_map(|(_, address, _)| self.router(node, address))
             {
                 clients.entry(router).or_default().insert(host.name.clone());
             }

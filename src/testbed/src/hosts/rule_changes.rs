@@ -127,9 +127,10 @@ fn change_locked(
                 .flat_map(|layout| layout.open_ways(&paths)),
         );
     }
-    outcome
-        .notes
-        .extend(unknown.map(|error| format!("on the reachable hosts, {error}")));
+    outcome.leaks.splice(
+        ..0,
+        unknown.map(|error| format!("on the reachable hosts, {error}")),
+    );
     Ok(outcome.selecting(&paths))
 }
 
@@ -155,7 +156,7 @@ fn describe_unhealed(names: &BTreeSet<NodeName>, hosts: &[Host]) -> Option<Strin
     let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.status).collect();
     (!names.is_empty()).then(|| {
         format!(
-            "{} may still hold a partition; repeat this command with them in the list",
+            "{} may still hold a partition; repeat this command when they are in the list and reachable",
             list(names, &statuses)
         )
     })
@@ -398,7 +399,7 @@ fn note_unhealed(
     let known = hosts
         .iter()
         .filter_map(|host| host.membership.as_ref())
-        .flat_map(|known| known.unnamed(nodes));
+        .flat_map(|known| &known.members);
     let mut names: BTreeSet<NodeName> = known
         .filter(|member| member.role == MemberRole::Former)
         .map(|member| member.node.name.clone())
@@ -426,14 +427,8 @@ fn note_unhealed(
         }
     }
     for host in hosts {
-        names.extend(
-            host.after
-                .note_unhealed(&missed)
-                .into_iter()
-                .filter(|name| {
-                    unreachable.contains(name) || nodes.iter().all(|node| node.name != *name)
-                }),
-        );
+        names.extend(host.after.note_unhealed(&missed));
     }
+    names.retain(|name| unreachable.contains(name) || nodes.iter().all(|node| node.name != *name));
     names
 }
