@@ -34,7 +34,7 @@ impl ClusterRecorder {
         let paths = &mut self.paths;
         let mut file = self.tail.lock()?;
         file.read(since, |line| {
-            paths.add(line.at, &line.from, &line.to, line.is_gap)
+            paths.add(line.at, &line.from, &line.to, line.is_gap);
         })?;
         let pending = paths.pending(measurements, starting, now);
         for batch in pending.chunk_by(|a, b| a.at == b.at) {
@@ -43,7 +43,7 @@ impl ClusterRecorder {
         }
         // The file may be rotated before the next call.
         file.read(since, |line| {
-            paths.add(line.at, &line.from, &line.to, line.is_gap)
+            paths.add(line.at, &line.from, &line.to, line.is_gap);
         })?;
         Ok(pending.len())
     }

@@ -504,6 +504,7 @@ subjects:
         setup: &runs longhaul run small.yaml --output one; longhaul run small.yaml --output two --set 'balancing.service.time.exponential=50ms'
         settings: RUN=one --output=out
         samples: [RUN=two, --output=other, --width=85mm]
+      recording: {settings: RUN=recorded.csv, only: --since --until --path}
   - name: compare
     samples: [BEFORE=two, AFTER=one, --metric=p50, --tolerance=900%, --assume=deterministic]
     forms: {plain: {setup: *runs, settings: BEFORE=one AFTER=two}}
