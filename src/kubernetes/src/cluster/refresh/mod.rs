@@ -2,6 +2,7 @@
 //! publishes the measurements.
 
 mod add_ons;
+mod damping;
 mod label_removal;
 mod output_publisher;
 mod proxy_alias;

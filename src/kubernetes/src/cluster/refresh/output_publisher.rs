@@ -16,8 +16,10 @@ use tokio::net::TcpListener;
 
 use longhaul_core::units::Span;
 use longhaul_formats::csv::{CsvOptions, to_csv};
+use longhaul_matrix::DelayMatrix;
 
 use super::add_ons::{AddOnSettings, LABELS, METRICS, TOPOLOGY, label, write_topology};
+use super::damping::damped;
 use super::list_nodes;
 use super::proxy_alias::keep_alias;
 use crate::cluster::http_server::{TextResponse, any_address, serve};
@@ -53,6 +55,8 @@ pub(super) struct OutputPublisher {
     is_scraped: Option<bool>,
     /// Nodes that have a latency-group label.
     labelled: BTreeSet<String>,
+    /// The delays by which the nodes were last grouped.
+    grouped_by: Option<DelayMatrix>,
     /// The last error logged for each output, kept to avoid logging it again.
     failures: BTreeMap<&'static str, String>,
     unreadable: Vec<(ObjectReference, String)>,
@@ -71,6 +75,7 @@ impl OutputPublisher {
             metrics: None,
             is_scraped: None,
             labelled: BTreeSet::new(),
+            grouped_by: None,
             failures: BTreeMap::new(),
             unreadable: Vec::new(),
         }
@@ -177,7 +182,7 @@ impl OutputPublisher {
         let between_zones = between(&found.rounds, zones);
         let about = json!({
             "format": format!("{GROUP}/{VERSION}"),
-            "nodes": found.matrix.as_ref().map(longhaul_matrix::DelayMatrix::len),
+            "nodes": found.matrix.as_ref().map(DelayMatrix::len),
             "missing": found.missing,
             "measuredSince": found.since,
         });
@@ -372,15 +377,16 @@ impl OutputPublisher {
         self.labelled.extend(known.keys().cloned());
         let are_wanted = AddOnSettings::read(&self.client, LABELS).await?.is_some();
         let mut changes: BTreeMap<String, Option<String>> = BTreeMap::new();
-        if are_wanted {
-            let groups = found.matrix.as_ref().map(latency_groups);
-            for (node, group) in groups.unwrap_or_default() {
+        if !are_wanted {
+            changes.extend(known.into_keys().map(|node| (node, None)));
+        } else if let Some(measured) = &found.matrix {
+            let matrix = damped(measured, self.grouped_by.as_ref().unwrap_or(measured))?;
+            for (node, group) in latency_groups(&matrix) {
                 if known.get(&node) != Some(&group) {
                     changes.insert(node, Some(group));
                 }
             }
-        } else {
-            changes.extend(known.into_keys().map(|node| (node, None)));
+            self.grouped_by = Some(matrix);
         }
         if changes.is_empty() {
             return Ok(());
