@@ -11,6 +11,7 @@ use tempfile::TempDir;
 /// With `sh` as kubectl, each verb is the name of a script.
 const GET: &str = r#"case "$(cat fault) $*" in
     refuse*) echo 'The connection to the server was refused' >&2; exit 1;;
+    unset*) echo 'The connection to the server localhost:8080 was refused' >&2; exit 1;;
     hang*) exec sleep 20;;
     *nodelatencies*) cat objects;;
     *pool=edge*) echo '{"items": [{"metadata": {"name": "a"}}, {"metadata": {"name": "b"}}]}';;
@@ -182,4 +183,28 @@ fn watch_outlasts_a_failing_and_a_hanging_server() {
     }
     assert_eq!(cluster.recorded("a,b"), [VALUE, GAP, VALUE, GAP, VALUE]);
     assert_eq!(cluster.recorded("b,a"), [VALUE, GAP]);
+}
+
+#[test]
+fn recording_may_start_during_an_outage() {
+    let mut cluster = Cluster::new();
+    let line = "watch --kube --every 200ms --append day.csv";
+    cluster.assert_run(APPEND, 0, "3 nodes");
+    cluster.write("fault", "unset");
+    cluster.assert_run(line, 2, "refused");
+    cluster.write("fault", "refuse");
+    cluster.assert_run("watch --kube", 2, "refused");
+    cluster.watch = Some(
+        cluster
+            .command(line)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    cluster.wait_for(GAP);
+    cluster.publish(&cluster.objects([20; 3]));
+    cluster.write("fault", "");
+    cluster.wait_for(VALUE);
+    assert_eq!(cluster.recorded("a,b"), [VALUE, GAP, VALUE]);
 }

@@ -112,6 +112,32 @@ impl KubeArgs {
         Ok(exit_code(&found))
     }
 
+    /// With `--append`, records a gap and waits while the API server is down. Other errors are left
+    /// to the next request.
+    pub(in super::super) fn wait_out_outage(
+        &self,
+        pause: Duration,
+        recorder: &Recorder,
+    ) -> anyhow::Result<()> {
+        let Some(mut recorder) = ClusterRecorder::new(recorder) else {
+            return Ok(());
+        };
+        let kubectl = self.kubectl()?;
+        if let Err(error) = kubectl.measuring_nodes()
+            && error.is_outage()
+        {
+            print_notes([format!("note: cannot read the cluster; retrying: {error}")]);
+            recorder.record_gap(SystemTime::now());
+            while kubectl
+                .measuring_nodes()
+                .is_err_and(|error| error.is_outage())
+            {
+                std::thread::sleep(pause);
+            }
+        }
+        Ok(())
+    }
+
     /// Runs `longhaul watch --kube` in a cluster without a testbed: prints the latencies whenever
     /// they change, until `rounds` results were printed. A failure counts as a result, and is
     /// fatal only as the first or the last one.

@@ -69,6 +69,11 @@ pub(super) struct WatchArgs {
 pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let recorder = args.append.recorder()?;
     if let Some(kube) = args.target.cluster_nodes()
+        && args.rounds.is_none()
+    {
+        kube.wait_out_outage(args.interval.as_duration(), &recorder)?;
+    }
+    if let Some(kube) = args.target.cluster_nodes()
         && !kube.has_testbed()?
     {
         return kube.watch(

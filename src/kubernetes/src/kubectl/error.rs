@@ -52,6 +52,18 @@ const UNREACHABLE: [&str; 3] = [
     "context was not found",
 ];
 
+/// Phrases with which kubectl reports that the API server, or the way to it, is down.
+const OUTAGE: [&str; 5] = [
+    "The connection to the server",
+    "dial tcp",
+    "TLS handshake timeout",
+    "context deadline exceeded",
+    "(ServiceUnavailable)",
+];
+
+/// The server that kubectl tries if it has no configuration.
+const UNCONFIGURED_SERVER: &str = "localhost:8080";
+
 /// The reason for which the API server rejected a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RejectionReason {
@@ -106,6 +118,19 @@ impl KubectlError {
             _ => "",
         };
         Self::Failed(format!("kubectl: {}{remedy}", message.trim()))
+    }
+
+    /// Returns `true` if the failure may end without any action of the user.
+    #[doc(hidden)]
+    pub fn is_outage(&self) -> bool {
+        match self {
+            Self::Hangs { .. } => true,
+            Self::Failed(message) => {
+                OUTAGE.iter().any(|text| message.contains(text))
+                    && !message.contains(UNCONFIGURED_SERVER)
+            }
+            _ => false,
+        }
     }
 
     pub(crate) fn reason(&self) -> RejectionReason {
