@@ -1,6 +1,7 @@
 //! Testbed adapters for the nodes and the pods of a cluster. Both use the user's `kubectl`. Delays
 //! that outlive a command are stored as objects, which the agents apply.
 
+mod background_lookup;
 mod exempt_services;
 mod node_delays_client;
 mod node_map;

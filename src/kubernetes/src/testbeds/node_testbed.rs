@@ -131,7 +131,7 @@ impl NodeSelection {
                     selection: self.clone(),
                     nodes,
                     new_nodes: NewNodeTracker::default(),
-                    lookup: NodeLookup::default(),
+                    lookup: NodeLookup::new(),
                 })
             },
         )

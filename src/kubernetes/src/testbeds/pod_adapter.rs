@@ -1,5 +1,6 @@
 //! The testbed adapter for selected pods, once sessions with their agents are open.
 
+use super::background_lookup::BackgroundLookup;
 use super::pod_delays_objects::PodDelaysObject;
 use super::pod_overrides::{overrides_after, rules_after};
 use super::pod_selection::{OverlappingPodDelays, PodSelection, region, replace, undelayable};
@@ -36,6 +37,9 @@ const RULE_CHECK_RATIO: u32 = 10;
 pub(super) struct PodTestbedAdapter {
     selection: PodSelection,
     pods: Vec<RegionPod>,
+    /// The name of each pod's agent pod.
+    agents: Vec<String>,
+    lookup: BackgroundLookup<SelectedPods>,
     names: Vec<NodeName>,
     obstacles: Vec<(String, PodError)>,
     /// True if the agents can delay requests to Services.
@@ -62,6 +66,12 @@ impl PodTestbedAdapter {
             can_keep_rules: (0..selected.pods.len())
                 .all(|pod| hosts.speaks(pod, RULES) || hosts.is_lost(pod)),
             names: hosts.nodes().iter().map(|node| node.name.clone()).collect(),
+            agents: selected
+                .pods
+                .iter()
+                .map(|(_, agent)| agent.clone())
+                .collect(),
+            lookup: BackgroundLookup::new(),
             pods: selected.pods.into_iter().map(|(pod, _)| pod).collect(),
             obstacles: selected.obstacles,
             caveats: RefCell::default(),
@@ -260,8 +270,44 @@ impl TestbedAdapter for PodTestbedAdapter {
         wait_for_hold(testbed, holder)
     }
 
+    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+        let selection = self.selection.clone();
+        let mut selected = self
+            .lookup
+            .poll(move || selection.select(ConnectPurpose::Inspect))?;
+        // A known pod stays while its agent is replaced, so that this time is a gap.
+        for (pod, agent) in self.pods.iter().zip(&self.agents) {
+            if let Some(position) = selected.obstacles.iter().position(|(name, error)| {
+                *name == pod.name
+                    && matches!(error, PodError::NoAgent { node, .. } if *node == pod.node)
+            }) {
+                selected.obstacles.remove(position);
+                selected.pods.push((pod.clone(), agent.clone()));
+            }
+        }
+        if selected.pods.is_empty() {
+            return Err(self.selection.choice(false).no_pods().into());
+        }
+        selected
+            .pods
+            .sort_by(|(a, _), (b, _)| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
+        testbed.follow_pods(self.selection.pod_inventory(&selected)?)?;
+        self.names = testbed
+            .nodes()
+            .iter()
+            .map(|node| node.name.clone())
+            .collect();
+        (self.pods, self.agents) = selected.pods.into_iter().unzip();
+        self.obstacles = selected.obstacles;
+        Ok(())
+    }
+
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         let mut status = AdapterStatus::default();
+        // `watch` has reported the failure, and its sessions may still work.
+        if self.lookup.has_failed {
+            return Ok(status);
+        }
         for OverlappingPodDelays { object, .. } in self.selection.related()?.0 {
             status.expects_delays |= object.is_active();
             status.has_failed |= object.is_active() && !object.problems().is_empty();

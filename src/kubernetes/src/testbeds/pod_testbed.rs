@@ -20,7 +20,7 @@ use longhaul_testbed::port::{
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 impl PodSelection {
-    fn hosts(&self, selected: &SelectedPods) -> Result<(Inventory, RemoteShell), TestbedError> {
+    pub(super) fn pod_inventory(&self, selected: &SelectedPods) -> Result<Inventory, TestbedError> {
         let hosts = selected
             .pods
             .iter()
@@ -31,8 +31,12 @@ impl PodSelection {
                 })
             })
             .collect::<Result<_, TestbedError>>()?;
+        Ok(inventory(hosts))
+    }
+
+    fn hosts(&self, selected: &SelectedPods) -> Result<(Inventory, RemoteShell), TestbedError> {
         Ok((
-            inventory(hosts),
+            self.pod_inventory(selected)?,
             RemoteShell::Exec(self.kubectl.exec_in_set(PODS)?),
         ))
     }

@@ -57,7 +57,7 @@ impl HostTestbed {
     /// Corrects the reason of a pod's agent, which ends as after `longhaul panic` whenever its pod
     /// stops.
     pub(super) fn explain_pod_loss(&self, loss: NodeLoss) -> NodeLoss {
-        if self.observer.follows_pods && loss.kind == LossKind::Stopped {
+        if self.starter.ssh.is_exec() && loss.kind == LossKind::Stopped {
             return "the agent has ended: its pod was stopped, or its node was cleaned up"
                 .to_owned()
                 .into();

@@ -93,6 +93,11 @@ impl SshCommandBuilder {
         }
     }
 
+    /// Returns `true` if the agents run in pods.
+    pub(super) fn is_exec(&self) -> bool {
+        matches!(self.transport, HostTransport::Exec)
+    }
+
     pub(super) fn is_ssh(&self) -> bool {
         matches!(self.transport, HostTransport::Ssh { .. })
     }

@@ -1,25 +1,13 @@
-//! Looks up the nodes and their agents for `watch`, which must not wait for a hanging API server.
-
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread;
-use std::time::Duration;
+//! Looks up the nodes and their agents for `watch`.
 
 use super::NodeSelection;
 use crate::kubectl::{TESTBED, TestbedNode, by_name, running};
+use crate::testbeds::background_lookup::BackgroundLookup;
 use longhaul_core::log::OrLog;
 use longhaul_rescheduler::cluster::{Node, Pod};
 use longhaul_testbed::TestbedError;
 
-/// Time for which a round waits for a new lookup. A slower one serves a later round.
-const MAX_WAIT: Duration = Duration::from_secs(3);
-
-type Listing = Result<(Vec<Pod>, Vec<Node>), TestbedError>;
-
-#[derive(Default)]
-pub(super) struct NodeLookup {
-    pending: Option<Receiver<Listing>>,
-    pub(super) has_failed: bool,
-}
+pub(super) type NodeLookup = BackgroundLookup<(Vec<Pod>, Vec<Node>)>;
 
 impl NodeLookup {
     /// Brings the `known` nodes up to date, or leaves them as they are if that fails.
@@ -28,39 +16,16 @@ impl NodeLookup {
         selection: &NodeSelection,
         known: &mut Vec<TestbedNode>,
     ) -> Result<(), TestbedError> {
-        let listing = self.poll(selection);
-        self.has_failed = listing.is_err();
-        let (pods, nodes) = listing?;
+        let selection = selection.clone();
+        let (pods, nodes) = self.poll(move || {
+            Ok((
+                selection.kubectl.pods_of_set(TESTBED)?,
+                selection.matching()?,
+            ))
+        })?;
         merge(known, &pods, &nodes);
         Ok(())
     }
-
-    fn poll(&mut self, selection: &NodeSelection) -> Listing {
-        let (answer, wait) = match self.pending.take() {
-            Some(answer) => (answer, Duration::ZERO),
-            None => (start(selection.clone())?, MAX_WAIT),
-        };
-        answer.recv_timeout(wait).map_err(|error| {
-            self.pending = (error == RecvTimeoutError::Timeout).then_some(answer);
-            "kubectl has not answered yet".to_owned()
-        })?
-    }
-}
-
-fn start(selection: NodeSelection) -> Result<Receiver<Listing>, TestbedError> {
-    let (sender, answer) = channel();
-    thread::Builder::new()
-        // The command may have ended meanwhile.
-        .spawn(move || drop(sender.send(list(&selection))))
-        .map_err(|error| format!("cannot start a thread: {error}"))?;
-    Ok(answer)
-}
-
-fn list(selection: &NodeSelection) -> Listing {
-    Ok((
-        selection.kubectl.pods_of_set(TESTBED)?,
-        selection.matching()?,
-    ))
 }
 
 /// A known node stays for as long as it is selected, so that its time without an agent is a gap.
