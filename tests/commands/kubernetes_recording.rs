@@ -139,7 +139,7 @@ fn each_measurement_is_recorded_once() {
 }
 
 #[test]
-fn outages_gaps_and_older_agents_are_told_apart() {
+fn outages_gaps_and_older_agents_are_distinguished() {
     let cluster = Cluster::new();
     let mut objects = cluster.objects([60, 1_800, 60]);
     objects[0]["status"]["paths"][1] = json!({"to": "c", "lost": 20, "probes": 20});

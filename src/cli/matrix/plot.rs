@@ -1,4 +1,4 @@
-//! `longhaul matrix plot`: a heat map, a map of the links, or graphs of a trace, as SVG, PNG or PDF.
+//! `longhaul matrix plot`: a heat map, a map of the links, or graphs of a trace.
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -28,7 +28,7 @@ pub struct TimelineOptions {
     /// Duration of one repetition.
     pub length: Option<Span>,
     pub until: Option<Span>,
-    /// The part of a trace to play. A single direction is also the `target` of a trace without names.
+    /// The part of a trace to play. A single direction is also the `target` of an unnamed path.
     pub selection: TraceSelection,
     /// The network that a trace changes, in place of the one that it names.
     pub base: Option<PathBuf>,

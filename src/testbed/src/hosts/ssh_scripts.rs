@@ -62,8 +62,8 @@ pub(super) fn pushed_file(version: &str) -> String {
     format!("\"{PUSH_DIR}/longhaul-agent-{version}\"")
 }
 
-/// Returns the shell expression that runs `agent` with the privileges that `host` asks for. A list of
-/// names cannot ask, so its hosts use sudo where that works, and can otherwise only be measured.
+/// Returns the shell expression that runs `agent` with the privileges that `host` asks for. A list
+/// cannot ask, so its hosts use sudo where that works, and can otherwise only be measured.
 fn with_sudo(agent: &str, host: &Host, is_list: bool) -> String {
     if !host.sudo {
         return agent.to_owned();

@@ -37,6 +37,7 @@ const CLIP_MARK: usize = 8;
 const PROBE_BAND: Rgb = Rgb(218, 218, 218);
 const SAMPLE_BAND: Rgb = Rgb(150, 150, 150);
 const GAP: Rgb = Rgb(200, 226, 248);
+const WORST_LOSS: Rgb = Rgb(253, 208, 162);
 const OUTAGE: Rgb = Rgb(215, 25, 28);
 /// Loss classes, each with the share at which it starts.
 const LOSS_CLASSES: [(f64, Rgb, &str); 4] = [
@@ -72,6 +73,7 @@ pub(crate) fn path_graphs(
             top_ms: scale_top(history, path),
         };
         graph.draw_title(&mut svg, history, path);
+        shade_worst_loss(&mut svg, history, path);
         graph.draw(&mut svg, &time_marks);
         svg.raw("</g>");
         top += HEIGHT + BELOW;
@@ -91,6 +93,7 @@ fn legend(history: &History) -> Legend {
     if history.is_measured {
         entries.push((SAMPLE_BAND, "range of samples"));
         entries.push((PROBE_BAND, "range of probes"));
+        entries.push((WORST_LOSS, "period of worst loss"));
         entries.push((GAP, "not measured"));
     }
     let entries = entries
@@ -107,6 +110,29 @@ fn time_marks(history: &History) -> Vec<(f64, String)> {
         .into_iter()
         .map(|(at, label)| ((at - axis.start.as_secs_f64()) * per_second, label))
         .collect()
+}
+
+/// Sets the worst period of loss apart from stray lost probes, which fill the strip of a long graph.
+fn shade_worst_loss(svg: &mut SvgWriter, history: &History, path: &PathHistory) {
+    let Some(episode) = path.worst_loss else {
+        return;
+    };
+    let axis = axis_period(history);
+    let per_second = WIDTH / axis.length().as_secs_f64();
+    let length = (episode.period.length().as_secs_f64() * per_second).clamp(MIN_MARK as f64, WIDTH);
+    let start = episode
+        .period
+        .start
+        .saturating_sub(axis.start)
+        .as_secs_f64()
+        * per_second;
+    let x = start.min(WIDTH - length);
+    fill(
+        svg,
+        "episode",
+        WORST_LOSS,
+        &format!("M{x:.0} 0h{length:.0}v{HEIGHT}h-{length:.0}z"),
+    );
 }
 
 fn loss_colour(share: f64) -> Rgb {
@@ -288,7 +314,7 @@ impl Graph {
     }
 }
 
-/// Returns path data with one pixel at each level. `advance` is `h` to go right, or `h-` to go left.
+/// Returns path data with one pixel at each level. `advance` is `h` (right) or `h-` (left).
 fn steps(levels: &[f64], advance: &str) -> String {
     let mut data = String::new();
     for run in levels.chunk_by(|a, b| a.total_cmp(b).is_eq()) {
