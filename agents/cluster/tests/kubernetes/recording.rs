@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 
 use crate::cluster::{Cluster, program, start};
+use crate::contract::toolbox;
 
 const NODES: usize = 3;
 
@@ -17,11 +18,11 @@ struct Watch {
 }
 
 impl Watch {
-    fn start(cluster: &Cluster) -> Self {
+    fn start(cluster: &Cluster, target: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let log = File::create(folder.path().join("log")).unwrap();
         let child = Command::new(program("longhaul"))
-            .args(["watch", "--kube", "--every=2s", "--append=day.csv"])
+            .args(["watch", target, "--every=2s", "--append=day.csv"])
             .env("LONGHAUL_KUBECTL", cluster.state.join("kubectl"))
             .current_dir(&folder)
             .stdout(log.try_clone().unwrap())
@@ -90,11 +91,11 @@ fn watch_records_through_a_rollout() {
     cluster.install("measure --interval 10s");
     cluster.eventually("the agents measure", || cluster.latencies().0 == Some(0));
     // This one keeps reading the measuring agents' results after the testbed is installed.
-    let mut reading = Watch::start(&cluster);
+    let mut reading = Watch::start(&cluster, "--kube");
     cluster.eventually("the recording begins", || !reading.rows().is_empty());
     cluster.install("testbed");
     cluster.wait_for_testbed(NODES);
-    let mut probing = Watch::start(&cluster);
+    let mut probing = Watch::start(&cluster, "--kube");
     probing.wait_for_all_paths(&cluster);
 
     for action in ["restart", "status --timeout=2m"] {
@@ -111,4 +112,32 @@ fn watch_records_through_a_rollout() {
         watch.assert_healthy();
     }
     assert!(probing.rows().iter().any(|row| row[7] == "0"), "no gap");
+}
+
+#[test]
+fn watch_follows_pods_and_their_agents() {
+    let Some(busybox) = longhaul_harness::programs::find_or_skip("busybox") else {
+        return;
+    };
+    let Some(cluster) = start(2, "services", &[("localhost/busybox:1", busybox)]) else {
+        return;
+    };
+    cluster.install("pods");
+    cluster.apply(toolbox("eu-0", 1, "eu"));
+    cluster.apply(toolbox("us-0", 2, "us"));
+    cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
+    cluster.kubectl("rollout status daemonset --namespace=longhaul-pods --timeout=2m");
+    let mut watch = Watch::start(&cluster, "--pods=app=geth");
+    cluster.eventually("the recording begins", || !watch.rows().is_empty());
+
+    // Its name sorts between the others, which renumbers their sessions.
+    cluster.apply(toolbox("eu-1", 2, "eu"));
+    watch.wait_for_all_paths(&cluster);
+    for action in ["restart", "status --timeout=2m"] {
+        cluster.kubectl(&format!(
+            "rollout {action} daemonset --namespace=longhaul-pods"
+        ));
+    }
+    watch.wait_for_all_paths(&cluster);
+    watch.assert_healthy();
 }
