@@ -1,5 +1,8 @@
 //! `--since`, `--until` and `--path`, and recordings in place of matrices.
 
+use std::io::Write;
+use std::process::Command;
+
 use crate::refusals::run;
 
 const FILES: [(&str, &str); 3] = [
@@ -62,4 +65,27 @@ fn selection_needs_a_trace() {
         2,
         "only apply to",
     );
+}
+
+#[test]
+fn recording_stands_for_a_table_of_regions() {
+    check(
+        "matrix generate table rec.csv --until 2025-01-01",
+        0,
+        ",0,10\n",
+    );
+}
+
+#[test]
+fn replay_reads_standard_input() {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(FILES[0].1.as_bytes()).unwrap();
+    drop(writer);
+    let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+        .args("replay - --dry-run --since 2026-11-17T14:00 --until 1h".split(' '))
+        .stdin(reader)
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("2 switches until +1h"), "{output:?}");
 }

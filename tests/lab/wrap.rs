@@ -218,9 +218,15 @@ fn profiles_traces_and_changes_set_the_round_trip() {
             "time,from,to,delay\n0,a,b,10\n0,b,a,20\n0,a,c,90\n",
         );
         user.write("rtt.csv", "time,rtt\n0,24\n");
+        user.write("hours.csv", "time,rtt\n0,90\n3000,16\n3600.002,60\n");
         for (options, change, intended_ms) in [
             ("--profile lte", "true", 70.0),
             ("--trace day.csv --path a,b", "true", 30.0),
+            (
+                "--trace hours.csv --since 1h --until 3600001ms",
+                "true",
+                16.0,
+            ),
             ("--trace rtt.csv", "./longhaul set --rtt +20ms", 44.0),
             (
                 "--rtt 2ms",

@@ -12,7 +12,6 @@ use super::input_options::shown;
 use super::output_options::MatrixOutputArgs;
 use super::worksheet_option::SheetArg;
 use longhaul_core::units::{Delay, Rtt};
-use longhaul_formats::RegionTable;
 use longhaul_formats::generate::{
     Cities, Random, Regions, Spread, parse_cities_with_note, parse_pairs,
 };
@@ -301,11 +300,7 @@ fn table(args: &TableArgs) -> anyhow::Result<DelayMatrix> {
         split,
         ..
     } = args;
-    let table = RegionTable::parse(
-        &shown(path),
-        &split.sheet.read_matrix(path)?,
-        split.options(),
-    )?;
+    let table = split.region_table(path)?;
     let (spread, which) = match members {
         Some(file) => {
             let name = file.display().to_string();

@@ -8,8 +8,9 @@ use super::{RttSplitArg, SplitRtt, shown};
 use crate::cli::matrix::print_note;
 use crate::cli::matrix::worksheet_option::SheetArg;
 use crate::cli::trace_selection::TraceSelectionArgs;
-use longhaul_formats::ReadError;
+use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_formats::internal::open_regular_file;
+use longhaul_formats::{ReadError, ReadOptions, RegionTable};
 use longhaul_network::timeline::{TraceInput, TraceOptions, TraceSample, TraceScan};
 
 /// State that the copies of the options share.
@@ -62,6 +63,22 @@ impl SplitRtt {
             print_note(note);
         }
         Ok(medians.list.into_bytes())
+    }
+
+    /// Reads the first input of a command as a table of regions, which may be a recording's nodes.
+    pub(in crate::cli) fn region_table(&self, path: &Path) -> anyhow::Result<RegionTable> {
+        let name = shown(path);
+        let bytes = self.read_file(path)?;
+        if !self.state.has_read_trace.load(Ordering::Relaxed) {
+            return Ok(RegionTable::parse(&name, &bytes, self.options())?);
+        }
+        let medians = longhaul_formats::parse(&name, &bytes, self.options())?;
+        let table = to_csv(&medians, CsvOptions::default());
+        Ok(RegionTable::parse(
+            &name,
+            table.as_bytes(),
+            ReadOptions::default(),
+        )?)
     }
 
     /// Calls [`TraceInput::scan`] and prints the notes, if the file is a trace.

@@ -14,8 +14,8 @@ use longhaul_formats::internal::{LinkGraph, open_regular_file};
 use longhaul_formats::topology::{TopologySchedule, is_containerlab, parse_schedule_with_links};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, is_impairment_file};
 use longhaul_network::timeline::{
-    PathFilter, RepeatCount, ReplaySchedule, Schedule, Trace, TraceInput, TraceOptions,
-    TraceSelection, TraceTarget, is_trace, parse_deliveries, parse_schedule,
+    RepeatCount, ReplaySchedule, Schedule, Trace, TraceInput, TraceOptions, TraceSelection,
+    TraceTarget, is_trace, parse_deliveries, parse_schedule,
 };
 
 /// The files of a timeline and the options for playing it, named as in `longhaul replay`.
@@ -92,8 +92,12 @@ impl TimelineOptions {
         if let Some(recording) = open_recording(file) {
             return self.trace(reader, file, recording, nodes).map(from_trace);
         }
-        let name = file.display().to_string();
-        let bytes = reader.read_table(file)?;
+        let name = shown(file);
+        let bytes = if file == Path::new("-") {
+            reader.read_file(file)?
+        } else {
+            reader.read_table(file)?
+        };
         let text = decode(&bytes).map_err(TimelineLoadError::Decode)?;
         let folder = file.parent().unwrap_or(Path::new(""));
         if is_containerlab(&text) {
@@ -146,8 +150,12 @@ impl TimelineOptions {
             ));
             options.selection = TraceSelection::default();
         }
-        let parsed = match (input.parse(&options), table, &options.selection.paths[..]) {
-            (Err(error), Some(text), [PathFilter::Direction(from, to)]) if error.lacks_names() => {
+        let direction = match options.selection.paths.as_slice() {
+            [filter] => filter.direction(),
+            _ => None,
+        };
+        let parsed = match (input.parse(&options), table, direction) {
+            (Err(error), Some(text), Some([from, to])) if error.lacks_names() => {
                 let target = TraceTarget::Path(from.clone(), to.clone());
                 let nameless = TraceOptions {
                     target: Some(&target),
@@ -182,7 +190,7 @@ impl TimelineOptions {
         input: TraceInput<'_>,
         nodes: Option<&[LookupNode]>,
     ) -> Result<(Trace, Option<TraceBaseFile>), TimelineLoadError> {
-        let name = file.display().to_string();
+        let name = shown(file);
         let folder = file.parent().unwrap_or(Path::new(""));
         let trace = self.parse_trace(reader, &name, input)?;
         for note in trace.notes() {
@@ -333,6 +341,15 @@ impl TimelineOptions {
             steps.push((step.at, index));
         }
         Ok(TimelineSource::Matrices(MatrixSchedule { steps, files }))
+    }
+}
+
+/// Returns the name of a file in messages.
+fn shown(file: &Path) -> String {
+    if file == Path::new("-") {
+        "<stdin>".to_owned()
+    } else {
+        file.display().to_string()
     }
 }
 

@@ -71,7 +71,7 @@ impl TraceInput<'_> {
         let mut extent: Option<Extent> = None;
         let mut summary = self.read(options, &mut |parsed| {
             if !selector.accepts(&parsed)? {
-                return Ok(());
+                return Ok(false);
             }
             let time = parsed.when.nanos();
             let line = parsed.line.number();
@@ -91,7 +91,7 @@ impl TraceInput<'_> {
                 }
                 TraceLine::Link(entry) => trace.shared_links.push(LinkTraceLine { at, ..*entry }),
             }
-            Ok(())
+            Ok(true)
         })?;
         selector.finish(&mut summary)?;
         let measured = (options.selection.has_window() && selector.is_measured(&summary))

@@ -11,7 +11,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_formats::RttSplit;
 use longhaul_sheet::{Row, Sheet};
 
-pub(super) type LineHandler<'a> = dyn FnMut(ParsedLine) -> Result<(), TraceError> + 'a;
+/// Returns `true` if the line is selected.
+pub(super) type LineHandler<'a> = dyn FnMut(ParsedLine) -> Result<bool, TraceError> + 'a;
 
 /// A trace that has not been read yet.
 pub enum TraceInput<'a> {
@@ -39,6 +40,7 @@ pub(super) struct TraceSummary {
     pub(super) base: Option<String>,
     pub(super) has_round_trips: bool,
     pub(super) notes: Vec<String>,
+    /// These alone cover only the selected lines.
     pub(super) gap_notes: Vec<String>,
     /// The lines with an empty cell for a rate.
     pub(super) empty_rates: BTreeSet<u64>,
@@ -93,7 +95,8 @@ impl<'a> TraceInput<'a> {
         let mut reader = TraceReader::new(&sheet, &header, options)?;
         // Concatenated files repeat their header.
         for row in rows.filter(|row| !row.cells().eq(header.cells())) {
-            each(reader.line(&row)?)?;
+            let is_selected = each(reader.line(&row)?)?;
+            reader.finish_line(is_selected);
         }
         reader.check_last_notes()?;
         Ok(TraceSummary::new(reader, &header))

@@ -78,6 +78,8 @@ pub(super) struct TraceReader<'s> {
     is_jitter_deviation: bool,
     /// The first line and the number of the missing samples, by column.
     gaps: BTreeMap<usize, (u64, usize)>,
+    /// The column and line of each missing sample that is not yet known to be selected.
+    pending_gaps: Vec<(usize, u64)>,
     /// The lines with an empty cell for a rate.
     pub(super) empty_rates: BTreeSet<u64>,
     pub(super) name_index: NodeNameIndex,
@@ -127,6 +129,7 @@ impl<'s> TraceReader<'s> {
             is_jitter_deviation: jitter
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
             gaps: BTreeMap::new(),
+            pending_gaps: Vec::new(),
             empty_rates: BTreeSet::new(),
             name_index: NodeNameIndex::default(),
         };

@@ -6,12 +6,13 @@ use std::fmt::Write;
 use super::collect::unmeasured_note;
 use super::input::{TraceInput, TraceOptions, head};
 use super::median_sketch::MedianSketch;
+use super::recording::has_recorded_columns;
 use super::{SelectionError, TraceSelection};
 use crate::timeline::trace_error::TraceError;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::DelayUnit;
 use longhaul_formats::{Place, Problem, ReadError};
-use longhaul_sheet::{ColumnMeaning, HeaderRow, Sheet, quoted};
+use longhaul_sheet::{ColumnMeaning, HeaderRow, Row, Sheet, quoted};
 
 /// The number of distinct delays that are kept for all paths together, and at least for each.
 const TOTAL_CAPACITY: usize = 1 << 20;
@@ -36,13 +37,14 @@ impl TraceInput<'_> {
         match self {
             // A list of pairs may have times too. Its reader keeps jitter, but refuses loss.
             Self::Table(text) if !options.selection.is_given() => {
-                if !has_loss(text) || !self.is_trace() {
+                let Some(header) = header_with_loss(text).filter(|_| self.is_trace()) else {
                     return Ok(None);
+                };
+                match self.reduce(options) {
+                    Ok(medians) => Ok(medians.is_measured.then_some(medians)),
+                    Err(error) if has_recorded_columns(&header) => Err(read_error(error)),
+                    Err(_) => Ok(None),
                 }
-                Ok(self
-                    .reduce(options)
-                    .ok()
-                    .filter(|medians| medians.is_measured))
             }
             _ if self.is_trace() => self.reduce(options).map(Some).map_err(read_error),
             _ => Ok(None),
@@ -96,12 +98,13 @@ impl TraceInput<'_> {
     }
 }
 
-fn has_loss(text: &str) -> bool {
+fn header_with_loss(text: &str) -> Option<Row> {
     let header = Sheet::from_text("", head(text))
         .ok()
         .and_then(|sheet| sheet.rows().next());
     let columns = header.as_ref().and_then(HeaderRow::from_row);
-    columns.is_some_and(|columns| columns.find(ColumnMeaning::Loss).is_some())
+    let has_loss = columns.is_some_and(|columns| columns.find(ColumnMeaning::Loss).is_some());
+    header.filter(|_| has_loss)
 }
 
 /// Returns the nodes that the filters name, or else those with any delay.
@@ -120,8 +123,8 @@ fn choose_nodes<'a>(
         remarks.extend(unmeasured_note(&others));
         return Ok(kept);
     }
-    selection.check_names(names)?;
-    let kept: Vec<&NodeName> = names.iter().filter(|name| selection.names(name)).collect();
+    let wanted = selection.named_nodes(names)?;
+    let kept: Vec<&NodeName> = names.iter().filter(|name| wanted.contains(name)).collect();
     if kept.len() < 2 {
         return Err(SelectionError::SingleNode);
     }

@@ -97,7 +97,7 @@ impl<'a> Recording<'a> {
             number += 1;
             let line = content(&text);
             if let Some(usual) = parser.recorded_line(number, line, width == FULL_WIDTH) {
-                each(usual)?;
+                parser.finish_line(each(usual)?);
             } else if let Some(next) = header_width(line) {
                 width = next;
             } else if !line.is_empty() && !line.starts_with('#') {
@@ -110,7 +110,8 @@ impl<'a> Recording<'a> {
                     };
                     return Err(TraceError::at_line(file, number, problem));
                 }
-                each(parser.line(&row)?)?;
+                let is_selected = each(parser.line(&row)?)?;
+                parser.finish_line(is_selected);
             }
         }
         let mut summary = TraceSummary::new(parser, &header);
@@ -135,6 +136,11 @@ impl<'a> Recording<'a> {
 fn content(line: &str) -> &str {
     let line = line.strip_prefix('\u{feff}').unwrap_or(line);
     line.trim_end_matches(['\r', '\n'])
+}
+
+/// Returns `true` for the header of a recording, even if a spreadsheet has changed its separator.
+pub(super) fn has_recorded_columns(header: &Row) -> bool {
+    header.cells().take(SHORT_WIDTH).eq(SHORT_HEADER.split(','))
 }
 
 fn header_width(line: &str) -> Option<usize> {

@@ -1,6 +1,7 @@
 //! Passes on the samples of a trace without keeping them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::input::{TraceInput, TraceOptions, TraceSummary};
@@ -33,7 +34,17 @@ pub struct TraceScan {
     pub has_dates: bool,
     /// True for samples at intervals, and false for values that hold until the next line.
     pub is_measured: bool,
+    /// The window, if one is given, clipped to the first and last time of the whole file. It is on
+    /// the clock of [`TraceSample::at`].
+    pub covered: Option<Range<Duration>>,
     pub notes: Vec<String>,
+}
+
+fn to_duration(ns: u128) -> Duration {
+    u64::try_from(ns).map_or_else(
+        |_| Duration::from_millis(u64::try_from(ns / 1_000_000).unwrap_or(u64::MAX)),
+        Duration::from_nanos,
+    )
 }
 
 /// Numbers the nodes of the selected lines.
@@ -62,12 +73,8 @@ impl SampledNodes {
         line: &PathLine,
         spread: SampleSpread,
     ) -> TraceSample {
-        let at = u64::try_from(time).map_or_else(
-            |_| Duration::from_millis(u64::try_from(time / 1_000_000).unwrap_or(u64::MAX)),
-            Duration::from_nanos,
-        );
         TraceSample {
-            at,
+            at: to_duration(time),
             from: self.index(ends[0], &line.from),
             to: self.index(ends[1], &line.to),
             delay: line.values.delay,
@@ -104,18 +111,18 @@ impl TraceInput<'_> {
         let mut has_other_lines = false;
         let mut summary = self.read(options, &mut |parsed| {
             if !selector.accepts(&parsed)? {
-                return Ok(());
+                return Ok(false);
             }
             let TraceLine::Path(line) = &parsed.line else {
                 has_other_lines = true;
-                return Ok(());
+                return Ok(false);
             };
             let time = parsed.when.nanos();
             if selector.since == Some(time) && line.values.delay.is_some() {
                 set_at_start.insert(parsed.ends);
             }
             each(nodes.sample(time, parsed.ends, line, parsed.spread));
-            Ok(())
+            Ok(true)
         })?;
         selector.finish(&mut summary)?;
         let is_measured = selector.is_measured(&summary);
@@ -138,6 +145,9 @@ impl TraceInput<'_> {
             names: nodes.names,
             has_dates: selector.has_dates,
             is_measured,
+            covered: selector
+                .covered()
+                .map(|part| to_duration(part.start)..to_duration(part.end)),
             notes: std::mem::take(&mut summary.notes),
         };
         Ok((scan, summary))

@@ -208,3 +208,53 @@ fn medians_never_invent_a_delay() {
         );
     }
 }
+
+#[test]
+fn covered_time_is_the_window_within_the_file() {
+    let text = format!("{SHORT}10,a,c,5,0%\n20,a,b,5,0%\n30,a,c,5,0%\n");
+    for (words, expected) in [
+        ("path=b", None),
+        ("since=15s path=b", Some(15..30)),
+        ("since=1s until=25s", Some(10..25)),
+        ("until=1h", Some(10..30)),
+    ] {
+        let (_, scanned) = scan(TraceInput::from_text(&text), words).unwrap();
+        let seconds = scanned
+            .covered
+            .map(|part| part.start.as_secs()..part.end.as_secs());
+        assert_eq!(seconds, expected, "{words}");
+    }
+}
+
+#[test]
+fn filters_take_names_that_contain_separators() {
+    let text = format!("{SHORT}0,a+b,c,5,0%\n0,c,d,6,0%\n0,d,c+d,7,0%\n");
+    for words in ["path=a+b", "path=a+b,c", "path=a+b+c", "path=c+a+b"] {
+        assert_eq!(replayed(&text, words), ["0s a+b 5ms"], "{words}");
+    }
+    let error = scan(TraceInput::from_text(&text), "path=c+d").unwrap_err();
+    assert!(error.contains("in several ways"), "{error}");
+}
+
+#[test]
+fn only_selected_gaps_are_noted() {
+    for (words, is_noted) in [("since=3h", true), ("since=2h", false), ("path=b,a", false)] {
+        for input in [TraceInput::from_text(YEARS), TraceInput::Table(YEARS)] {
+            let notes = input.parse(&options(words)).unwrap().notes().concat();
+            assert_eq!(
+                notes.contains("missing samples"),
+                is_noted,
+                "{words}: {notes}"
+            );
+        }
+    }
+}
+
+#[test]
+fn recording_from_a_spreadsheet_gets_the_error_of_a_trace() {
+    let text = "time;from;to;delay_ms;loss\n2026-11-01 00:00;a;b;17,146;0%\n";
+    let error = TraceInput::from_text(text)
+        .medians(&options(""))
+        .unwrap_err();
+    assert!(error.to_string().contains("# decimal: comma"), "{error}");
+}

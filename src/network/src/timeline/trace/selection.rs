@@ -26,6 +26,8 @@ pub enum SelectionError {
     UnknownNode { name: NodeName, hint: String },
     #[error("--path: no line of the trace is for `{0}`; name another path")]
     UnknownPath(PathFilter),
+    #[error("--path: `{0}` fits the trace's node names in several ways; give each path as FROM,TO")]
+    AmbiguousPath(PathFilter),
     #[error(
         "nothing is selected {window}; the trace runs from {first} to {last}, so change --since, \
          --until or --path"
@@ -89,24 +91,13 @@ impl TraceSelection {
         Ok(window)
     }
 
-    /// Returns `true` if a filter names the node.
-    pub(super) fn names(&self, node: &NodeName) -> bool {
-        self.paths
-            .iter()
-            .any(|filter| filter.nodes().contains(&node))
-    }
-
-    /// Fails if a filter names a node that is not `known`.
-    pub(super) fn check_names(&self, known: &[NodeName]) -> Result<(), SelectionError> {
-        let mut named = self.paths.iter().flat_map(PathFilter::nodes);
-        let Some(name) = named.find(|name| !known.contains(name)) else {
-            return Ok(());
-        };
-        let known: Vec<&str> = known.iter().map(NodeName::as_str).collect();
-        Err(SelectionError::UnknownNode {
-            name: name.clone(),
-            hint: lookup::suggest_or_list(name.as_str(), &known),
-        })
+    /// Returns the nodes that the filters name. Fails if one is not `known`.
+    pub(super) fn named_nodes(&self, known: &[NodeName]) -> Result<Vec<&NodeName>, SelectionError> {
+        let mut named = Vec::new();
+        for filter in &self.paths {
+            named.extend(filter.nodes(known)?);
+        }
+        Ok(named)
     }
 }
 
@@ -160,7 +151,53 @@ impl fmt::Display for TimeBound {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PathFilter {
+pub struct PathFilter {
+    text: String,
+    /// All that the text can mean, as a name may contain `,` or `+`. The usual meaning is first.
+    patterns: Vec<PathPattern>,
+}
+
+impl PathFilter {
+    /// Returns the sender and the receiver of `FROM,TO`.
+    pub fn direction(&self) -> Option<[&NodeName; 2]> {
+        match self.patterns.first() {
+            Some(PathPattern::Direction(from, to)) => Some([from, to]),
+            _ => None,
+        }
+    }
+
+    pub(super) fn matches(&self, from: &NodeName, to: &NodeName) -> bool {
+        self.patterns
+            .iter()
+            .any(|pattern| pattern.matches(from, to))
+    }
+
+    /// Returns the nodes of the only pattern that has just `known` ones.
+    fn nodes(&self, known: &[NodeName]) -> Result<[&NodeName; 2], SelectionError> {
+        let mut fitting = Vec::new();
+        let mut unknown = Vec::new();
+        for nodes in self.patterns.iter().map(PathPattern::nodes) {
+            match nodes.into_iter().find(|name| !known.contains(name)) {
+                Some(name) => unknown.push(name),
+                None => fitting.push(nodes),
+            }
+        }
+        match (fitting.as_slice(), unknown.first().copied()) {
+            ([nodes], _) => Ok(*nodes),
+            ([], Some(name)) => {
+                let known: Vec<&str> = known.iter().map(NodeName::as_str).collect();
+                Err(SelectionError::UnknownNode {
+                    name: name.clone(),
+                    hint: lookup::suggest_or_list(name.as_str(), &known),
+                })
+            }
+            _ => Err(SelectionError::AmbiguousPath(self.clone())),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum PathPattern {
     /// `paris`: all paths from and to a node.
     Node(NodeName),
     /// `paris+tokyo`: both directions.
@@ -169,8 +206,8 @@ pub enum PathFilter {
     Direction(NodeName, NodeName),
 }
 
-impl PathFilter {
-    pub(super) fn matches(&self, from: &NodeName, to: &NodeName) -> bool {
+impl PathPattern {
+    fn matches(&self, from: &NodeName, to: &NodeName) -> bool {
         match self {
             Self::Node(node) => node == from || node == to,
             Self::Pair(first, second) => [[from, to], [to, from]].contains(&[first, second]),
@@ -190,20 +227,31 @@ impl FromStr for PathFilter {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        Ok(match (text.split_once(','), text.split_once('+')) {
-            (Some((from, to)), _) => Self::Direction(from.parse()?, to.parse()?),
-            (None, Some((first, second))) => Self::Pair(first.parse()?, second.parse()?),
-            (None, None) => Self::Node(text.parse()?),
+        let mut patterns = Vec::new();
+        for (index, separator) in text.match_indices(',').chain(text.match_indices('+')) {
+            if let Ok(first) = text[..index].parse::<NodeName>()
+                && let Ok(second) = text[index + 1..].parse::<NodeName>()
+            {
+                patterns.push(match separator {
+                    "," => PathPattern::Direction(first, second),
+                    _ => PathPattern::Pair(first, second),
+                });
+            }
+        }
+        match text.parse::<NodeName>() {
+            Ok(node) => patterns.push(PathPattern::Node(node)),
+            Err(error) if patterns.is_empty() => return Err(error),
+            Err(_) => {}
+        }
+        Ok(Self {
+            text: text.to_owned(),
+            patterns,
         })
     }
 }
 
 impl fmt::Display for PathFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => write!(f, "{node}"),
-            Self::Pair(first, second) => write!(f, "{first}+{second}"),
-            Self::Direction(from, to) => write!(f, "{from},{to}"),
-        }
+        f.write_str(&self.text)
     }
 }

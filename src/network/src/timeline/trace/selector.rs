@@ -1,6 +1,7 @@
 //! [`Selector`]: applies a selection to the lines of a trace as they are read.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::UNIX_EPOCH;
 
 use super::input::{TraceOptions, TraceSummary};
@@ -154,6 +155,13 @@ impl<'a> Selector<'a> {
         self.has_probes || self.has_dates && summary.base.is_none()
     }
 
+    /// Returns the part of the window that the file covers, if there is a window.
+    pub(super) fn covered(&self) -> Option<Range<u128>> {
+        let start = self.since.unwrap_or(0).max(self.earliest);
+        let end = self.until.unwrap_or(u128::MAX).min(self.latest);
+        self.options.selection.has_window().then_some(start..end)
+    }
+
     /// Fails if nothing is selected. Otherwise adds the window to the notes.
     pub(super) fn finish(&self, summary: &mut TraceSummary) -> Result<(), TraceError> {
         if self.first_line.is_none() {
@@ -161,7 +169,7 @@ impl<'a> Selector<'a> {
         }
         let selection = &self.options.selection;
         selection
-            .check_names(&summary.names)
+            .named_nodes(&summary.names)
             .map_err(|problem| self.error(problem))?;
         if let Some(index) = self.matched.iter().position(|matched| !matched) {
             return Err(self.error(SelectionError::UnknownPath(selection.paths[index].clone())));

@@ -61,6 +61,16 @@ impl TraceReader<'_> {
     }
 
     pub(super) fn record_gap(&mut self, column: usize, line: u64) {
-        self.gaps.entry(column).or_insert((line, 0)).1 += 1;
+        self.pending_gaps.push((column, line));
+    }
+
+    /// Counts the missing samples of the latest line, if it is selected.
+    pub(in crate::timeline::trace) fn finish_line(&mut self, is_selected: bool) {
+        if is_selected {
+            for &(column, line) in &self.pending_gaps {
+                self.gaps.entry(column).or_insert((line, 0)).1 += 1;
+            }
+        }
+        self.pending_gaps.clear();
     }
 }
