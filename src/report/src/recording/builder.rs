@@ -1,6 +1,7 @@
 //! Collects samples in batches, keeps the summaries within their bounds, and builds the history.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use longhaul_network::timeline::{TraceSample, TraceScan};
@@ -13,7 +14,7 @@ use super::incidents::{self, PathFindings};
 use super::loss::{LossLog, is_part_of_episode};
 use super::sample::{Sample, median, nanos, period, to_delay, to_probability};
 use super::segments::DelayLog;
-use super::{History, IncidentKind, PathHistory};
+use super::{History, IncidentKind, PathHistory, Period};
 
 /// Samples of all paths that are collected, in any order, before they are reduced.
 const BATCH: usize = 400_000;
@@ -21,6 +22,8 @@ const BATCH: usize = 400_000;
 const CONTEXT: usize = 32;
 /// Fewest samples of a path that are worth reducing.
 const MIN_PATH_BATCH: usize = 5 * CONTEXT;
+/// Number of intervals without a line that jitter does not explain.
+const LATE: f64 = 1.6;
 
 /// Bounds for one path, which shrink as paths are added.
 #[derive(Debug, Clone, Copy)]
@@ -119,16 +122,43 @@ impl HistoryBuilder {
                 Vec::new()
             },
         };
+        if let Some(window) = &scan.covered {
+            self.include_gaps_at_edges(&mut history, window);
+        }
         let mut findings = Vec::new();
         for ((from, to), mut log) in self.paths {
             let mut path = log.take_history(from, to);
             if history.is_measured {
-                findings.push(log.analyse(&mut path, &history));
+                findings.push(log.analyse(&mut path, &history, whole));
             }
             history.paths.push(path);
         }
         history.incidents = incidents::combine(&history, &findings);
+        enter_surges(&mut history, &findings);
+        let has_fall = history.incidents.iter().any(|incident| matches!(incident.kind, IncidentKind::LastingChange { before, after } if after < before));
+        if has_fall && scan.covered.is_some() {
+            history.notes.push("delays are compared only within the selected period, so a fall may be the end of an earlier rise".to_owned());
+        }
         history
+    }
+
+    /// Extends the history to each edge of the window at which lines are missing.
+    fn include_gaps_at_edges(&self, history: &mut History, window: &Range<Duration>) {
+        let Some(interval) = history.interval.filter(|_| history.is_measured) else {
+            return;
+        };
+        let last_interval = self
+            .paths
+            .values()
+            .map(|path| path.end - path.last)
+            .min()
+            .map_or(interval, Duration::from_nanos);
+        if history.start.saturating_sub(window.start) > interval.mul_f64(LATE) {
+            history.start = window.start;
+        }
+        if window.end.saturating_sub(history.end) > interval.max(last_interval).mul_f64(LATE) {
+            history.end = window.end;
+        }
     }
 
     fn notes(&self) -> Vec<String> {
@@ -243,7 +273,7 @@ impl PathLog {
     }
 
     /// Finds the incidents of the path, and enters its gaps and extremes in `path`.
-    fn analyse(&self, path: &mut PathHistory, history: &History) -> PathFindings {
+    fn analyse(&self, path: &mut PathHistory, history: &History, sampled: Period) -> PathFindings {
         // Every sample is a chance for a false alarm (Bonferroni's correction).
         let chances = (history.samples as f64).ln();
         let delays = DelayAnalysis {
@@ -264,14 +294,18 @@ impl PathLog {
             .map(|outage| Finding::new(IncidentKind::Outage, outage))
             .collect();
         findings.extend(outages);
-        findings.extend(delays.findings());
-        findings.extend(self.absences(history));
-        path.gaps = self.coverage.gaps(self.first..self.end);
+        let absences = self.absences(history, sampled);
+        path.gaps = self
+            .coverage
+            .gaps(self.expected(history, sampled, &absences));
+        findings.extend(absences);
         if self.is_disordered {
             // Jitter leaves slivers where the parts of the file meet.
             path.gaps
                 .retain(|gap| nanos(gap.length()) > self.interval / 2);
         }
+        findings.extend(end_before_gaps(delays.findings(), &path.gaps));
+        let surges = end_before_gaps(self.delays.surges.clone(), &path.gaps);
         for gap in &mut path.gaps {
             findings.push(Finding::new(IncidentKind::Gap, *gap));
             *gap = gap.until(history.end);
@@ -290,13 +324,29 @@ impl PathLog {
             .and_then(|finding| finding.delay_change());
         PathFindings {
             findings,
+            surges,
             active,
             resolution,
         }
     }
 
+    /// Returns the time in which the path should have lines. `sampled` spans those of all paths.
+    fn expected(&self, history: &History, sampled: Period, absences: &[Finding]) -> Range<u64> {
+        let [has_joined, has_left] = [IncidentKind::Joined, IncidentKind::Left]
+            .map(|kind| absences.iter().any(|absence| absence.kind == kind));
+        let mut expected = self.first..self.end;
+        if history.start < sampled.start && !has_joined {
+            expected.start = nanos(history.start);
+        }
+        if history.end > sampled.end && !has_left {
+            // The gap may go on after the window.
+            expected.end = nanos(history.end).saturating_add(1);
+        }
+        expected
+    }
+
     /// Reports a path that starts later or ends earlier than the recording.
-    fn absences(&self, history: &History) -> Vec<Finding> {
+    fn absences(&self, history: &History, sampled: Period) -> Vec<Finding> {
         let Some(interval) = history.interval else {
             return Vec::new();
         };
@@ -307,15 +357,48 @@ impl PathLog {
         let mut findings = vec![
             Finding::new(
                 IncidentKind::Joined,
-                period(nanos(history.start), self.first),
+                period(nanos(sampled.start), self.first),
             ),
             Finding::new(
                 IncidentKind::Left,
-                period(self.end, nanos(history.end + interval)),
+                period(self.end, nanos(sampled.end + interval)),
             ),
         ];
         findings.retain(|finding| nanos(finding.period.length()) > tolerance);
         findings
+    }
+}
+
+/// Ends each temporary change where it was last seen, if it is over after a gap.
+fn end_before_gaps(mut findings: Vec<Finding>, gaps: &[Period]) -> Vec<Finding> {
+    for finding in &mut findings {
+        if matches!(finding.kind, IncidentKind::TemporaryChange { .. })
+            && let Ok(index) = gaps.binary_search_by_key(&finding.period.end, |gap| gap.end)
+        {
+            finding.period.end = gaps[index].start;
+        }
+    }
+    findings
+}
+
+/// Lets the surges that became incidents compete for the largest change of their paths.
+fn enter_surges(history: &mut History, findings: &[PathFindings]) {
+    for incident in &history.incidents {
+        if !matches!(incident.kind, IncidentKind::TemporaryChange { .. }) {
+            continue;
+        }
+        for &index in &incident.paths {
+            let largest = &mut history.paths[index].largest_change;
+            let size = largest.map_or(0.0, |change| {
+                (change.after.as_millis_f64() - change.before.as_millis_f64()).abs()
+            });
+            if let Some(surge) = findings[index].surges.iter().find(|surge| {
+                surge.size() > size
+                    && 2 * surge.period.overlap(incident.period) > incident.period.length()
+            }) {
+                *largest = surge.delay_change();
+            }
+        }
     }
 }
 

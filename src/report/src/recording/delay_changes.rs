@@ -2,6 +2,7 @@
 
 use super::buckets::{between, medians};
 use super::finding::Finding;
+use super::plateau::{Plateau, agree, remove_overlaps, temporary};
 use super::sample::{DAY, median, nanos, percentile, period, to_delay};
 use super::segments::{DelayLog, SIGNIFICANT_ERRORS, StepLimits};
 use super::steps::{WINDOWS, smallest_change};
@@ -11,49 +12,6 @@ use super::{Bucket, IncidentKind, Period};
 const LARGE_CHANGE: f64 = 0.25;
 /// Strength from which a step counts if something else confirms it.
 const WEAK_STEP: f64 = 0.4;
-
-/// A period at one level, and the step into it.
-#[derive(Debug, Clone, Copy)]
-struct Plateau {
-    start: u64,
-    end: u64,
-    samples: f64,
-    level: f64,
-    /// Delay just before the step.
-    before: f64,
-    jump: f64,
-    /// At least 1 if the step is significant.
-    strength: f64,
-}
-
-impl Plateau {
-    fn is_abrupt(&self) -> bool {
-        self.strength >= 1.0
-    }
-
-    fn is_long(&self) -> bool {
-        self.end - self.start >= DAY
-    }
-
-    fn rise_from(&self, previous: &Self) -> f64 {
-        if self.is_abrupt() {
-            self.jump
-        } else {
-            self.level - previous.level
-        }
-    }
-
-    fn absorb(&mut self, later: &Self) {
-        self.end = later.end;
-        self.samples += later.samples;
-        self.level += (later.level - self.level) * later.samples / self.samples;
-    }
-}
-
-/// Returns `true` if two changes have the same sign and differ by less than `factor`.
-fn agree(a: f64, b: f64, factor: f64) -> bool {
-    (factor.recip()..factor).contains(&(a / b))
-}
 
 pub(super) struct DelayAnalysis<'a> {
     pub log: &'a DelayLog,
@@ -75,6 +33,10 @@ impl DelayAnalysis<'_> {
         let mut plateaus = self.plateaus();
         self.confirm_weak_steps(&mut plateaus);
         self.merge_similar(&mut plateaus);
+        let overlapping = remove_overlaps(&mut plateaus, |plateau| {
+            plateau.is_abrupt()
+                && self.log.evidence(plateau.jump, plateau.samples) > self.needed_evidence
+        });
         let mut findings = Vec::new();
         // Short excursions go first, and those towards the usual delay last, so that the time
         // between two incidents is not taken for one.
@@ -90,6 +52,7 @@ impl DelayAnalysis<'_> {
             self.merge_similar(&mut plateaus);
         }
         let mut findings = fold_nested(findings);
+        findings.extend(overlapping);
         let mut lasting = self.lasting_changes(&plateaus, &findings);
         if let Some(drift) = self.drift(&lasting) {
             lasting.retain(|finding| finding.class() != drift.class());
@@ -226,7 +189,13 @@ impl DelayAnalysis<'_> {
                 let is_usual = [before, after].iter().all(|side| {
                     (during.level - self.usual).abs() < (side.level - self.usual).abs()
                 });
-                let is_most_of_the_time = during.samples > 10.0 * (before.samples + after.samples);
+                let sides = before.samples + after.samples;
+                let is_most_of_the_time = if during.level < before.level {
+                    during.samples > sides
+                } else {
+                    // A window around an incident has only a few normal samples.
+                    sides > 2.0 * WINDOWS[1] as f64 && during.samples > 10.0 * sides
+                };
                 if during.samples > max_samples
                     || (is_usual && (spares_usual || is_most_of_the_time))
                 {
@@ -294,7 +263,17 @@ impl DelayAnalysis<'_> {
             during.before
         };
         let size = during.level - usual;
+        // The end of a burst of jitter is a step down, but not to a new level.
+        let is_return = size < 0.0
+            && during.level
+                > before.level.min(after.level).max(self.usual) - smallest_change(usual);
+        let is_jitter = during.samples < WINDOWS[2] as f64
+            && size.abs() < 0.5 * usual
+            && self.limits.is_routine(size)
+            && self.log.is_common_spike(size);
         let is_significant = size / rise > 0.4
+            && !is_return
+            && !is_jitter
             && size.abs() > smallest_change(usual)
             && self.log.evidence(height, during.samples) > self.needed_evidence;
         is_significant.then(|| temporary(usual, during))
@@ -306,9 +285,12 @@ impl DelayAnalysis<'_> {
         for (index, (old, new)) in settled.iter().zip(settled.iter().skip(1)).enumerate() {
             let shift = new.level - old.level;
             let rise = new.rise_from(old);
-            let is_confirmed =
-                shift / rise > 0.5 || (new.strength > 2.0 && !(old.is_long() && new.is_long()));
+            let is_confirmed = shift / rise > 0.5
+                || (new.strength > 2.0
+                    && !self.log.is_common_spike(rise)
+                    && !(old.is_long() && new.is_long()));
             if !is_confirmed
+                || rise.abs() < smallest_change(old.level.min(new.level))
                 || self.log.evidence(rise, old.samples.min(new.samples)) < self.needed_evidence
             {
                 continue;
@@ -438,14 +420,6 @@ fn nearby(plateaus: &[Plateau], time: u64) -> std::ops::Range<usize> {
     let [first, last] = [time.saturating_sub(2 * DAY), time.saturating_add(2 * DAY)]
         .map(|limit| plateaus.partition_point(|plateau| plateau.start < limit));
     first..last
-}
-
-fn temporary(usual: f64, during: &Plateau) -> Finding {
-    let kind = IncidentKind::TemporaryChange {
-        usual: to_delay(usual),
-        during: to_delay(during.level),
-    };
-    Finding::new(kind, period(during.start, during.end))
 }
 
 fn recurs(finding: &Finding, excursions: &[Finding]) -> bool {

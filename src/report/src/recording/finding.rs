@@ -7,7 +7,7 @@ use longhaul_core::units::Probability;
 pub(super) struct Finding {
     pub kind: IncidentKind,
     pub period: Period,
-    /// Not significant alone, but shows that the path shares an incident of other paths.
+    /// Shows that the path shares an incident of other paths, but neither proves nor measures it.
     pub is_weak: bool,
 }
 
@@ -53,6 +53,25 @@ impl Finding {
         self.delay_change().map_or(0.0, |change| {
             change.after.as_millis_f64() - change.before.as_millis_f64()
         })
+    }
+
+    /// Returns the loss as a fraction, or the absolute change of delay in milliseconds.
+    pub(super) fn size(&self) -> f64 {
+        match self.kind {
+            IncidentKind::Loss { loss } => loss.as_f64(),
+            _ => self.shift().abs(),
+        }
+    }
+
+    /// Returns `true` if neither chance nor a common factor explains the excess over `typical`.
+    pub(super) fn is_far_worse_than(&self, typical: &Self) -> bool {
+        match self.delay_change().zip(typical.delay_change()) {
+            Some((own, other)) => {
+                let factor = own.before.as_millis_f64() / other.before.as_millis_f64();
+                self.size() > typical.size() * (1.5 * factor).max(3.0)
+            }
+            None => self.size() > 2.0 * typical.size() + 0.2,
+        }
     }
 
     /// Weighs size against duration. A loss of 20 % counts as much as a tripled delay.

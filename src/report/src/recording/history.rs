@@ -14,9 +14,9 @@ pub struct History {
     /// False for a hand-written trace: its values hold until the next line, and it has no
     /// incidents.
     pub is_measured: bool,
-    /// Time of the first sample.
+    /// Time of the first sample, or the start of a window that opens in a gap.
     pub start: Duration,
-    /// Time of the last sample.
+    /// Time of the last sample, or the end of a window that closes in a gap.
     pub end: Duration,
     /// Typical time between two samples of a path, if any path has two.
     pub interval: Option<Duration>,
@@ -121,6 +121,8 @@ pub struct DelayChange {
 pub struct Incident {
     /// Has the values of the median path if several are affected.
     pub kind: IncidentKind,
+    /// Smallest and largest change of delay, if the paths differ widely.
+    pub shift_range: Option<[Delay; 2]>,
     pub subject: Subject,
     /// The most severe occurrence.
     pub period: Period,

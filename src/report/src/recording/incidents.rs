@@ -4,8 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use longhaul_core::units::Delay;
+
 use super::finding::Finding;
-use super::sample::median;
+use super::sample::{median, to_delay};
 use super::{History, Incident, IncidentKind, Period, Subject};
 
 /// Number of leading incidents that include each kind.
@@ -15,6 +17,8 @@ const RECURRING: usize = 3;
 
 pub(super) struct PathFindings {
     pub findings: Vec<Finding>,
+    /// Changes that are too brief to count on a single path or pair.
+    pub surges: Vec<Finding>,
     /// From the first line to the last.
     pub active: Period,
     /// Smallest detectable step, in milliseconds.
@@ -22,10 +26,11 @@ pub(super) struct PathFindings {
 }
 
 /// Simultaneous findings of one class, by path.
-type Cluster<'a> = BTreeMap<usize, &'a Finding>;
+type Cluster = BTreeMap<usize, Finding>;
 
 struct Occurrence {
     finding: Finding,
+    shift_range: Option<[Delay; 2]>,
     paths: Vec<usize>,
 }
 
@@ -36,17 +41,21 @@ impl Occurrence {
         paths.sort_by(|a, b| cluster[b].severity().total_cmp(&cluster[a].severity()));
         let mut strong: Vec<&Finding> = paths
             .iter()
-            .map(|path| cluster[path])
+            .map(|path| &cluster[path])
             .filter(|finding| !finding.is_weak)
             .collect();
         let middle = strong.len().checked_sub(1)? / 2;
         let kind = strong[middle].kind;
+        strong.sort_by(|a, b| b.size().total_cmp(&a.size()));
+        let [low, high] =
+            [strong[strong.len() - 1], strong[0]].map(|finding| finding.shift().abs());
         strong.sort_by_key(|finding| finding.period.start);
         let start = strong[middle].period.start;
         strong.sort_by_key(|finding| Reverse(finding.period.end));
         let end = strong[middle].period.end;
         Some(Self {
             finding: Finding::new(kind, Period { start, end }),
+            shift_range: (high > 1.5 * low).then(|| [low, high].map(to_delay)),
             paths,
         })
     }
@@ -55,8 +64,20 @@ impl Occurrence {
 pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident> {
     let locator = Locator::new(history, paths);
     let mut series: BTreeMap<_, Vec<Occurrence>> = BTreeMap::new();
-    for cluster in clusters(paths, history.interval.unwrap_or(Duration::from_secs(30))) {
-        for (subject, members) in locator.split(cluster) {
+    let interval = history.interval.unwrap_or(Duration::from_secs(30));
+    let findings = clusters(paths.iter().map(|path| &path.findings), interval)
+        .into_iter()
+        .map(|cluster| locator.explain(cluster));
+    let surges = clusters(paths.iter().map(|path| &path.surges), interval)
+        .into_iter()
+        .map(|cluster| locator.explain(cluster))
+        .filter(|parts| {
+            parts
+                .iter()
+                .any(|part| locator.members.contains_key(&part.0))
+        });
+    for parts in findings.chain(surges) {
+        for (subject, members) in parts {
             if let Some(occurrence) = Occurrence::new(&members) {
                 series
                     .entry((subject, occurrence.finding.class()))
@@ -110,10 +131,10 @@ fn signature(finding: &Finding, interval: Duration) -> Period {
     }
 }
 
-fn clusters(paths: &[PathFindings], interval: Duration) -> Vec<Cluster<'_>> {
+fn clusters<'a>(paths: impl Iterator<Item = &'a Vec<Finding>>, interval: Duration) -> Vec<Cluster> {
     let mut all: Vec<(usize, &Finding)> = Vec::new();
-    for (index, path) in paths.iter().enumerate() {
-        all.extend(path.findings.iter().map(|finding| (index, finding)));
+    for (index, findings) in paths.enumerate() {
+        all.extend(findings.iter().map(|finding| (index, finding)));
     }
     all.sort_by_key(|(_, finding)| (finding.class(), signature(finding, interval)));
     let mut closed = Vec::new();
@@ -134,14 +155,24 @@ fn clusters(paths: &[PathFindings], interval: Duration) -> Vec<Cluster<'_>> {
             });
             match matching {
                 Some((_, cluster)) => {
-                    cluster.insert(path, finding);
+                    cluster.insert(path, *finding);
                 }
-                None => open.push((period, Cluster::from([(path, finding)]))),
+                None => open.push((period, Cluster::from([(path, *finding)]))),
             }
         }
         closed.extend(open.into_iter().map(|entry| entry.1));
     }
     closed
+}
+
+/// Returns the finding of median size, apart from weak ones.
+fn typical(cluster: &Cluster) -> Option<Finding> {
+    let mut strong: Vec<&Finding> = cluster
+        .values()
+        .filter(|finding| !finding.is_weak)
+        .collect();
+    strong.sort_by(|a, b| a.size().total_cmp(&b.size()));
+    Some(*strong[strong.len().checked_sub(1)? / 2])
 }
 
 /// Finds the subjects that explain a cluster.
@@ -178,7 +209,44 @@ impl<'a> Locator<'a> {
         [path.from.min(path.to), path.from.max(path.to)]
     }
 
-    fn split<'f>(&self, cluster: Cluster<'f>) -> Vec<(Subject, Cluster<'f>)> {
+    /// Splits a cluster by subject. Paths that are far worse than their subject are also named.
+    fn explain(&self, cluster: Cluster) -> Vec<(Subject, Cluster)> {
+        let mut parts = self.split(cluster);
+        let mut causes: BTreeMap<usize, Vec<f64>> = BTreeMap::new();
+        for (subject, part) in &parts {
+            let size = typical(part).map(|finding| finding.size());
+            for &path in self.members.get(subject).into_iter().flatten() {
+                causes.entry(path).or_default().extend(size);
+            }
+        }
+        let mut worse = Cluster::new();
+        for (_, part) in &mut parts {
+            let Some(typical) = typical(part) else {
+                continue;
+            };
+            for (&path, finding) in part {
+                let Some(sizes) = causes.get(&path) else {
+                    continue;
+                };
+                if finding.is_weak || finding.size() <= typical.size() {
+                    continue;
+                }
+                // The path between two affected nodes shows the sum, and measures neither.
+                if sizes.len() > 1 && finding.size() < 1.5 * sizes.iter().sum::<f64>() {
+                    finding.is_weak = true;
+                } else if finding.is_far_worse_than(&typical) {
+                    worse.insert(path, *finding);
+                    finding.is_weak = true;
+                }
+            }
+        }
+        if !worse.is_empty() {
+            parts.extend(self.explain(worse));
+        }
+        parts
+    }
+
+    fn split(&self, cluster: Cluster) -> Vec<(Subject, Cluster)> {
         let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
         for node in cluster.keys().flat_map(|&path| self.pair(path)) {
             *counts.entry(node).or_default() += 1;
@@ -202,7 +270,16 @@ impl<'a> Locator<'a> {
             let pairs: BTreeSet<_> = part.keys().map(|&path| self.pair(path)).collect();
             if pairs.len() >= 2 {
                 rest.retain(|path, _| !part.contains_key(path));
-                parts.push((subject, part));
+                // Only other paths can show that the rest of the network was spared.
+                let has_others = self.members[&subject].len() < self.paths.len();
+                parts.push((
+                    if has_others {
+                        subject
+                    } else {
+                        Subject::Network
+                    },
+                    part,
+                ));
             }
         }
         let mut pairs: BTreeMap<_, Vec<usize>> = BTreeMap::new();
@@ -252,7 +329,7 @@ impl<'a> Locator<'a> {
         };
         let hits: Vec<&Finding> = members
             .iter()
-            .filter_map(|path| cluster.get(path).copied())
+            .filter_map(|path| cluster.get(path))
             .collect();
         let Some(size) = median(hits.iter().map(|finding| finding.shift().abs())) else {
             return false;
@@ -304,6 +381,7 @@ fn incident(subject: Subject, occurrences: &[Occurrence], end: Duration) -> Inci
     }
     Incident {
         kind: worst.finding.kind,
+        shift_range: worst.shift_range,
         subject,
         period: worst.finding.period.until(end),
         is_ongoing: worst.finding.period.end > end,

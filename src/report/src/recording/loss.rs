@@ -85,6 +85,14 @@ impl Burst {
     }
 }
 
+/// Returns the fewest probes that can give `loss`: 30 % takes ten.
+fn fewest_probes(loss: f64) -> f64 {
+    (1..=20)
+        .map(f64::from)
+        .find(|probes| (probes * loss - (probes * loss).round().max(1.0)).abs() < 1e-3)
+        .unwrap_or(loss.recip())
+}
+
 fn is_partial(sample: &Sample) -> bool {
     sample.has_loss() && !sample.is_outage()
 }
@@ -92,7 +100,7 @@ fn is_partial(sample: &Sample) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct LossLog {
     bursts: Vec<Burst>,
-    /// Reciprocal of the smallest loss, which stands in for a missing number of probes.
+    /// Fewest probes that explain the losses, which stands in for a missing number of probes.
     granularity: f64,
     samples: f64,
     loss_sum: f64,
@@ -107,7 +115,7 @@ impl LossLog {
             self.loss_sum += f64::from(sample.loss);
             self.probes += f64::from(sample.probes);
             if sample.loss > 0.0 {
-                self.granularity = self.granularity.max(f64::from(sample.loss.recip()));
+                self.granularity = self.granularity.max(fewest_probes(f64::from(sample.loss)));
             }
         }
         for range in self.search(samples, STRAY_LOSS, BURST_LOSS) {
@@ -219,10 +227,6 @@ impl LossLog {
             ..Burst::default()
         };
         let mut findings = Vec::new();
-        if background >= CHRONIC_LOSS && all.evidence(STRAY_LOSS, probes) > needed_evidence {
-            let loss = to_probability(background);
-            findings.push(Finding::new(IncidentKind::Loss { loss }, whole));
-        }
         for burst in &self.bursts {
             let evidence = burst.evidence(STRAY_LOSS.max(1.25 * background), probes);
             // Probes of one sample are often lost together, which overstates the evidence.
@@ -238,6 +242,15 @@ impl LossLog {
                     is_weak: is_blip || evidence < needed_evidence,
                 });
             }
+        }
+        if background >= CHRONIC_LOSS && all.evidence(STRAY_LOSS, probes) > needed_evidence {
+            // The mean would include the episodes and outages, which are named separately.
+            let is_only_loss = findings.iter().all(|finding| finding.is_weak)
+                && buckets
+                    .iter()
+                    .all(|bucket| bucket.worst_loss.as_f64() < 1.0);
+            let loss = to_probability(self.mean().filter(|_| is_only_loss).unwrap_or(background));
+            findings.push(Finding::new(IncidentKind::Loss { loss }, whole));
         }
         findings
     }

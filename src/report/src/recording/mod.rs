@@ -13,6 +13,7 @@ mod finding;
 mod history;
 mod incidents;
 mod loss;
+mod plateau;
 mod sample;
 mod segments;
 mod steps;

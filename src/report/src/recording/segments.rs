@@ -1,6 +1,8 @@
 //! Summarises the delay of a path as a bounded number of segments, and learns its usual noise.
 
-use super::sample::{DAY, HOUR, Sample, median};
+use super::IncidentKind;
+use super::finding::Finding;
+use super::sample::{DAY, HOUR, Sample, median, period, to_delay};
 use super::steps::{self, Contrast, MIN_SAMPLES, Series, WINDOWS, smallest_change};
 
 /// Standard errors that noise does not reach in billions of samples.
@@ -10,6 +12,8 @@ const WANDER: f64 = 0.1;
 /// Number of days from which a typical one is known.
 const MIN_DAYS: usize = 5;
 const REMEMBERED_DAYS: usize = 32;
+/// Smallest height of a surge, in milliseconds.
+const MIN_SURGE: f64 = 10.0;
 
 /// A candidate for a step.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +51,8 @@ impl Segment {
 #[derive(Debug, Default)]
 pub(super) struct DelayLog {
     pub segments: Vec<Segment>,
+    /// Pairs of samples at twice the level or more, which count only if other paths share them.
+    pub surges: Vec<Finding>,
     pub dropped: usize,
     /// Largest contrast of recent days, for each window.
     daily_maxima: Vec<(u64, [f64; WINDOWS.len()])>,
@@ -70,6 +76,7 @@ impl DelayLog {
         let pauses = steps::pauses(&times);
         let cuts = series.cuts(&pauses);
         self.note_daily_maxima(&series, &times);
+        self.note_surges(&series, &samples);
         if self.daily_maxima.len() < MIN_DAYS {
             self.slow_noise = self.slow_noise.max(series.slow_noise());
         }
@@ -112,6 +119,22 @@ impl DelayLog {
                 }
             }
             self.segments.extend(open);
+        }
+    }
+
+    fn note_surges(&mut self, series: &Series, samples: &[&Sample]) {
+        for (index, run) in samples.windows(3).enumerate() {
+            let level = series.values[index].max(series.values[index + 1]);
+            let delay = f64::from(run[0].delay.min(run[1].delay));
+            let limit = level.max(MIN_SURGE) + SIGNIFICANT_ERRORS * series.noise[index];
+            if !run[0].is_context && delay - level > limit {
+                let kind = IncidentKind::TemporaryChange {
+                    usual: to_delay(level),
+                    during: to_delay(delay),
+                };
+                self.surges
+                    .push(Finding::new(kind, period(run[0].at, run[2].at)));
+            }
         }
     }
 
@@ -159,6 +182,8 @@ impl DelayLog {
             threshold *= 1.5;
         }
         self.segments.shrink_to(limit);
+        self.surges.sort_by(|a, b| b.shift().total_cmp(&a.shift()));
+        self.surges.truncate(limit / 4);
     }
 
     pub(super) fn noise(&self) -> f64 {
@@ -170,10 +195,18 @@ impl DelayLog {
         if samples < MIN_SAMPLES as f64 {
             return 0.0;
         }
-        let spikes: u64 = self.residuals[residual_bin(0.6 * size.abs())..]
+        samples * (self.samples / (self.spikes(size) + 0.1)).max(1.2).ln()
+    }
+
+    pub(super) fn is_common_spike(&self, size: f64) -> bool {
+        self.spikes(size) > 0.02 * self.samples
+    }
+
+    /// Returns the number of single samples that stand out by about `size` or more.
+    fn spikes(&self, size: f64) -> f64 {
+        self.residuals[residual_bin(0.6 * size.abs())..]
             .iter()
-            .sum();
-        samples * (self.samples / (spikes as f64 + 0.1)).max(1.2).ln()
+            .sum::<u64>() as f64
     }
 
     pub(super) fn limits(&self, interval: u64) -> StepLimits {
@@ -208,6 +241,11 @@ pub(super) struct StepLimits {
 }
 
 impl StepLimits {
+    /// Returns `true` if a typical day has a step of a similar size.
+    pub(super) fn is_routine(&self, size: f64) -> bool {
+        self.routine[0].is_some_and(|routine| size.abs() < 3.0 * routine)
+    }
+
     pub(super) fn limit(&self, scale: usize, level: f64, standard_error: f64) -> f64 {
         let hours = WINDOWS[scale] as f64 * self.interval as f64 / HOUR as f64;
         // A daily cycle of 10 % moves the delay by less than 3 % in an hour.

@@ -47,6 +47,10 @@ impl Series {
             let level = raw[first..]
                 .first_chunk()
                 .map_or(delay, |five| local_level(five, tolerance));
+            // Spikes point upwards, so a far lower delay at either end is a level that was cut off.
+            let is_cut_off =
+                index != first + 2 && level - delay > 2.0 * tolerance + smallest_change(level);
+            let level = if is_cut_off { delay } else { level };
             let residual = (delay - level).abs();
             let value = if residual > tolerance { level } else { delay };
             values.push(value);

@@ -1,5 +1,7 @@
 //! Tests with generated recordings: planted incidents are named, and healthy ones name nothing.
 
+mod attribution;
+
 use std::f64::consts::TAU;
 use std::time::Duration;
 
@@ -135,6 +137,7 @@ impl Scenario {
             names: (1..=self.nodes).map(NodeName::numbered).collect(),
             has_dates: true,
             is_measured: true,
+            covered: None,
             notes: Vec::new(),
         }
     }

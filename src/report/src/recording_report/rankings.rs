@@ -7,7 +7,7 @@ use longhaul_core::units::{Delay, Probability};
 use super::sentences::{difference, path_name};
 use crate::number_format::{counted, delay_text, loss_text, number};
 use crate::page::{Block, Cell, CellStyle, PageTable};
-use crate::recording::{DelayChange, History, PathHistory};
+use crate::recording::{DelayChange, History, IncidentKind, PathHistory, Subject};
 use crate::time_format::TimeFormat;
 
 const MAX_ROWS: usize = 20;
@@ -48,8 +48,12 @@ fn variation(path: &PathHistory) -> Option<u64> {
 /// Returns all paths in the order of their graphs, of which `limit` will be drawn.
 pub(super) fn graph_order(history: &History, limit: usize) -> Vec<&PathHistory> {
     // One path of each incident leads, so that a large incident does not displace the others.
+    // Every graph shows a gap of the whole network.
     let incidents = history.incidents.iter();
     let mut order: Vec<usize> = incidents
+        .filter(|incident| {
+            incident.kind != IncidentKind::Gap || incident.subject != Subject::Network
+        })
         .filter_map(|incident| incident.paths.first().copied())
         .collect();
     let changes = by_change(history);

@@ -50,7 +50,7 @@ pub(super) fn no_incidents(history: &History) -> String {
             "Too few samples to tell whether anything changed: {most} per path, and {MIN_SAMPLES} are needed."
         );
     }
-    "Nothing changed: no significant loss or change of delay.".to_owned()
+    "Nothing changed within this period: no significant loss or change of delay. Other times were not compared.".to_owned()
 }
 
 fn measured_samples(path: &PathHistory) -> u64 {
@@ -65,10 +65,26 @@ pub(super) fn path_name(history: &History, path: &PathHistory) -> String {
     format!("{from} → {to}")
 }
 
+/// Returns `true` if one node is on all paths, as after `--path NODE`.
+fn has_common_node(history: &History) -> bool {
+    (0..history.names.len()).any(|node| {
+        history
+            .paths
+            .iter()
+            .all(|path| path.from == node || path.to == node)
+    })
+}
+
 fn place(history: &History, incident: &Incident) -> String {
     let names = &history.names;
     match incident.subject {
-        Subject::Network if incident.paths.len() >= history.paths.len() => "All paths".to_owned(),
+        Subject::Network if incident.paths.len() >= history.paths.len() => {
+            if has_common_node(history) {
+                "All paths in this report".to_owned()
+            } else {
+                "All paths".to_owned()
+            }
+        }
         Subject::Network => format!("{} of {} paths", incident.paths.len(), history.paths.len()),
         Subject::Node(node) => format!("Node {}", node_name(names, node)),
         Subject::Outgoing(node) => format!("Paths from node {}", node_name(names, node)),
@@ -86,9 +102,15 @@ pub(super) fn difference(before: Delay, after: Delay) -> String {
     ))
 }
 
-fn delay_change(subject: Subject, before: Delay, after: Delay) -> String {
+fn delay_change(incident: &Incident, before: Delay, after: Delay) -> String {
     let verb = if after > before { "rose" } else { "fell" };
-    if matches!(subject, Subject::Pair(..) | Subject::Path { .. }) {
+    if let Some([low, high]) = incident.shift_range {
+        format!(
+            "delay {verb} by between {} and {}",
+            delay_text(low),
+            delay_text(high)
+        )
+    } else if matches!(incident.subject, Subject::Pair(..) | Subject::Path { .. }) {
         format!(
             "delay {verb} from {} to {}",
             delay_text(before),
@@ -118,7 +140,6 @@ fn is_final_level(history: &History, incident: &Incident) -> bool {
 /// Describes an incident as "place: change, time".
 pub(super) fn incident(history: &History, incident: &Incident) -> String {
     let times = TimeFormat::new(history);
-    let subject = incident.subject;
     let start = times.time(incident.period.start);
     let period = if incident.is_ongoing {
         format!("from {start} to the end")
@@ -127,7 +148,7 @@ pub(super) fn incident(history: &History, incident: &Incident) -> String {
     };
     let event = match incident.kind {
         IncidentKind::LastingChange { before, after } => {
-            let change = delay_change(subject, before, after);
+            let change = delay_change(incident, before, after);
             if is_final_level(history, incident) {
                 format!("{change} at {start} and stayed there")
             } else {
@@ -135,12 +156,12 @@ pub(super) fn incident(history: &History, incident: &Incident) -> String {
             }
         }
         IncidentKind::TemporaryChange { usual, during } => {
-            format!("{}, {period}", delay_change(subject, usual, during))
+            format!("{}, {period}", delay_change(incident, usual, during))
         }
         IncidentKind::Drift { before, after } => {
             format!(
                 "{} gradually, {period}",
-                delay_change(subject, before, after)
+                delay_change(incident, before, after)
             )
         }
         IncidentKind::Loss { loss } => format!("{} loss, {period}", loss_text(loss)),

@@ -33,6 +33,7 @@ fn history(nodes: usize, samples: impl IntoIterator<Item = TraceSample>) -> Hist
         names: (1..=nodes).map(NodeName::numbered).collect(),
         has_dates: true,
         is_measured: true,
+        covered: None,
         notes: Vec::new(),
     })
 }
@@ -130,4 +131,35 @@ fn large_page_starts_with_the_incident_and_counts_omitted_graphs() {
     assert_eq!(graphs.len(), MAX_PAGE_GRAPHS);
     let slow = format!(">{} → {}<", history.names[11], history.names[10]);
     assert!(graphs[0].contains(&slow), "{}", graphs[0]);
+}
+
+#[test]
+fn paths_of_one_node_give_a_range_and_blame_no_node() {
+    let samples = (0..60).flat_map(|round| {
+        let factor = if (20..30).contains(&round) { 2 } else { 1 };
+        [(1, 10), (2, 40)].map(|(to, millis)| TraceSample {
+            to,
+            ..sample(round, factor * millis)
+        })
+    });
+    let text = summary(&history(3, samples), "day.csv");
+    assert!(
+        text.contains("All paths in this report: delay rose by between 10.0 ms and 40.0 ms"),
+        "{text}"
+    );
+}
+
+#[test]
+fn changed_paths_precede_those_with_only_a_common_gap() {
+    let samples = (0..20).chain(24..80).flat_map(|round| {
+        [(0, 1), (0, 2), (1, 2), (2, 1)].map(|(from, to)| TraceSample {
+            from,
+            to,
+            ..sample(round, if from > 0 && round >= 50 { 40 } else { 20 })
+        })
+    });
+    let history = history(3, samples);
+    assert_eq!(history.incidents.len(), 2);
+    let order = super::rankings::graph_order(&history, MAX_PAGE_GRAPHS);
+    assert!(order[..2].iter().all(|path| path.from > 0));
 }

@@ -1,0 +1,186 @@
+//! Tests of the place, size and time of incidents that overlap, are brief, or are cut by a window.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use longhaul_core::random::{RandomStreams, unit_interval};
+use longhaul_network::timeline::TraceScan;
+
+use super::{DAY, INTERVAL_SECS, Line, Scenario, WEEK, named};
+use crate::recording::finding::Finding;
+use crate::recording::sample::{to_delay, to_probability};
+use crate::recording::{HistoryBuilder, IncidentKind};
+
+const CALM: Scenario = Scenario {
+    rounds: 400,
+    deviation: 0.002,
+    cycle: 0.0,
+    ..WEEK
+};
+
+/// Slows the paths that include all `nodes`.
+fn slow(line: &mut Line, nodes: &[usize], rounds: Range<u64>, millis: f64) {
+    if rounds.contains(&line.round) && nodes.iter().all(|node| line.path.contains(node)) {
+        line.extra_delay += millis;
+    }
+}
+
+#[test]
+fn a_node_does_not_hide_a_far_worse_pair() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..80, 5.0);
+        slow(line, &[0, 2], 50..80, 200.0);
+        if (200..230).contains(&line.round) && line.path.contains(&2) {
+            line.loss = if line.path.contains(&0) { 0.7 } else { 0.15 };
+        }
+    });
+    assert_eq!(
+        named(&history),
+        [
+            "Loss Node(2) 200..230 x1",
+            "Loss Pair(0, 2) 200..230 x1",
+            "TemporaryChange Node(2) 50..80 x1",
+            "TemporaryChange Pair(0, 2) 50..80 x1"
+        ]
+    );
+}
+
+#[test]
+fn one_normal_sample_on_each_side_is_enough() {
+    for margin in 1..8 {
+        let end = margin + 24;
+        let history = Scenario {
+            rounds: end + margin,
+            ..CALM
+        }
+        .history(|line| slow(line, &[3], margin..end, 40.0));
+        assert_eq!(
+            named(&history),
+            [format!("TemporaryChange Node(3) {margin}..{end} x1")]
+        );
+    }
+}
+
+#[test]
+fn missing_lines_at_the_edges_of_a_window_are_gaps() {
+    let [complete, cut] = [0..400, 10..380].map(|rounds| {
+        let mut builder = HistoryBuilder::default();
+        CALM.generate(
+            |line| line.is_missing = !rounds.contains(&line.round),
+            |sample| builder.add(sample),
+        );
+        builder.finish(TraceScan {
+            covered: Some(Duration::ZERO..Duration::from_secs(400 * INTERVAL_SECS)),
+            ..CALM.scan()
+        })
+    });
+    assert_eq!(complete.incidents, []);
+    assert_eq!(
+        named(&cut),
+        ["Gap Network 0..10 x1", "Gap Network 380..400 x1"]
+    );
+}
+
+#[test]
+fn simultaneous_nodes_keep_their_own_sizes() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..80, 40.0);
+        slow(line, &[3], 50..80, 20.0);
+    });
+    assert_eq!(history.incidents.len(), 2);
+    for (incident, size) in history.incidents.iter().zip([40.0, 20.0]) {
+        assert!((Finding::new(incident.kind, incident.period).shift() - size).abs() < 1.0);
+        assert_eq!(incident.shift_range, None);
+    }
+}
+
+#[test]
+fn overlapping_changes_are_separated() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..150, 40.0);
+        slow(line, &[3], 100..250, 20.0);
+        slow(line, &[0, 2], 75..400, 15.0);
+    });
+    assert_eq!(
+        named(&history),
+        [
+            "LastingChange Pair(0, 2) 75..399 x1",
+            "TemporaryChange Node(2) 50..150 x1",
+            "TemporaryChange Node(3) 100..250 x1"
+        ]
+    );
+}
+
+#[test]
+fn evening_jitter_is_no_change() {
+    let mut samples = WEEK.samples(|line| line.is_missing = line.round % 3 != 0);
+    let mut random = RandomStreams::new(1).stream("jitter", 0);
+    for sample in &mut samples {
+        let is_evening = (219..276).contains(&(sample.at.as_secs() / INTERVAL_SECS % DAY));
+        let mean = if is_evening { 3.0 } else { 0.1 };
+        sample.delay = Some(to_delay(
+            17.0 - mean * (1.0 - unit_interval(&mut random)).ln(),
+        ));
+    }
+    assert_eq!(WEEK.analyse(&samples, usize::MAX).incidents, []);
+}
+
+#[test]
+fn two_slow_samples_count_on_a_node_but_not_on_a_pair() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..52, 500.0);
+        slow(line, &[0, 1], 90..92, 500.0);
+    });
+    assert_eq!(named(&history), ["TemporaryChange Node(2) 50..52 x1"]);
+    assert_eq!(
+        history
+            .paths
+            .iter()
+            .filter_map(|path| path.largest_change)
+            .count(),
+        6
+    );
+}
+
+#[test]
+fn one_sample_of_heavy_loss_counts_without_the_number_of_probes() {
+    let mut samples = Scenario {
+        states_probes: false,
+        ..CALM
+    }
+    .samples(|line| line.loss = 1e-9);
+    samples[600].loss = Some(to_probability(0.3));
+    assert_eq!(
+        named(&CALM.analyse(&samples, 0)),
+        ["Loss Path { from: 0, to: 1 } 50..51 x1"]
+    );
+}
+
+#[test]
+fn a_change_is_not_stretched_over_a_gap() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..90, 40.0);
+        line.is_missing = (80..200).contains(&line.round);
+    });
+    assert_eq!(
+        named(&history),
+        [
+            "Gap Network 80..200 x1",
+            "TemporaryChange Node(2) 50..80 x1"
+        ]
+    );
+}
+
+#[test]
+fn steady_loss_is_the_mean() {
+    let mut samples =
+        Scenario { rounds: 4, ..CALM }.samples(|line| line.is_missing = line.path != [0, 1]);
+    for (sample, loss) in samples.iter_mut().zip([0.25, 0.2, 0.4, 0.25]) {
+        sample.loss = Some(to_probability(loss));
+    }
+    let loss = to_probability(0.275);
+    assert_eq!(
+        CALM.analyse(&samples, 0).incidents[0].kind,
+        IncidentKind::Loss { loss }
+    );
+}
