@@ -107,6 +107,7 @@ fn measure_now(
     let awake = testbed.keep_awake()?;
     let settings = LiveSettings {
         options: &|applied| args.probes.options(applied),
+        period: None,
         is_interval_fixed: args.probes.interval_is_given(),
         tolerance: args.tolerance.0,
         listener,

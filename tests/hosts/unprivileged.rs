@@ -2,9 +2,13 @@
 
 use std::fs;
 
-use crate::fixture::in_own_namespaces;
+use crate::fixture::{by_v4, in_own_namespaces};
 use crate::site::{Layout, Site, assert_line};
 use longhaul_harness::executable;
+
+fn read(site: &Site, file: &str) -> String {
+    fs::read_to_string(site.fixture.path(file)).unwrap()
+}
 
 #[test]
 fn ping_sockets_are_enough_to_measure() {
@@ -32,7 +36,7 @@ fn ping_sockets_are_enough_to_measure() {
             );
         }
         site.run("measure --probes 5 --append day.csv --hosts h1,h2,h3", 0);
-        let record = fs::read_to_string(site.fixture.path("day.csv")).unwrap();
+        let record = read(&site, "day.csv");
         let complete = record
             .lines()
             .filter(|line| line.contains(",0%,") && !line.contains("NaN"));
@@ -43,5 +47,29 @@ fn ping_sockets_are_enough_to_measure() {
             assert_line(&printed, &["CAP_NET_ADMIN", "NOPASSWD"]);
         }
         site.wait_until_clean();
+
+        // Only h1 misses replies, so h2 is done long before it.
+        site.shell_on(
+            1,
+            "nft 'add table ip lossy
+                add chain ip lossy in { type filter hook input priority 0; }
+                add rule ip lossy in ip saddr 10.9.0.1 icmp type echo-request drop'",
+        );
+        site.run("measure --probes 5 --append lossy.csv --hosts h1,h2", 1);
+        assert_line(&read(&site, "lossy.csv"), &[",h1,h2,NaN,100%,NaN,NaN,5"]);
+        site.shell_on(1, "nft delete table ip lossy");
+
+        // Root adds a delay of which the unprivileged agents know nothing.
+        site.fixture.inventory("root.yaml", by_v4, |_| {
+            format!(
+                "interface: eth0, agent: {}",
+                site.fixture.path("h2/bin/longhaul-agent").display()
+            )
+        });
+        site.run("set n1 n2 --delay 1500ms --hosts root.yaml", 0);
+        let printed = site.run("measure --probes 5 --append slow.csv --hosts h1,h2", 0);
+        assert_line(&printed, &["`h1`", "a privileged agent"]);
+        assert_line(&read(&site, "slow.csv"), &[",h1,h2,7", ",0%,"]);
+        site.run("clear --hosts root.yaml", 0);
     });
 }

@@ -10,30 +10,30 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
-use crate::keeper::DaemonConfig;
 use crate::kernel_node::find_place;
 use crate::prober::interrupt;
 use crate::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayRequest, ReplayResumption, ReplayState,
     Response, RowDiff,
 };
-use crate::replay::Replay;
+use crate::replay::{Replay, now_ns};
 use crate::request_failure::RequestFailure;
 use crate::session::{MeasurementRunner, NodeControl, serve};
 use crate::{interface_lock, privilege};
-use longhaul_measure::{IcmpProber, ProbeReport, ProbeRequest, Prober, StopSignal};
+use longhaul_measure::{IcmpProber, MAX_RUN, ProbeReport, ProbeRequest, Prober, StopSignal};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 
 /// A node that can be measured, but not changed.
 pub(crate) struct Observer {
-    config: DaemonConfig,
+    interface: String,
+    lease: Duration,
     /// Names the privileges that a change needs.
     refusal: String,
 }
 
 impl Observer {
     /// Returns an observer if this process may open ping sockets, but cannot start a keeper.
-    pub(crate) fn if_unprivileged(config: &DaemonConfig) -> Option<Self> {
+    pub(crate) fn if_unprivileged(interface: &str, lease: Duration) -> Option<Self> {
         let refusal = privilege::check().err()?.to_string();
         socket(
             AddressFamily::Inet,
@@ -43,7 +43,8 @@ impl Observer {
         )
         .ok()?;
         Some(Self {
-            config: config.clone(),
+            interface: interface.to_owned(),
+            lease,
             refusal,
         })
     }
@@ -52,7 +53,7 @@ impl Observer {
     pub(crate) fn run(mut self, input: OwnedFd) -> io::Result<()> {
         let input = LeasedInput {
             file: input.into(),
-            lease: self.config.lease,
+            lease: self.lease,
         };
         let stop = StopSignal::new()?;
         let prober = PingProber(stop.clone());
@@ -80,7 +81,7 @@ impl NodeControl for Observer {
     }
 
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure> {
-        Ok(find_place(self.config.interface.clone())?)
+        Ok(find_place(self.interface.clone())?)
     }
 
     fn status(&mut self) -> Result<NodeStatus, RequestFailure> {
@@ -131,9 +132,12 @@ struct PingProber(StopSignal);
 
 impl MeasurementRunner for PingProber {
     fn probe(&mut self, request: &ProbeRequest) -> Result<ProbeReport, RequestFailure> {
-        IcmpProber::round_trips_only(self.0.clone())
+        let mut report = IcmpProber::round_trips_only(self.0.clone())
             .run(request)
-            .map_err(|error| RequestFailure::from(&error))
+            .map_err(|error| RequestFailure::from(&error))?;
+        // The kernel goes on answering, so a peer's later probe that got no reply is still lost.
+        report.heard_until_ns = Some(now_ns() + MAX_RUN.as_nanos());
+        Ok(report)
     }
 
     fn resume(&mut self) {

@@ -243,6 +243,7 @@ impl MeasurementLoop {
                 // attributed to the next round.
                 run: u64::from(number) << 8 | attempt << 1 | 1,
             },
+            period: Some(schedule.interval),
             is_interval_fixed: false,
             tolerance: self.tolerance,
             listener: MeasurementListener {

@@ -136,19 +136,20 @@ pub fn command() -> ExitCode {
     if let Err(error) = enter(args.netns.as_deref()) {
         return outcome(Err(error));
     }
-    let interface = choose_interface(&args, own_interface).map(join_keeper);
+    let interface = choose_interface(&args, own_interface);
     let is_chosen = [AUTO, ALL_INTERFACES].contains(&args.interface.as_str());
     let code = interface.and_then(|interface| {
+        let input = io::stdin().as_fd().try_clone_to_owned()?;
+        if let Some(observer) = Observer::if_unprivileged(&interface, args.lease) {
+            return observer.run(input).map(|()| 0);
+        }
+        let interface = join_keeper(interface);
         let config = DaemonConfig {
             interface: interface.clone(),
             testbed: args.testbed,
             lease: args.lease,
             ends_with_interface: args.netns.is_some() && is_chosen,
         };
-        let input = io::stdin().as_fd().try_clone_to_owned()?;
-        if let Some(observer) = Observer::if_unprivileged(&config) {
-            return observer.run(input).map(|()| 0);
-        }
         session_client::run(
             &config,
             session_client::SessionOptions {

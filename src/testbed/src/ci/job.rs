@@ -310,6 +310,7 @@ impl<'a> Job<'a> {
             let awake = self.system.target().keep_awake()?;
             let settings = LiveSettings {
                 options: &|applied| self.frontend.measure_options(applied),
+                period: None,
                 is_interval_fixed: self.config.is_interval_fixed,
                 tolerance: self.config.tolerance,
                 listener,

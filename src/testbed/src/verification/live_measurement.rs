@@ -23,6 +23,9 @@ use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, Protocol
 /// Maximum time to wait for probes that may be in a queue.
 const MAX_QUEUEING: Span = Span::from_millis(30_000);
 
+/// Time to wait for replies between hosts, whose own latency may be that of a satellite link.
+const HOST_GRACE: Span = Span::from_millis(2_000);
+
 /// A measurement of the currently applied delays.
 pub struct LiveMeasurement {
     pub applied: DelayMatrix,
@@ -75,6 +78,8 @@ pub struct LiveSettings<'a> {
     pub options: &'a dyn Fn(&DelayMatrix) -> MeasureOptions,
     /// True if the probe interval is kept even where it overloads a rate limit.
     pub is_interval_fixed: bool,
+    /// The time until the next measurement, which the wait for lost probes should not delay.
+    pub period: Option<Span>,
     pub tolerance: Tolerance,
     pub listener: MeasurementListener<'a>,
 }
@@ -94,7 +99,10 @@ pub fn measure_in_force(
     let undelayed = testbed.undelayed(&status, before.answers());
     before.silent.extend(undelayed);
     let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
-    let options = (settings.options)(&applied);
+    let mut options = (settings.options)(&applied);
+    if testbed.testbed().layout().is_some() {
+        options.grace = options.grace.max(host_grace(settings.period));
+    }
     let network = applied_network(&applied, testbed.nodes(), &before.statuses, options.ipv6);
     let pacing = Pacing {
         network: &network,
@@ -144,6 +152,7 @@ pub fn measure_in_force(
         notes.extend(other_networks);
     }
     details.extend(status.notes);
+    details.extend(unknown_state_notes(testbed.nodes(), &before.statuses));
     let stopped = status.stopped.iter();
     details.extend(stopped.map(|(node, why)| format!("note: `{node}` is left out: {why}")));
     details.extend(expected.notes(&comparison, &check));
@@ -169,6 +178,29 @@ pub fn measure_in_force(
         notes,
         details,
     })
+}
+
+fn host_grace(period: Option<Span>) -> Span {
+    // A silent peer is awaited for up to two and a half times as long.
+    period.map_or(HOST_GRACE, |period| {
+        Span::from_nanos(period.as_nanos() / 5).min(HOST_GRACE)
+    })
+}
+
+/// Returns notes on the nodes that have no known delays, but may be impaired all the same.
+fn unknown_state_notes(nodes: &[Node], statuses: &[NodeStatus]) -> Vec<String> {
+    nodes
+        .iter()
+        .zip(statuses)
+        .filter(|(_, status)| status.backend.is_none())
+        .filter_map(|(node, status)| {
+            Some(format!(
+                "note: `{}`: {}",
+                node.name,
+                status.differences.first()?
+            ))
+        })
+        .collect()
 }
 
 /// Returns `true` if the delays of any node that answered both times have changed.
