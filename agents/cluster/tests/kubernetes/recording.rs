@@ -102,11 +102,12 @@ fn watch_records_through_a_rollout() {
         for workload in [
             "--namespace=longhaul deployment/longhaul-refresh",
             "--namespace=longhaul daemonset/longhaul-agent",
-            "--namespace=longhaul-testbed daemonset/longhaul-testbed",
         ] {
             cluster.kubectl(&format!("rollout {action} {workload}"));
         }
     }
+    // The privileged agents are replaced only when their pods are deleted.
+    cluster.kubectl("delete pods --all --namespace=longhaul-testbed");
     for watch in [&mut reading, &mut probing] {
         watch.wait_for_all_paths(&cluster);
         watch.assert_healthy();
@@ -126,18 +127,15 @@ fn watch_follows_pods_and_their_agents() {
     cluster.apply(toolbox("eu-0", 1, "eu"));
     cluster.apply(toolbox("us-0", 2, "us"));
     cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
-    cluster.kubectl("rollout status daemonset --namespace=longhaul-pods --timeout=2m");
+    cluster
+        .kubectl("wait --for=condition=Ready --timeout=120s pods --all --namespace=longhaul-pods");
     let mut watch = Watch::start(&cluster, "--pods=app=geth");
     cluster.eventually("the recording begins", || !watch.rows().is_empty());
 
     // Its name sorts between the others, which renumbers their sessions.
     cluster.apply(toolbox("eu-1", 2, "eu"));
     watch.wait_for_all_paths(&cluster);
-    for action in ["restart", "status --timeout=2m"] {
-        cluster.kubectl(&format!(
-            "rollout {action} daemonset --namespace=longhaul-pods"
-        ));
-    }
+    cluster.kubectl("delete pods --all --namespace=longhaul-pods");
     watch.wait_for_all_paths(&cluster);
     watch.assert_healthy();
 }
