@@ -26,7 +26,6 @@ Examples:
   longhaul run plan.yaml --output runs/one
   longhaul report runs/one                       # writes runs/one/report.html
   longhaul report day.csv                        # writes day.html
-  longhaul report runs/one --output paper/runs   # does not modify the run
   longhaul report runs/one --output paper/runs --width 85mm --no-titles
   longhaul report day.csv --since 2027-01-12 --path web1,db1 -o db1.html
 
@@ -34,8 +33,7 @@ For a run, writes report.html, metrics.csv, every figure as SVG, PNG and PDF in 
 tables in tables/. The output is reproducible and needs no network access. For an unfinished run,
 the report covers the finished trials.
 
-For a recording from `measure --append` or `watch --append`, prints what changed, where and when,
-and writes one page with the graphs of the paths. It replaces only a page that this command wrote.
+For a recording from `measure --append` or `watch --append`, prints what changed, where and when, and writes one page with the graphs of the paths.
 
 Exit code: 0 the report was written, even if claims fail or there are incidents; 2 the input is not a run or a recording, or the output is not writable.")]
 pub(super) struct ReportArgs {
