@@ -430,12 +430,14 @@ fn recurs(finding: &Finding, excursions: &[Finding]) -> bool {
     similar.nth(1).is_some()
 }
 
-/// Folds the ups and downs within an excursion into it. A brief one within days stays apart.
+/// Folds the ups and downs within an excursion into it. A far larger one stays apart, and so does
+/// a brief one within days.
 fn fold_nested(mut excursions: Vec<Finding>) -> Vec<Finding> {
     excursions.sort_by_key(|finding| (finding.period.start, std::cmp::Reverse(finding.period.end)));
     excursions.dedup_by(|inner, outer| {
         let is_major = 3 * inner.period.length() >= outer.period.length();
         let is_part = inner.period.end <= outer.period.end
+            && inner.shift().abs() <= 2.0 * outer.shift().abs()
             && (is_major || nanos(outer.period.length()) <= DAY);
         if is_part
             && is_major

@@ -184,3 +184,18 @@ fn steady_loss_is_the_mean() {
         IncidentKind::Loss { loss }
     );
 }
+
+#[test]
+fn a_large_rise_within_a_small_one_keeps_its_time() {
+    let history = CALM.history(|line| {
+        slow(line, &[2], 50..114, 5.0);
+        slow(line, &[2], 66..114, 60.0);
+    });
+    assert_eq!(
+        named(&history),
+        [
+            "TemporaryChange Node(2) 50..114 x1",
+            "TemporaryChange Node(2) 66..114 x1"
+        ]
+    );
+}
