@@ -7,7 +7,10 @@ use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::Inventory;
 use crate::node_loss::{LossKind, NodeLoss};
 use crate::{Testbed, TestbedError};
+use longhaul_agent::request_failure::{RequestFailure, STOPPED_BY_PANIC};
 use longhaul_core::topology::NodeIndex;
+
+const POD_STOPPED: &str = "the agent has ended: its pod was stopped, or its node was cleaned up";
 
 impl HostTestbed {
     /// Keeps the sessions of unchanged pods, closes the others, and starts logins to new pods.
@@ -58,11 +61,18 @@ impl HostTestbed {
     /// stops.
     pub(super) fn explain_pod_loss(&self, loss: NodeLoss) -> NodeLoss {
         if self.starter.ssh.is_exec() && loss.kind == LossKind::Stopped {
-            return "the agent has ended: its pod was stopped, or its node was cleaned up"
-                .to_owned()
-                .into();
+            return POD_STOPPED.to_owned().into();
         }
         loss
+    }
+
+    /// Does the same for a request that was under way.
+    pub(super) fn explain_pod_failure(&self, failure: RequestFailure) -> RequestFailure {
+        // Released text: an agent gives the reason for its end only as a message.
+        if self.starter.ssh.is_exec() && failure.message == STOPPED_BY_PANIC {
+            return POD_STOPPED.into();
+        }
+        failure
     }
 }
 

@@ -176,7 +176,7 @@ impl HostTestbed {
         let agent = self.agent_versions[node].as_ref();
         match longhaul_core::json::from_value(timed_response.value) {
             Ok(Response::Failed(why)) => Ok(Response::Failed(match agent {
-                Some(agent) => agent.explain(why, UPGRADE_ADVICE),
+                Some(agent) => agent.explain(self.explain_pod_failure(why), UPGRADE_ADVICE),
                 None => why,
             })),
             Ok(response) => Ok(response),
