@@ -118,12 +118,16 @@ fn host_that_is_down_leaves_a_gap() {
         fixture.shut_down(1);
         run(&fixture, measure, 2);
         let trace = fs::read_to_string(fixture.path("day.csv")).unwrap();
-        let lines: Vec<&str> = trace.lines().skip(2).collect();
+        let lines: Vec<&str> = trace
+            .lines()
+            .filter(|line| !line.starts_with('#'))
+            .skip(1)
+            .collect();
         let gaps: Vec<usize> = (lines.chunks(6))
             .map(|round| {
                 round
                     .iter()
-                    .filter(|line| line.ends_with("NaN,NaN"))
+                    .filter(|line| line.ends_with("NaN,NaN,NaN,NaN,0"))
                     .count()
             })
             .collect();
