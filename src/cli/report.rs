@@ -27,7 +27,7 @@ Examples:
   longhaul report runs/one                       # writes runs/one/report.html
   longhaul report day.csv                        # writes day.html
   longhaul report runs/one --output paper/runs --width 85mm --no-titles
-  longhaul report day.csv --since 2027-01-12 --path web1,db1 -o db1.html
+  longhaul report day.csv --since 2h --path oslo --output oslo.html
 
 For a run, writes report.html, metrics.csv, every figure as SVG, PNG and PDF in figures/, and LaTeX
 tables in tables/. The output is reproducible and needs no network access. For an unfinished run,
