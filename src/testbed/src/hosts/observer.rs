@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::{self, JoinHandle};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::SigSet;
@@ -61,7 +61,7 @@ impl Observer {
 }
 
 struct LoginThread {
-    thread: JoinHandle<Option<Session>>,
+    session: Receiver<Option<Session>>,
     /// Dropping it ends the thread.
     _cancel: Sender<Infallible>,
 }
@@ -151,12 +151,18 @@ impl HostTestbed {
             };
             let pause = (interval / 2).max(MIN_LOGIN_PAUSE);
             let (cancel, cancelled) = channel();
-            let spawned = thread::Builder::new().spawn(move || login.run(pause, &cancelled));
-            if let Some(thread) = spawned.or_log("cannot start a thread to reconnect") {
+            let (sender, session) = channel();
+            // Sending fails if the login has been cancelled, which closes the session.
+            let spawned = thread::Builder::new()
+                .spawn(move || drop(sender.send(login.run(pause, &cancelled))));
+            if spawned
+                .or_log("cannot start a thread to reconnect")
+                .is_some()
+            {
                 self.observer.logins.insert(
                     node,
                     LoginThread {
-                        thread,
+                        session,
                         _cancel: cancel,
                     },
                 );
@@ -185,9 +191,10 @@ impl HostTestbed {
     fn adopt_logins(&mut self) -> Result<(), TestbedError> {
         let mut back = Vec::new();
         for (node, login) in std::mem::take(&mut self.observer.logins) {
-            if !login.thread.is_finished() {
+            let received = login.session.try_recv();
+            if matches!(received, Err(TryRecvError::Empty)) {
                 self.observer.logins.insert(node, login);
-            } else if let Ok(Some(session)) = login.thread.join() {
+            } else if let Ok(Some(session)) = received {
                 session.redirect(node, self.starter.incoming.clone());
                 self.connections[node] = HostConnection::Up(session);
                 self.observer.returned_at = Some(Instant::now());
