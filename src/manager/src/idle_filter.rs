@@ -6,7 +6,7 @@ use longhaul_core::units::{Moment, Span};
 /// Number of consecutive `leader` and `idle` events that are logged.
 const MAX_ROUTINE_EVENTS: u32 = 1_000;
 
-/// Time after which a leader, or the lack of one, is no longer part of a rotation.
+/// Maximum duration of a leader or a vacancy that counts as part of a rotation.
 const SETTLE_TIME: Span = Span::from_secs(30);
 
 #[derive(Debug, Default)]

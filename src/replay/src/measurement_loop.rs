@@ -255,7 +255,7 @@ impl MeasurementLoop {
         measure_in_force(&mut self.testbed, settings)
     }
 
-    /// Sleeps until `due`, and then until measuring is no longer paused.
+    /// Sleeps until `due`, and then for as long as measuring is paused.
     fn wait_until(&self, due: Instant) -> Result<(), WatchError> {
         let mut paused = false;
         loop {

@@ -89,7 +89,7 @@ pub(super) fn remove_overlaps(
     findings
 }
 
-/// Returns the number of plateaus until the first rise is undone, if the steps between do not cancel.
+/// Counts the plateaus until the first rise is undone, if the steps between do not cancel.
 fn overlapped_length(plateaus: &[Plateau], is_certain: impl Fn(&Plateau) -> bool) -> Option<usize> {
     let rise = plateaus[0].jump;
     let length = 1 + plateaus[1..]

@@ -46,7 +46,7 @@ const PAGE_SIZE: u32 = 500;
 const ROWS_PER_PAGE: u32 = 100;
 /// Minimum pause between two refreshes for each agent, as one new address changes all peer lists.
 const PAUSE_PER_AGENT: Duration = Duration::from_millis(200);
-/// Time without a successful refresh after which the metrics are no longer served.
+/// Maximum age of the metrics that are served.
 const MAX_METRICS_AGE: Duration = Duration::from_secs(180);
 
 /// Runs the refresh loop forever. Errors are logged and retried after a short pause.

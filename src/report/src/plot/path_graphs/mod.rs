@@ -112,7 +112,7 @@ fn time_marks(history: &History) -> Vec<(f64, String)> {
         .collect()
 }
 
-/// Sets the worst period of loss apart from stray lost probes, which fill the strip of a long graph.
+/// Sets the worst period of loss apart from stray lost probes, which can fill the strip.
 fn shade_worst_loss(svg: &mut SvgWriter, history: &History, path: &PathHistory) {
     let Some(episode) = path.worst_loss else {
         return;
