@@ -14,14 +14,15 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollTimeout};
 
 use crate::capture::{MAX_SOCKETS, ReceiveBuffers};
 use crate::command_queue::CommandQueue;
-use crate::deadline_timer::{self, DeadlineTimer};
+use crate::cpu_priority::PriorityGuard;
+use crate::deadline_timer::DeadlineTimer;
 use crate::error::LineError;
 use crate::interface_sender::{InterfaceSender, SenderId, SentBatch, SharedSenderResources};
 use crate::monotonic_time::MonotonicTime;
 use crate::packet_buffer::{self, BufferPool, Packet};
 use crate::shared_links::SharedLinks;
 use crate::timestamp_conversion::{self, TimestampConverter};
-use crate::wakeup::{self, IterationSummary, SendProgress, WaitPlan, WakeupLatency};
+use crate::wakeup::{self, IterationSummary, SendProgress, WaitPlan, WakeupBudget, WakeupLatency};
 use crate::{THREAD_NAME, random_seed};
 use longhaul_core::units::{Delay, Span};
 
@@ -70,7 +71,7 @@ pub(crate) struct EventLoop {
     plan: WaitPlan,
     /// Determines how early the timer is set for an exact wake-up. The thread spins for the rest.
     wakeup_latency: WakeupLatency,
-    niceness: i32,
+    wakeup_budget: WakeupBudget,
     /// The shortest delay of any captured packet.
     shortest_delay: Option<Delay>,
     /// Time at which the capture sockets were last drained.
@@ -144,7 +145,7 @@ impl EventLoop {
                 empty_at: None,
             },
             wakeup_latency: WakeupLatency::new(),
-            niceness: 0,
+            wakeup_budget: WakeupBudget::default(),
             shortest_delay: None,
             drained_at: MonotonicTime::START,
             complete_until: MonotonicTime::START,
@@ -157,9 +158,9 @@ impl EventLoop {
     fn run(mut self) {
         let mut exit =
             QueueCloseGuard(Arc::clone(&self.commands), "its thread panicked".to_owned());
-        self.niceness = deadline_timer::raise_priority();
+        let mut priority = PriorityGuard::acquire();
         exit.1 = loop {
-            if let Err(error) = self.round() {
+            if let Err(error) = self.round(&mut priority) {
                 for sender in self.senders.values() {
                     sender.shared.fail(error.to_string());
                 }
@@ -172,10 +173,10 @@ impl EventLoop {
     }
 
     /// Waits for the next event and handles it.
-    fn round(&mut self) -> Result<(), LineError> {
+    fn round(&mut self, priority: &mut PriorityGuard) -> Result<(), LineError> {
         let [has_command, arrived] = self.sleep()?;
         if has_command {
-            self.handle_command()?;
+            self.handle_command(priority)?;
         }
         let should_poll = match self.plan.empty_at {
             Some(MonotonicTime::END) => false,
@@ -185,8 +186,14 @@ impl EventLoop {
         };
         let more = should_poll && self.drain_capture()?;
         let progress = self.emit_due(timestamp_conversion::now());
+        let now = timestamp_conversion::now();
+        let grain = match progress {
+            SendProgress::Finished => self.wakeup_budget.spend(now, self.shortest_delay),
+            _ => Span::ZERO,
+        };
         let iteration = IterationSummary {
-            now: timestamp_conversion::now(),
+            now,
+            grain,
             emptied: self.drained_at,
             flowing: self.is_flowing,
             more,
@@ -195,6 +202,10 @@ impl EventLoop {
         };
         self.plan = wakeup::wait(iteration, wakeup::quantum(self.shortest_delay));
         self.reclaim_memory();
+        priority.prevent_starvation(now);
+        if more || progress == SendProgress::Unfinished {
+            priority.yield_to_other_lines();
+        }
         Ok(())
     }
 

@@ -37,6 +37,7 @@ pub mod central;
 mod checksum;
 mod command_queue;
 mod counters;
+mod cpu_priority;
 mod deadline_timer;
 mod error;
 mod event_loop;
@@ -83,7 +84,9 @@ use self::central::Client;
 use self::command_queue::SenderHandle;
 pub use self::counters::LineCounters;
 use self::counters::lock;
-pub use self::deadline_timer::raise_priority;
+pub use self::cpu_priority::raise_priority;
+#[doc(hidden)]
+pub use self::cpu_priority::{CpuPriority, PriorityGuard};
 pub use self::error::LineError;
 use self::event_loop::{EventLoop, LineMode};
 use self::frame_emitter::FrameEmitter;

@@ -58,6 +58,8 @@ pub(crate) struct IterationSummary {
     pub(crate) flowing: bool,
     pub(crate) more: bool,
     pub(crate) progress: SendProgress,
+    /// Minimum time until the thread wakes up to send again.
+    pub(crate) grain: Span,
     pub(crate) next_due: Option<MonotonicTime>,
 }
 
@@ -101,14 +103,9 @@ pub(crate) fn wait(iteration: IterationSummary, quantum: Option<Span>) -> WaitPl
         _ if iteration.more => WaitPlan::immediate(iteration.now, at_once),
         SendProgress::Unfinished => WaitPlan::immediate(iteration.now, next_poll.or(at_once)),
         SendProgress::Idle | SendProgress::Finished => {
-            let grain = if iteration.progress == SendProgress::Finished {
-                GRAIN
-            } else {
-                Span::ZERO
-            };
             let due = iteration
                 .next_due
-                .map(|due| due.max(iteration.now.plus(grain)));
+                .map(|due| due.max(iteration.now.plus(iteration.grain)));
             let until = match (due, next_poll) {
                 (Some(due), Some(empty_at)) => Some(due.min(empty_at)),
                 (due, empty_at) => due.or(empty_at),
@@ -119,6 +116,33 @@ pub(crate) fn wait(iteration: IterationSummary, quantum: Option<Span>) -> WaitPl
                 empty_at: next_poll,
             }
         }
+    }
+}
+
+/// Limits how often a line wakes up under sustained traffic, which makes it send larger batches.
+///
+/// A wake-up costs several times as much as a packet, and takes that time from the programs. The
+/// budget is a token bucket, so sparse packets and short bursts keep their exact times.
+#[derive(Debug, Default)]
+pub(crate) struct WakeupBudget {
+    /// The time at which the bucket is full again.
+    full_at: MonotonicTime,
+}
+
+impl WakeupBudget {
+    /// Number of wake-ups that the bucket holds.
+    const BURST: u64 = 100;
+    /// Batching adds at most `1 / SHARE` of the shortest delay, and at most `MAX_GRAIN`.
+    const SHARE: u64 = 64;
+    const MAX_GRAIN: Span = Span::from_micros(300);
+
+    /// Accounts for a wake-up that has sent packets. Returns the minimum time until the next one.
+    pub(crate) fn spend(&mut self, now: MonotonicTime, shortest: Option<Delay>) -> Span {
+        let share = shortest.map_or(0, Delay::as_nanos) / Self::SHARE;
+        let spacing = Span::from_nanos(share).clamp(GRAIN, Self::MAX_GRAIN);
+        let empty_at = now.plus(Span::from_nanos(spacing.as_nanos() * Self::BURST));
+        self.full_at = self.full_at.clamp(now, empty_at).plus(spacing);
+        self.full_at.since(empty_at).max(GRAIN)
     }
 }
 
@@ -203,6 +227,11 @@ mod tests {
             flowing: false,
             more: false,
             progress,
+            grain: if progress == SendProgress::Finished {
+                GRAIN
+            } else {
+                Span::ZERO
+            },
             next_due: (next_due > 0).then(|| at(next_due)),
         }
     }
@@ -257,6 +286,31 @@ mod tests {
             ..flow(Unfinished, 990)
         };
         assert_eq!(wait(behind, QUANTUM).empty_at, Some(MonotonicTime::END));
+    }
+
+    #[test]
+    fn only_sustained_traffic_is_batched() {
+        for (delay_ms, gap_us, packets, grain_us) in [
+            (20, 0, 1_000, 300),
+            (8, 0, 1_000, 125),
+            (1, 0, 1_000, 30),
+            (20, 0, 100, 30),
+            (20, 300, 1_000, 30),
+        ] {
+            let mut budget = WakeupBudget::default();
+            let mut now = at(0);
+            let mut largest = Span::ZERO;
+            for _ in 0..packets {
+                let grain = budget.spend(now, Some(Delay::from_millis(delay_ms)));
+                largest = largest.max(grain);
+                now = now.plus(grain.max(Span::from_micros(gap_us)));
+            }
+            assert_eq!(
+                largest,
+                Span::from_micros(grain_us),
+                "{delay_ms} ms, {packets} packets, {gap_us} µs apart"
+            );
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::PERCENTILES;
 use crate::results::{BaselineComparison, ResultRow, ResultUnit, sorted};
 use longhaul_measure::percentile;
-use longhaul_tc::line::raise_priority;
+use longhaul_tc::line::PriorityGuard;
 
 const PERIOD: Duration = Duration::from_millis(1);
 
@@ -51,7 +51,7 @@ impl LatenessMeter {
 fn watch(stop: &AtomicBool) -> Vec<f64> {
     // Raise the priority as the delay line does. Without permission to do so, both run at normal
     // priority.
-    raise_priority();
+    let _priority = PriorityGuard::acquire();
     let mut late = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let due = Instant::now() + PERIOD;

@@ -7,6 +7,7 @@ use nix::sys::epoll::{EpollEvent, EpollFlags};
 
 use super::{EventLoop, LineMode, kernel_error, token};
 use crate::command_queue::DelayLineCommand;
+use crate::cpu_priority::PriorityGuard;
 use crate::error::LineError;
 use crate::interface_sender::{InterfaceSender, SenderId};
 use crate::path_table::PathTable;
@@ -17,7 +18,7 @@ const DRAIN_TIMEOUT: Span = Span::from_millis(1_000);
 
 impl EventLoop {
     /// Executes the next command, if any. Replies are ignored if their recipient has gone.
-    pub(super) fn handle_command(&mut self) -> Result<(), LineError> {
+    pub(super) fn handle_command(&mut self, priority: &PriorityGuard) -> Result<(), LineError> {
         let Some(command) = self.commands.pop() else {
             return Ok(());
         };
@@ -28,7 +29,7 @@ impl EventLoop {
         let (is_done, reply) = match command {
             DelayLineCommand::Attach(sender, paths, reply) => {
                 let id = sender.id;
-                self.attach(*sender);
+                self.attach(*sender, priority);
                 (self.replace(id, paths), reply)
             }
             DelayLineCommand::Replace(id, paths, reply) => (self.replace(id, paths), reply),
@@ -64,13 +65,14 @@ impl EventLoop {
         Ok(())
     }
 
-    fn attach(&mut self, sender: InterfaceSender) {
+    fn attach(&mut self, sender: InterfaceSender, guard: &PriorityGuard) {
         let id = sender.id;
         sender
             .shared
             .numbers
             .niceness
-            .store(self.niceness, Ordering::Relaxed);
+            .store(guard.niceness, Ordering::Relaxed);
+        sender.shared.priority.get_or_init(|| guard.priority);
         let mut sockets = sender.capture.sockets.iter().enumerate();
         let watched = sockets.try_for_each(|(position, socket)| {
             self.sockets.add(

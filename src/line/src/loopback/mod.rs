@@ -25,7 +25,7 @@ use crate::capture::{CaptureSockets, ReceiveBuffers};
 use crate::counters::lock;
 use crate::frame_parser::LinkLayer;
 use crate::packet_buffer::{BufferPool, OFFLOAD_HEADER, Packet};
-use crate::{LineError, packet_socket as socket};
+use crate::{LineError, PriorityGuard, packet_socket as socket, timestamp_conversion};
 
 /// Maximum number of sockets for each source of frames, if their buffers are small.
 const MAX_SOCKETS: usize = 8;
@@ -133,6 +133,7 @@ impl LoopbackBridge {
         activity: &Mutex<BridgeActivity>,
         mut is_relayed: impl FnMut(Endpoints) -> bool,
     ) -> io::Result<()> {
+        let mut priority = PriorityGuard::acquire();
         let mut pool = BufferPool::default();
         let mut buffers = ReceiveBuffers::new(&mut pool)?;
         let mut flows = FlowTable::default();
@@ -157,6 +158,7 @@ impl LoopbackBridge {
                 Err(Errno::EINTR) => continue,
                 result => result?,
             };
+            priority.prevent_starvation(timestamp_conversion::now());
             let mut activity = lock(activity);
             for (&(side, is_outgoing, source, position), file) in inputs.iter().zip(&files) {
                 // All waiting frames are read before any is sent, as a source's sockets take turns.
@@ -191,6 +193,8 @@ impl LoopbackBridge {
                 activity.dropped += u64::from(sent.is_err());
                 pool.recycle(packet);
             }
+            drop(activity);
+            priority.yield_to_other_lines();
         }
         let sources = self.ends.iter().flat_map(|end| &end.sources);
         lock(activity).dropped += sources.map(CaptureSockets::drops).sum::<u64>();

@@ -206,7 +206,7 @@ impl WrappedNetwork {
         let shared = Arc::clone(&activity);
         let bridge = thread::spawn(move || {
             enter_network(&server.net)?;
-            longhaul_tc::line::raise_priority();
+
             let bridge = LoopbackBridge { ends: [near, far] };
             let carried = bridge.run(stopped.as_fd(), &shared, |ends| locator.is_relayed(ends));
             carried.map_err(system("cannot carry the packets of the loopback interface"))?;
