@@ -8,6 +8,7 @@ mod engine;
 mod lost;
 mod networks;
 mod real;
+mod recording;
 mod rules;
 mod start;
 

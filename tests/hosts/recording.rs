@@ -89,9 +89,8 @@ impl Interruption {
                 for process in &processes {
                     let _ = kill(*process, Signal::SIGSTOP);
                 }
-                // During the second round, a new login waits for the agent.
-                expect_round(site, 2);
-                expect_round(site, 2);
+                // During the last round, a new login waits for the agent.
+                (0..4).for_each(|_| expect_round(site, 2));
                 for process in processes {
                     let _ = kill(process, Signal::SIGCONT);
                 }
@@ -172,6 +171,45 @@ fn interruptions_leave_only_gaps() {
                 assert!(row.loss == "0%" && row.delay_ms < NOISE_MS, "{row:?}");
             }
         }
+    });
+}
+
+#[test]
+fn link_lost_in_mid_round_delays_no_other_path() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        let _watch = site.start(
+            "watch --every 1s --append day.csv --json --hosts h1,h2,h3",
+            "verdict",
+        );
+        let mut pauses: Vec<Duration> = Vec::new();
+        // A stall of the machine may spoil an attempt.
+        let is_on_time = (0..5).any(|_| {
+            // A new session gets extra time at first.
+            (0..3).for_each(|_| expect_round(&site, 6));
+            let since = rows(&site, "day.csv").last().unwrap().at;
+            let mid_round = since + Duration::from_millis(1_350);
+            std::thread::sleep(
+                mid_round
+                    .duration_since(SystemTime::now())
+                    .unwrap_or_default(),
+            );
+            site.shell_on(
+                2,
+                "ip route add blackhole 10.9.0.0/25; ip route add blackhole 10.9.0.128/25",
+            );
+            (0..2).for_each(|_| expect_round(&site, 2));
+            let mut healthy = rows(&site, "day.csv");
+            site.shell_on(2, "ip route flush type blackhole");
+            healthy.retain(|row| row.at >= since && row.path == "h1,h2" && row.loss == "0%");
+            pauses = healthy
+                .windows(2)
+                .map(|pair| pair[1].at.duration_since(pair[0].at).unwrap())
+                .collect();
+            pauses.len() >= 3 && pauses.iter().all(|pause| *pause < Duration::from_secs(2))
+        });
+        assert!(is_on_time, "{pauses:?}");
+        expect_round(&site, 6);
     });
 }
 

@@ -158,7 +158,8 @@ impl KubeArgs {
         loop {
             let is_last = rounds.is_some_and(|rounds| results + 1 >= u64::from(rounds));
             let started = Instant::now();
-            let snapshot = self.snapshot(&kubectl, false);
+            let args = self.clone();
+            let snapshot = kubectl.hedged(pause, move |kubectl| args.snapshot(kubectl, false));
             // A hanging request is soon given up, but a slow server gets ever more time.
             kubectl.timeout =
                 chosen_timeout.or(Some((started.elapsed() * 2).clamp(MIN_TIMEOUT, TIMEOUT)));

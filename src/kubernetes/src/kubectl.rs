@@ -4,6 +4,7 @@
 //! `exec`, whereas `kube` would add about 80 packages to the command and need a newer Rust.
 
 mod error;
+mod hedged_query;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -53,7 +53,7 @@ impl MeasurementLoop {
             }
             let due_at = SystemTime::now() + due.saturating_duration_since(Instant::now());
             self.wait_until(due)?;
-            if SystemTime::now() > due_at + interval.max(MAX_LATENESS) {
+            if has_missed_round(due_at, SystemTime::now(), interval) {
                 // The process was paused or suspended. The rounds that it missed are not made up.
                 self.record_gap(number, due_at)?;
             }
@@ -67,8 +67,18 @@ impl MeasurementLoop {
 
     fn round(&mut self, number: u32) -> Result<(), WatchError> {
         let began = Instant::now();
-        let probed_at = Cell::new(SystemTime::now());
-        let result = match self.measure_undisturbed(number, &probed_at) {
+        let began_at = SystemTime::now();
+        let probed_at = Cell::new(began_at);
+        let outcome = self.measure_undisturbed(number, &probed_at);
+        if has_missed_round(
+            began_at + began.elapsed(),
+            probed_at.get(),
+            self.schedule.interval.as_duration(),
+        ) {
+            // The machine was suspended during the round, which was then repeated.
+            self.record_gap(number, began_at)?;
+        }
+        let result = match outcome {
             Ok(result) => result,
             Err(error) => {
                 self.record_gap(number, probed_at.get())?;
@@ -283,6 +293,11 @@ fn has_clock_jumped(expected: SystemTime, now: SystemTime) -> bool {
         >= MIN_CLOCK_JUMP
 }
 
+/// Returns `true` if the system clock is so far past `expected` that the recording needs a gap.
+fn has_missed_round(expected: SystemTime, now: SystemTime, interval: Duration) -> bool {
+    now > expected + interval.max(MAX_LATENESS)
+}
+
 /// Returns the traffic of a node between two of its statuses, if it impairs any.
 fn node_traffic(
     node: &Node,
@@ -309,4 +324,31 @@ fn node_traffic(
         downlink_queue_ms: millis(now.downlink_wait_ns),
         queue_drops: increase(|counters| counters.queue_drops),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clock_jump_repeats_the_round_and_suspension_leaves_a_gap() {
+        let expected = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);
+        let second = Duration::from_secs(1);
+        for (now, interval, is_repeated, has_gap) in [
+            (expected + second / 100, second, false, false),
+            (expected - second / 100, second, false, false),
+            (expected + 2 * second, second, true, false),
+            (expected + 50 * second, second, true, true),
+            (expected + 50 * second, 60 * second, true, false),
+            (expected + 30_000 * second, 60 * second, true, true),
+            (expected - 30_000 * second, second, true, false),
+        ] {
+            assert_eq!(has_clock_jumped(expected, now), is_repeated, "{now:?}");
+            assert_eq!(
+                has_missed_round(expected, now, interval),
+                has_gap,
+                "{now:?}"
+            );
+        }
+    }
 }

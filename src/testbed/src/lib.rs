@@ -134,6 +134,10 @@ pub trait Testbed: Send {
     #[doc(hidden)]
     fn observe_every(&mut self, _interval: Duration) {}
 
+    /// Announces a measurement, so that a periodic one can be ended on schedule.
+    #[doc(hidden)]
+    fn plan_probes(&mut self, _start: MeasurementStart, _grace: Duration) {}
+
     /// Replaces the nodes with those of a cluster's current agent pods. New agents are connected in
     /// the background.
     #[doc(hidden)]

@@ -191,10 +191,12 @@ impl dyn Testbed + '_ {
         }
         let lead = factor * reachable.testbed().lead()?;
         let start_ns = reachable.now_ns().saturating_add(nanos(lead));
-        on_start(MeasurementStart {
+        let start = MeasurementStart {
             takes: lead + options.schedule(reachable.places().len()).as_duration(),
             run: options.run,
-        });
+        };
+        on_start(start);
+        reachable.plan_probes(start, options.grace.as_duration());
         let reports = probe(
             &mut reachable,
             options,

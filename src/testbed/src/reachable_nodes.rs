@@ -1,9 +1,10 @@
 //! The reachable subset of a testbed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::node_operations::{NodeFailure, failure_of};
-use super::{NodeResponses, Reachability, Testbed, TestbedError};
+use super::{MeasurementStart, NodeResponses, Reachability, Testbed, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
@@ -122,6 +123,10 @@ impl Testbed for ReachableNodes<'_> {
                 NodeClocks::Apart(hosts.collect())
             }
         })
+    }
+
+    fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {
+        self.whole.plan_probes(start, grace);
     }
 
     fn now_ns(&self) -> u64 {

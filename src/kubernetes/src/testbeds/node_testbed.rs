@@ -54,6 +54,13 @@ impl NodeSelection {
         }
     }
 
+    fn with_kubectl(&self, kubectl: &Kubectl) -> Self {
+        Self {
+            kubectl: kubectl.clone(),
+            ..self.clone()
+        }
+    }
+
     fn is_whole(&self) -> bool {
         self.selector.is_none() && !matches!(self.map, Some(NodeMap::Pairs(_)))
     }
@@ -217,8 +224,8 @@ impl NodeTestbedAdapter {
 
     /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
     /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
-    fn unconnected(&self) -> Result<Vec<(Node, bool)>, TestbedError> {
-        let mut nodes = self.selection.matching()?;
+    fn unconnected(&self, selection: &NodeSelection) -> Result<Vec<(Node, bool)>, TestbedError> {
+        let mut nodes = selection.matching()?;
         nodes.retain(|node| {
             self.nodes
                 .iter()
@@ -227,13 +234,13 @@ impl NodeTestbedAdapter {
         if nodes.is_empty() {
             return Ok(Vec::new());
         }
-        let agents = self.selection.kubectl.pods_of_set(TESTBED)?;
-        let objects = self.selection.kubectl.delays()?;
+        let agents = selection.kubectl.pods_of_set(TESTBED)?;
+        let objects = selection.kubectl.delays()?;
         Ok(nodes
             .into_iter()
             .map(|node| {
                 let name = node.metadata.name.as_str();
-                let is_wanted = !self.selection.is_whole()
+                let is_wanted = !selection.is_whole()
                     || agents.iter().any(|pod| node_name(pod) == name)
                     || objects.iter().any(|object| object.metadata.name == name);
                 let is_left_out = !is_wanted && repels_agents(&node);
@@ -242,11 +249,41 @@ impl NodeTestbedAdapter {
             .collect())
     }
 
+    fn read_status(&self, selection: &NodeSelection) -> Result<AdapterStatus, TestbedError> {
+        let objects = selection.objects_of(&self.nodes).declared()?;
+        let now = SystemTime::now();
+        let mut status = AdapterStatus {
+            has_failed: objects.iter().any(|object| {
+                node_delays_client::is_active(object, now) && node_delays_client::has_failed(object)
+            }),
+            kept: node_delays_client::lines(&objects),
+            ..AdapterStatus::default()
+        };
+        status
+            .kept
+            .extend(pod_delays_objects::describe_active(&selection.kubectl)?);
+        for (node, is_left_out) in self.unconnected(selection)? {
+            let name = node.metadata.name.as_str();
+            if is_left_out {
+                status.notes.push(format!(
+                    "note: skipping node `{name}`, which has a taint and no agent"
+                ));
+            } else {
+                let why = format!(
+                    "no delays applied: the node has no running agent; see: kubectl --namespace \
+                     {TESTBED} get pods --output wide"
+                );
+                status.absent.push((name.parse().map_err(mismatch)?, why));
+            }
+        }
+        Ok(status)
+    }
+
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
         let mut new_nodes = std::mem::take(&mut self.new_nodes);
         let events = new_nodes.report(is_final, || {
             let nodes = self
-                .unconnected()?
+                .unconnected(&self.selection)?
                 .into_iter()
                 .filter(|(_, is_left_out)| !is_left_out);
             Ok(nodes
@@ -347,44 +384,22 @@ impl TestbedAdapter for NodeTestbedAdapter {
         wait_for_hold(testbed, &shared)
     }
 
-    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
-        let updated = self.lookup.update(&self.selection, &mut self.nodes);
+    fn refresh_nodes(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        interval: Duration,
+    ) -> Result<(), TestbedError> {
+        let updated = self
+            .lookup
+            .update(&self.selection, interval, &mut self.nodes);
         testbed.follow_pods(hosts(&self.nodes)?)?;
         updated
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        // `watch` has reported the failure, and its sessions may still work.
-        if self.lookup.has_failed {
-            return Ok(AdapterStatus::default());
-        }
-        let objects = self.objects().declared()?;
-        let now = SystemTime::now();
-        let mut status = AdapterStatus {
-            has_failed: objects.iter().any(|object| {
-                node_delays_client::is_active(object, now) && node_delays_client::has_failed(object)
-            }),
-            kept: node_delays_client::lines(&objects),
-            ..AdapterStatus::default()
-        };
-        status.kept.extend(pod_delays_objects::describe_active(
-            &self.selection.kubectl,
-        )?);
-        for (node, is_left_out) in self.unconnected()? {
-            let name = node.metadata.name.as_str();
-            if is_left_out {
-                status.notes.push(format!(
-                    "note: skipping node `{name}`, which has a taint and no agent"
-                ));
-            } else {
-                let why = format!(
-                    "no delays applied: the node has no running agent; see: kubectl --namespace \
-                     {TESTBED} get pods --output wide"
-                );
-                status.absent.push((name.parse().map_err(mismatch)?, why));
-            }
-        }
-        Ok(status)
+        self.lookup.survey(&self.selection.kubectl, |kubectl| {
+            self.read_status(&self.selection.with_kubectl(kubectl))
+        })
     }
 
     fn notes(&self, rows: &[Row]) -> Vec<String> {
@@ -402,7 +417,10 @@ impl TestbedAdapter for NodeTestbedAdapter {
         if self.objects().declared()?.is_empty() {
             return change_rules(testbed, identity, &edit);
         }
-        let unconnected = self.unconnected()?.into_iter().map(|(node, _)| node);
+        let unconnected = self
+            .unconnected(&self.selection)?
+            .into_iter()
+            .map(|(node, _)| node);
         self.objects()
             .include(unconnected, &self.protected, &mut edit.scope)?;
         self.objects().change(testbed, &edit)

@@ -270,11 +270,19 @@ impl TestbedAdapter for PodTestbedAdapter {
         wait_for_hold(testbed, holder)
     }
 
-    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+    fn refresh_nodes(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        interval: Duration,
+    ) -> Result<(), TestbedError> {
         let selection = self.selection.clone();
         let mut selected = self
             .lookup
-            .poll(move || selection.select(ConnectPurpose::Inspect))?;
+            .poll(&self.selection.kubectl, interval, move |kubectl| {
+                selection
+                    .with_kubectl(kubectl)
+                    .select(ConnectPurpose::Inspect)
+            })?;
         // A known pod stays while its agent is replaced, so that this time is a gap.
         for (pod, agent) in self.pods.iter().zip(&self.agents) {
             if let Some(position) = selected.obstacles.iter().position(|(name, error)| {
@@ -285,9 +293,7 @@ impl TestbedAdapter for PodTestbedAdapter {
                 selected.pods.push((pod.clone(), agent.clone()));
             }
         }
-        if selected.pods.is_empty() {
-            return Err(self.selection.choice(false).no_pods().into());
-        }
+        // An empty selection is followed too, as probes to the old addresses would count as lost.
         selected
             .pods
             .sort_by(|(a, _), (b, _)| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
@@ -303,16 +309,17 @@ impl TestbedAdapter for PodTestbedAdapter {
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        let mut status = AdapterStatus::default();
-        // `watch` has reported the failure, and its sessions may still work.
-        if self.lookup.has_failed {
-            return Ok(status);
-        }
-        for OverlappingPodDelays { object, .. } in self.selection.related()?.0 {
-            status.expects_delays |= object.is_active();
-            status.has_failed |= object.is_active() && !object.problems().is_empty();
-            status.kept.extend(object.lines());
-        }
+        let mut status = self.lookup.survey(&self.selection.kubectl, |kubectl| {
+            let mut status = AdapterStatus::default();
+            for OverlappingPodDelays { object, .. } in
+                self.selection.with_kubectl(kubectl).related()?.0
+            {
+                status.expects_delays |= object.is_active();
+                status.has_failed |= object.is_active() && !object.problems().is_empty();
+                status.kept.extend(object.lines());
+            }
+            Ok(status)
+        })?;
         for (name, error) in undelayable(&self.obstacles) {
             status.absent.push((
                 name.parse().map_err(mismatch)?,

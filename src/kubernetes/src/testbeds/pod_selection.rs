@@ -67,6 +67,13 @@ impl PodSelection {
             .select_pods(&self.choice(is_strict), is_strict)?)
     }
 
+    pub(super) fn with_kubectl(&self, kubectl: &Kubectl) -> Self {
+        Self {
+            kubectl: kubectl.clone(),
+            ..self.clone()
+        }
+    }
+
     /// Returns a pod's name as a testbed node. With several namespaces it is `NAME.NAMESPACE`.
     pub(super) fn node_name(&self, pod: &RegionPod) -> String {
         if self

@@ -384,7 +384,11 @@ impl TestbedAdapter for ComposeAdapter {
         self.step(testbed, true)
     }
 
-    fn refresh_nodes(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+    fn refresh_nodes(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        _interval: Duration,
+    ) -> Result<(), TestbedError> {
         let now = self.selector.find_nodes(ConnectPurpose::Inspect)?;
         let inventory = now.inventory(&self.selector.name)?;
         if inventory != self.project_nodes.inventory(&self.selector.name)? {

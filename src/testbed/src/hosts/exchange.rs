@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::observer::{PING_INTERVAL, ping};
+use super::observer::{finish_probes, ping};
 use super::session::SessionEvent;
 use super::{HostConnection, HostTestbed, TimedResponse};
 use crate::TestbedError;
-use crate::node_loss::{LossKind, NodeLoss};
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::NodeIndex;
+
+/// Maps each request ID to the index of its answer, the host, and the send time.
+type PendingRequests = BTreeMap<u64, (usize, NodeIndex, u64)>;
 
 impl HostTestbed {
     /// Sends a request if the host is connected. Returns the request's ID and send time.
@@ -43,8 +45,7 @@ impl HostTestbed {
         timeout: Duration,
     ) -> Result<Vec<Result<TimedResponse, String>>, TestbedError> {
         let mut answers = BTreeMap::new();
-        // Maps each request ID to the index of its answer, the host, and the send time.
-        let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
+        let mut waiting = PendingRequests::new();
         for (index, (node, request)) in requests.into_iter().enumerate() {
             if let HostConnection::Lost(loss) = &self.connections[node] {
                 answers.insert(index, Err(loss.message.clone()));
@@ -55,14 +56,18 @@ impl HostTestbed {
         }
         let deadline = Instant::now() + timeout;
         let mut silences = BTreeMap::new();
-        let mut next_ping = Instant::now() + PING_INTERVAL;
+        let mut next_ping = self.observer.next_ping();
         while !waiting.is_empty() {
             let left = deadline
                 .min(next_ping)
                 .saturating_duration_since(Instant::now());
             match self.incoming.recv_timeout(left) {
                 Ok((node, SessionEvent::Line { line, at_ns })) => {
-                    silences.remove(&node);
+                    if let Some(silence) = silences.remove(&node)
+                        && let HostConnection::Up(session) = &mut self.connections[node]
+                    {
+                        session.allow_for(silence);
+                    }
                     // Lines that are not answers come from the host's shell; late answers have no
                     // waiting request.
                     let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(&line)
@@ -89,9 +94,8 @@ impl HostTestbed {
                 }
                 Ok((node, SessionEvent::Ended)) => drop(self.remove(node)),
                 Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {
-                    let awaited = waiting.values().map(|(_, node, _)| *node).collect();
-                    self.ping_or_give_up(awaited, &mut silences)?;
-                    next_ping = Instant::now() + PING_INTERVAL;
+                    self.ping_or_give_up(&waiting, &mut silences)?;
+                    next_ping = self.observer.next_ping();
                 }
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
             }
@@ -118,27 +122,34 @@ impl HostTestbed {
     /// in calls, so that a suspension of this process does not add to it.
     fn ping_or_give_up(
         &mut self,
-        awaited: BTreeSet<NodeIndex>,
+        waiting: &PendingRequests,
         silences: &mut BTreeMap<NodeIndex, Duration>,
     ) -> Result<(), TestbedError> {
-        let Some(limit) = self.observer.max_silence() else {
+        let Some(limit) = self.observer.answer_timeout() else {
             return Ok(());
         };
+        let overdue_run = self.observer.take_overdue_run();
+        let awaited: BTreeSet<NodeIndex> = waiting.values().map(|(_, node, _)| *node).collect();
         for node in awaited {
-            let session = match &mut self.connections[node] {
+            let session = match &self.connections[node] {
                 HostConnection::Up(session) if session.has_answered => session,
                 _ => continue,
             };
-            let silence = silences.entry(node).or_default();
+            if let Some(run) = overdue_run {
+                finish_probes(session, run)?;
+            }
+            let silence = *silences
+                .entry(node)
+                .and_modify(|silence| *silence += self.observer.ping_interval())
+                .or_default();
             if silence.is_zero() {
                 ping(session)?;
-            } else if *silence >= limit {
-                session.wait_until(Instant::now());
-                let why = format!("no answer within {limit:?}; the host or its agent may be hung");
-                tracing::debug!("[{}] closing the session: {why}", self.nodes[node].name);
-                self.connections[node] = HostConnection::Lost(NodeLoss::new(LossKind::Down, why));
+            } else if silence >= limit + session.allowance {
+                for (&cancel, _) in waiting.iter().filter(|(_, request)| request.1 == node) {
+                    session.send(serde_json::to_string(&CancelMessage { cancel })?);
+                }
+                self.set_aside(node, silence);
             }
-            *silence += PING_INTERVAL;
         }
         Ok(())
     }

@@ -75,7 +75,10 @@ use self::observer::Observer;
 use self::reboot_recovery::RebootRecovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
-use super::{ContainerChange, NodeResponses, OperationError, Reachability, Testbed, TestbedError};
+use super::{
+    ContainerChange, MeasurementStart, NodeResponses, OperationError, Reachability, Testbed,
+    TestbedError,
+};
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::node_loss::{LossKind, NodeLoss};
 use crate::port::ConnectPurpose;
@@ -322,6 +325,10 @@ impl Testbed for HostTestbed {
 
     fn observe_every(&mut self, interval: Duration) {
         self.observer.interval = Some(interval);
+    }
+
+    fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {
+        self.observer.plan_probes(start, grace);
     }
 
     fn follow_pods(&mut self, pods: Inventory) -> Result<(), TestbedError> {

@@ -27,6 +27,10 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the process of a dropped session to exit by itself.
 const DROP_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The allowance of a session whose speed is not known yet.
+const INITIAL_ALLOWANCE: Duration = Duration::from_secs(4);
+const MAX_ALLOWANCE: Duration = Duration::from_secs(15);
+
 type EventSender = Sender<(NodeIndex, SessionEvent)>;
 /// The node that the events of a session belong to, and their channel.
 type EventRoute = Mutex<Option<(NodeIndex, EventSender)>>;
@@ -47,6 +51,8 @@ pub(super) struct Session {
     login: Login,
     /// False while the agent may still be starting.
     pub(super) has_answered: bool,
+    /// Extra time for which `watch` waits for this session, as it has been slow lately.
+    pub(super) allowance: Duration,
     /// Queue of lines to send. Dropping it ends the session.
     outgoing: Option<Sender<String>>,
     /// Emptied on drop, so that late events are not taken for those of the node's next session.
@@ -83,6 +89,7 @@ impl Session {
         let session = Self {
             login,
             has_answered: false,
+            allowance: INITIAL_ALLOWANCE,
             outgoing: Some(outgoing),
             incoming: Arc::clone(&incoming),
         };
@@ -101,6 +108,11 @@ impl Session {
     /// Sends the further events of this session to `incoming`, as those of `node`.
     pub(super) fn redirect(&self, node: NodeIndex, incoming: EventSender) {
         *lock(&self.incoming) = Some((node, incoming));
+    }
+
+    /// Raises the allowance so that it covers this silence, even after a round has halved it.
+    pub(super) fn allow_for(&mut self, silence: Duration) {
+        self.allowance = self.allowance.max(3 * silence).min(MAX_ALLOWANCE);
     }
 
     /// Queues a line. A write failure shows up as the end of the session.

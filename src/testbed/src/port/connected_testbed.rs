@@ -225,7 +225,7 @@ impl ConnectedTestbed {
     /// this `interval`.
     #[doc(hidden)]
     pub fn prepare_round(&mut self, interval: Duration) {
-        if let Err(error) = self.adapter.refresh_nodes(&mut self.testbed) {
+        if let Err(error) = self.adapter.refresh_nodes(&mut self.testbed, interval) {
             tracing::warn!("cannot look up the nodes, so the known ones are measured: {error}");
         }
         self.testbed.observe_every(interval);

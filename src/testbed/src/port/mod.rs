@@ -296,8 +296,13 @@ pub trait TestbedAdapter: Send {
         self.maintain(testbed)
     }
 
-    /// Connects `testbed` to the nodes that match now, without changing any delays.
-    fn refresh_nodes(&mut self, _testbed: &mut Box<dyn Testbed>) -> Result<(), TestbedError> {
+    /// Connects `testbed` to the nodes that match now, without changing any delays. It is called
+    /// once per `interval`.
+    fn refresh_nodes(
+        &mut self,
+        _testbed: &mut Box<dyn Testbed>,
+        _interval: Duration,
+    ) -> Result<(), TestbedError> {
         Ok(())
     }
 

@@ -91,7 +91,7 @@ pub fn measure_in_force(
 ) -> Result<LiveMeasurement, TestbedError> {
     if testbed.nodes().len() < 2 {
         let message =
-            format!("{testbed} has only one available node, so there is no path to measure");
+            format!("{testbed} has fewer than two available nodes, so there is no path to measure");
         return Err(TestbedError::new(ErrorKind::NoNodes, message));
     }
     let mut before = TestbedStatus::query(testbed.testbed())?;

@@ -1,5 +1,7 @@
 //! Looks up the nodes and their agents for `watch`.
 
+use std::time::Duration;
+
 use super::NodeSelection;
 use crate::kubectl::{TESTBED, TestbedNode, by_name, running};
 use crate::testbeds::background_lookup::BackgroundLookup;
@@ -14,13 +16,14 @@ impl NodeLookup {
     pub(super) fn update(
         &mut self,
         selection: &NodeSelection,
+        interval: Duration,
         known: &mut Vec<TestbedNode>,
     ) -> Result<(), TestbedError> {
-        let selection = selection.clone();
-        let (pods, nodes) = self.poll(move || {
+        let owned = selection.clone();
+        let (pods, nodes) = self.poll(&selection.kubectl, interval, move |kubectl| {
             Ok((
-                selection.kubectl.pods_of_set(TESTBED)?,
-                selection.matching()?,
+                kubectl.pods_of_set(TESTBED)?,
+                owned.with_kubectl(kubectl).matching()?,
             ))
         })?;
         merge(known, &pods, &nodes);
