@@ -12,9 +12,6 @@ use longhaul_core::units::Span;
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
 use longhaul_testbed::supervision::SignalQueue;
 
-/// Maximum number of periods without delays that the final report lists.
-const SHOWN_GAPS: usize = 10;
-
 /// Interval between checks for signals.
 const TICK: Duration = Duration::from_millis(50);
 
@@ -134,16 +131,16 @@ pub(super) fn report_gaps(
     out: &mut dyn Write,
 ) -> anyhow::Result<bool> {
     let gaps = testbed.take_gaps();
-    if !gaps.is_empty() {
+    if !gaps.first.is_empty() {
         writeln!(out, "FAIL: the delays were not in place all the time:")?;
     }
-    for gap in gaps.iter().take(SHOWN_GAPS) {
+    for gap in &gaps.first {
         writeln!(out, "  {gap}")?;
     }
-    if gaps.len() > SHOWN_GAPS {
-        writeln!(out, "  and {} more", gaps.len() - SHOWN_GAPS)?;
+    if gaps.others > 0 {
+        writeln!(out, "  and {} more", gaps.others)?;
     }
-    Ok(gaps.is_empty())
+    Ok(gaps.first.is_empty())
 }
 
 /// Clears the reachable nodes and lists the others. Returns `true` if all nodes were cleared.

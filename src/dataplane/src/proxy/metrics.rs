@@ -171,8 +171,12 @@ impl Metrics {
         }
     }
 
-    /// Removes all series of the instances that have been gone for [`RETENTION`].
+    /// Removes all series of the instances that have been gone for [`RETENTION`], and those of
+    /// excess removed services.
     pub(super) fn expire(&self, now: Moment) {
+        self.traffic.expire(now, RETENTION, |service| {
+            self.latency.remove(&ServiceLabels { service });
+        });
         self.instances.lock().retain(|labels, usage| {
             let is_used = Arc::strong_count(&usage.token) > 1;
             if is_used || now.since(*usage.unused_since.get_or_insert(now)) < RETENTION {
@@ -212,5 +216,28 @@ mod tests {
         assert!(!text.contains("gone"), "{text}");
         assert!(text.contains(r#""back",outcome="answered"} 2"#), "{text}");
         assert_eq!(metrics.instances.lock().len(), 1);
+    }
+
+    #[test]
+    fn excess_removed_services_keep_only_their_total() {
+        let metrics = Metrics::new();
+        let active = metrics.traffic.for_service("active");
+        active.for_caller(None).add_request_bytes(7);
+        for number in 100..400 {
+            let name = format!("s{number}");
+            let traffic = metrics.traffic.for_service(&name);
+            traffic.for_caller(Some(b"front")).add_request_bytes(1);
+            metrics.latency_of(&name).observe(0.1);
+        }
+        metrics.expire(Moment::START);
+        assert_eq!(metrics.traffic.rows().len(), 301);
+        metrics.expire(Moment::START + RETENTION);
+        assert_eq!(metrics.traffic.rows().len(), 100);
+        let rows = serde_json::json!(metrics.traffic.rows());
+        assert_eq!(rows[0]["service"], "(others)");
+        assert_eq!(rows[0]["requestBytes"], 202);
+        assert_eq!(rows[1]["service"], "active");
+        let text = metrics.registry.text();
+        assert!(!text.contains("s100") && text.contains("s399"));
     }
 }

@@ -8,15 +8,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use crate::per_caller_map::PerCallerMap;
-use longhaul_core::units::Moment;
+use crate::per_caller_map::{OTHERS, PerCallerMap};
+use longhaul_core::units::{Moment, Span};
 
 /// Lowest status code that counts as a failure.
 const SERVER_ERROR: u16 = 500;
 
+/// Number of services beyond which removed ones are merged into [`OTHERS`].
+const KEPT_SERVICES: usize = 100;
+
 /// Traffic counters of all services, including those since removed from the configuration.
 #[derive(Debug, Default)]
-pub(super) struct TrafficRegistry(Mutex<BTreeMap<String, Arc<ServiceTraffic>>>);
+pub(super) struct TrafficRegistry(Mutex<BTreeMap<String, ServiceEntry>>);
+
+#[derive(Debug, Default)]
+struct ServiceEntry {
+    traffic: Arc<ServiceTraffic>,
+    unused_since: Option<Moment>,
+}
 
 /// Traffic counters of one service, by caller.
 #[derive(Debug, Default)]
@@ -62,13 +71,44 @@ impl TrafficRegistry {
     /// Returns the traffic counters of a service. They persist when the service is reconfigured.
     pub(super) fn for_service(&self, service: &str) -> Arc<ServiceTraffic> {
         let mut services = self.0.lock();
-        Arc::clone(services.entry(service.to_owned()).or_default())
+        let entry = services.entry(service.to_owned()).or_default();
+        entry.unused_since = None;
+        Arc::clone(&entry.traffic)
+    }
+
+    /// Merges the services that have been unused for `retention` into one row, oldest first, while
+    /// there are too many. No service can be added while `on_merged` runs.
+    pub(super) fn expire(&self, now: Moment, retention: Span, on_merged: impl Fn(String)) {
+        let mut services = self.0.lock();
+        let mut expired = Vec::new();
+        for (name, entry) in &mut *services {
+            if name != OTHERS && Arc::strong_count(&entry.traffic) == 1 {
+                let since = *entry.unused_since.get_or_insert(now);
+                if now.since(since) >= retention {
+                    expired.push((since, name.clone()));
+                }
+            }
+        }
+        expired.sort();
+        for (_, name) in expired {
+            if services.len() > KEPT_SERVICES
+                && let Some(ServiceEntry { traffic, .. }) = services.remove(&name)
+            {
+                let others = &services.entry(OTHERS.to_owned()).or_default().traffic;
+                others.unnamed.add(&traffic.unnamed);
+                for (_, counters) in traffic.named.entries() {
+                    others.unnamed.add(&counters);
+                }
+                tracing::debug!("the traffic of the removed service `{name}` counts as {OTHERS}");
+                on_merged(name);
+            }
+        }
     }
 
     /// Returns a row for each caller and service with traffic, sorted by caller and then service.
     pub(super) fn rows(&self) -> Vec<CallerTrafficSnapshot> {
         let mut rows = Vec::new();
-        for (service, traffic) in &*self.0.lock() {
+        for (service, ServiceEntry { traffic, .. }) in &*self.0.lock() {
             rows.extend(traffic.unnamed.row(service, Box::default()));
             for (caller, counters) in traffic.named.entries() {
                 rows.extend(counters.row(service, caller));
@@ -93,6 +133,18 @@ impl CallerCounters {
     pub(super) fn add_request_bytes(&self, bytes: usize) {
         self.request_bytes
             .fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    fn add(&self, other: &Self) {
+        for (total, part) in [
+            (&self.request_bytes, &other.request_bytes),
+            (&self.response_bytes, &other.response_bytes),
+            (&self.good, &other.good),
+            (&self.failed, &other.failed),
+            (&self.time_ns, &other.time_ns),
+        ] {
+            total.fetch_add(part.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
     }
 
     fn row(&self, service: &str, caller: Box<str>) -> Option<CallerTrafficSnapshot> {

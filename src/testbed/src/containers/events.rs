@@ -3,7 +3,7 @@
 //! Events announce containers before they start, and reveal those that exit before any listing
 //! could show them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{ChildStdout, Command, Stdio};
@@ -41,6 +41,7 @@ pub(super) enum ContainerAction {
         code: i64,
     },
     NetworksChanged,
+    Removed,
 }
 
 impl ContainerAction {
@@ -52,16 +53,44 @@ impl ContainerAction {
             Self::Stopped => "stopped",
             Self::Exited { .. } => "exited",
             Self::NetworksChanged => "networks changed",
+            Self::Removed => "removed",
         }
+    }
+}
+
+/// Number of removed containers whose source is remembered, as the other stream may lag behind.
+const KEPT_REMOVALS: usize = 1_000;
+
+/// The stream that first reported each container. `docker` may be an alias of Podman, and then both
+/// streams have the same events.
+#[derive(Default)]
+struct EventSources {
+    engines: BTreeMap<String, Engine>,
+    removed: VecDeque<String>,
+}
+
+impl EventSources {
+    /// Returns `false` for an event that the other stream reports too.
+    fn accept(&mut self, engine: Engine, event: &ContainerEvent) -> bool {
+        if *self.engines.entry(event.id.clone()).or_insert(engine) != engine {
+            return false;
+        }
+        if event.action == ContainerAction::Removed {
+            self.removed.push_back(event.id.clone());
+        }
+        if self.removed.len() > KEPT_REMOVALS
+            && let Some(oldest) = self.removed.pop_front()
+        {
+            self.engines.remove(&oldest);
+        }
+        true
     }
 }
 
 /// The running event streams. Dropping this value stops them.
 pub(super) struct EventStreams {
     events: Receiver<(Engine, ContainerEvent)>,
-    /// The stream that first reported each container. `docker` may be an alias of Podman, and then
-    /// both streams have the same events.
-    sources: BTreeMap<String, Engine>,
+    sources: EventSources,
     children: EventProcesses,
 }
 
@@ -118,7 +147,7 @@ impl EventStreams {
         }
         Self {
             events,
-            sources: BTreeMap::new(),
+            sources: EventSources::default(),
             children,
         }
     }
@@ -127,9 +156,7 @@ impl EventStreams {
     pub(super) fn take(&mut self) -> Vec<ContainerEvent> {
         self.events
             .try_iter()
-            .filter(|(engine, event)| {
-                self.sources.entry(event.id.clone()).or_insert(*engine) == engine
-            })
+            .filter(|(engine, event)| self.sources.accept(*engine, event))
             .map(|(_, notice)| notice)
             .collect()
     }
@@ -229,6 +256,7 @@ fn parse(line: &str) -> Option<ContainerEvent> {
             }
         }
         ("container", "kill" | "stop") => ContainerAction::Stopped,
+        ("container", "destroy" | "remove") => ContainerAction::Removed,
         ("network", "connect" | "disconnect") => ContainerAction::NetworksChanged,
         _ => return None,
     };
@@ -286,5 +314,20 @@ mod tests {
             None
         );
         assert_eq!(parse("Cannot connect"), None);
+    }
+
+    #[test]
+    fn sources_of_removed_containers_are_bounded() {
+        let mut sources = EventSources::default();
+        for action in ["destroy", "remove"] {
+            let line = format!(r#"{{"Type":"container","Status":"{action}"}}"#);
+            let mut event = parse(&line).unwrap();
+            for number in 0..KEPT_REMOVALS {
+                event.id = format!("{action}{number}");
+                assert!(sources.accept(Engine::Docker, &event));
+                assert!(!sources.accept(Engine::Podman, &event));
+            }
+        }
+        assert_eq!(sources.engines.len(), KEPT_REMOVALS);
     }
 }

@@ -23,8 +23,10 @@ pub(super) struct NeighbourScanner {
     accepted: BTreeSet<IpAddr>,
     /// Every address in a table, with the first node that had it.
     found: BTreeMap<IpAddr, String>,
-    /// For each container that is left out, by ID, whether a lookup has seen its addresses.
-    left_out: BTreeMap<String, bool>,
+    /// IDs of the containers that are left out, and whose addresses no lookup has seen.
+    unseen: BTreeSet<String>,
+    /// True if such a container has been removed.
+    has_removed_unseen: bool,
     last_read: Option<Instant>,
 }
 
@@ -33,7 +35,9 @@ impl NeighbourScanner {
         if let ContainerAction::Started { labels, .. } = &event.action
             && compose::region(labels) == Some(NO_REGION)
         {
-            self.left_out.insert(event.id.clone(), false);
+            self.unseen.insert(event.id.clone());
+        } else if event.action == ContainerAction::Removed {
+            self.has_removed_unseen |= self.unseen.remove(&event.id);
         }
     }
 
@@ -49,9 +53,11 @@ impl NeighbourScanner {
         for container in listed {
             if container.pid.is_some() && compose::region(&container.labels) == Some(NO_REGION) {
                 self.accepted.extend(container.networks.values().flatten());
-                self.left_out.insert(container.id.clone(), true);
+                self.unseen.remove(&container.id);
             }
         }
+        // ARP tables have no IPv6 addresses, and an engine may never reuse one.
+        self.accepted.retain(IpAddr::is_ipv4);
         if self.last_read.is_none() {
             self.read();
             self.accepted.extend(self.found.keys());
@@ -81,7 +87,7 @@ impl NeighbourScanner {
             self.read();
         }
         // The address may have been that of a container which was left out and exited unobserved.
-        let is_certain = self.left_out.values().all(|was_seen| *was_seen);
+        let is_certain = self.unseen.is_empty() && !self.has_removed_unseen;
         self.found
             .iter()
             .filter(|(address, _)| is_final && !self.accepted.contains(address))
@@ -162,5 +168,20 @@ mod tests {
         assert!(matches!(neighbours.step(true)[..], [MonitorEvent::Note(_)]));
         neighbours.update(&ProjectNodes::default(), &[container]);
         assert_eq!(neighbours.step(true), []);
+    }
+
+    #[test]
+    fn removed_container_leaves_only_its_uncertainty() {
+        let mut neighbours = NeighbourScanner::default();
+        neighbours
+            .found
+            .insert(IpAddr::from([10, 89, 0, 7]), "db".to_owned());
+        neighbours.unseen.insert("7".to_owned());
+        neighbours.note(&ContainerEvent {
+            id: "7".to_owned(),
+            action: ContainerAction::Removed,
+        });
+        assert!(neighbours.unseen.is_empty());
+        assert!(matches!(neighbours.step(true)[..], [MonitorEvent::Note(_)]));
     }
 }

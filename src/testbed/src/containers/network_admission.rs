@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::compose::{self, NO_REGION, ProjectNode};
 use super::connection_snapshot::ConnectionSnapshot;
+use super::events::{ContainerAction, ContainerEvent};
 use super::guard::BridgeMonitor;
 use super::neighbour_scanner::NeighbourScanner;
 use super::project_nodes::ProjectNodes;
@@ -53,7 +54,7 @@ pub(super) struct NetworkAdmission {
     gate: StartGate,
     bridge_monitor: Result<BridgeMonitor, UnmonitoredReason>,
     pub(super) runs: RunTracker,
-    pub(super) neighbours: NeighbourScanner,
+    neighbours: NeighbourScanner,
     /// The containers of the last lookup.
     listed: Vec<Container>,
     last_lookup: Instant,
@@ -91,6 +92,15 @@ impl NetworkAdmission {
             last_lookup: Instant::now(),
             is_machine_left_out: host_region == Some(NO_REGION),
         }
+    }
+
+    /// Records an engine event. Returns `true` if the project's set of containers may have changed.
+    pub(super) fn note(&mut self, project: &str, event: ContainerEvent) -> bool {
+        if event.action == ContainerAction::Removed {
+            self.gate.forget(&event.id);
+        }
+        self.neighbours.note(&event);
+        self.runs.note(project, event)
     }
 
     /// Returns `true` if a program, a packet or a new port is waiting for a lookup.
@@ -251,7 +261,7 @@ impl NetworkAdmission {
             monitor.find_strangers(engines).map_err(guard_error)?;
         }
         self.last_lookup = Instant::now();
-        let missed = self.runs.take_missed_runs();
+        let missed = self.runs.take_missed_runs(&self.listed);
         if self.blind_spot().is_some() {
             let cause = format!(
                 "ran and exited before its network delays could be applied; {}",

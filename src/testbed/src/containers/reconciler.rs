@@ -179,13 +179,12 @@ impl Reconciler {
         let mut events = Vec::new();
         let mut has_changes = self.admission.is_holding();
         for event in self.events.take() {
-            self.admission.neighbours.note(&event);
             if let Some(job) = &self.job {
                 job.runs.note(&self.project, &event);
                 has_changes |= job.adoption.is_some()
                     && matches!(event.action, ContainerAction::Started { .. });
             }
-            has_changes |= self.admission.runs.note(&self.project, event);
+            has_changes |= self.admission.note(&self.project, event);
         }
         has_changes |= self.is_connection_current
             && (0..testbed.nodes().len())

@@ -105,6 +105,13 @@ impl StartGate {
         self.lock().watched.insert(id.to_owned());
     }
 
+    /// Discards the state of a removed container.
+    pub(super) fn forget(&self, id: &str) {
+        let mut shared = self.lock();
+        shared.watched.remove(id);
+        shared.admitted.remove(id);
+    }
+
     /// Returns `true` if any container is paused at startup.
     pub(super) fn is_holding(&self) -> bool {
         !self.lock().held.is_empty()
@@ -335,4 +342,23 @@ fn namespace_depth(pid: u32) -> Option<usize> {
 
 fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
     status.lines().find_map(|line| line.strip_prefix(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removed_container_is_forgotten() {
+        let gate = StartGate(Arc::default());
+        let container = Container {
+            pid: Some(std::process::id()),
+            ..Container::default()
+        };
+        gate.watch(&container.id);
+        gate.admit(&container);
+        gate.forget(&container.id);
+        let state = gate.lock();
+        assert!(state.watched.is_empty() && state.admitted.is_empty());
+    }
 }

@@ -12,8 +12,8 @@ pub use self::timed_change::{ChangeEnd, ChangeRequest};
 use super::delay_monitor::{DelayMonitor, has_delays};
 use super::rule_edit::{RuleEditOutcome, replace_base};
 use super::{
-    AdapterStatus, DelayGap, DelayHolder, MonitorEvent, OperationReport, TestbedAdapter,
-    TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
+    AdapterStatus, DelayGap, DelayHolder, GapSummary, MonitorEvent, OperationReport,
+    TestbedAdapter, TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
 };
 use crate::judgement::agentless_note;
 use crate::lab::{EffectiveTcpSettings, SharedLinks};
@@ -44,7 +44,7 @@ pub struct ConnectedTestbed {
     adapter: Box<dyn TestbedAdapter>,
     monitor: DelayMonitor,
     next_check: Instant,
-    gaps: Vec<DelayGap>,
+    gaps: GapSummary,
 }
 
 /// All nodes that match a selection, with their states.
@@ -69,7 +69,7 @@ impl ConnectedTestbed {
             adapter,
             monitor: DelayMonitor::default(),
             next_check: Instant::now(),
-            gaps: Vec::new(),
+            gaps: GapSummary::default(),
         }
     }
 
@@ -387,14 +387,14 @@ impl ConnectedTestbed {
     fn record(&mut self, events: Vec<MonitorEvent>) -> Vec<MonitorEvent> {
         for event in &events {
             if let MonitorEvent::Gap(gap) = event {
-                self.gaps.push(gap.clone());
+                self.gaps.add(gap);
             }
         }
         events
     }
 
     /// Returns the periods without delays that were detected since the last call.
-    pub fn take_gaps(&mut self) -> Vec<DelayGap> {
+    pub fn take_gaps(&mut self) -> GapSummary {
         std::mem::take(&mut self.gaps)
     }
 

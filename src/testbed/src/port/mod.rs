@@ -15,6 +15,7 @@
 mod connected_testbed;
 mod delay_check;
 mod delay_monitor;
+mod gap_summary;
 mod network_partition;
 mod node_matching;
 mod program_launcher;
@@ -34,6 +35,7 @@ pub use self::connected_testbed::{
 };
 pub(crate) use self::delay_monitor::{CLEARED, follow_restarts};
 pub use self::delay_monitor::{DelayGap, MonitorEvent};
+pub use self::gap_summary::GapSummary;
 pub(crate) use self::node_matching::missing_entry;
 pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
