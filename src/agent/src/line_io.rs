@@ -19,6 +19,19 @@ const KEPT_PREFIX: usize = 64;
 /// Capacity that an empty write buffer keeps, so that one long line does not hold its memory.
 const IDLE_CAPACITY: usize = 64 * 1024;
 
+/// Length from which a line's buffer gets its maximum size at once.
+const LONG_LINE: usize = 1024 * 1024;
+
+/// Appends to an incomplete line. A long line is moved only once, as each move needs memory for two
+/// copies, whereas unused capacity needs none.
+fn extend_line(line: &mut Vec<u8>, bytes: &[u8], limit: usize) {
+    if line.len() >= LONG_LINE {
+        // With a limited address space, the buffer grows step by step instead.
+        let _ = line.try_reserve_exact(limit.saturating_sub(line.len()));
+    }
+    line.extend_from_slice(bytes);
+}
+
 pub fn write_json(output: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(value)?;
     line.push(b'\n');
@@ -65,7 +78,7 @@ pub fn read_line(input: &mut impl BufRead, limit: usize) -> io::Result<Option<In
         any |= !bytes.is_empty();
         length = length.saturating_add(part.len());
         if length <= limit {
-            line.extend_from_slice(part);
+            extend_line(&mut line, part, limit);
         } else {
             line.extend_from_slice(&part[..part.len().min(KEPT_PREFIX)]);
             // Free the excess memory immediately.
@@ -161,7 +174,7 @@ impl LineStream {
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Some(ErrorKind::UnexpectedEof.into()),
                 Ok(length) => {
-                    self.read_buffer.extend_from_slice(&chunk[..length]);
+                    extend_line(&mut self.read_buffer, &chunk[..length], MAX_LINE);
                     self.received += length as u64;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
@@ -177,6 +190,16 @@ impl LineStream {
     /// Queues bytes, and writes as many as possible without blocking.
     pub fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.write_buffer.extend_from_slice(bytes);
+        self.flush()
+    }
+
+    /// Like [`write_bytes`](Self::write_bytes), but avoids a copy if nothing else is queued.
+    #[doc(hidden)]
+    pub fn write_owned(&mut self, bytes: Vec<u8>) -> io::Result<()> {
+        if self.wants_to_write() {
+            return self.write_bytes(&bytes);
+        }
+        self.write_buffer = bytes;
         self.flush()
     }
 

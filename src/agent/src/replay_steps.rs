@@ -13,8 +13,7 @@ use crate::protocol::{ReplayRequest, ReplayStep};
 use longhaul_core::units::Span;
 use longhaul_shaping::{ImpairmentPool, PackedImpairment, PacketSelector, RowChange, RowPath};
 
-/// The only request that can be too long for a JSON value. A process that forwards requests tries
-/// this type first.
+/// The only request that can be too long for a JSON value. The keeper tries this type first.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ForwardedReplay {
@@ -28,7 +27,16 @@ pub struct ReplaySteps {
     /// The concatenated names of all steps.
     names: String,
     /// The concatenated paths of all steps.
-    paths: Vec<(Arc<[PacketSelector]>, PackedImpairment)>,
+    paths: Vec<Arc<PackedPath>>,
+    /// The changes without their paths, each with the index of the step from which it applies.
+    rests: Vec<(usize, RowChange)>,
+}
+
+/// A path, which all steps with the same values share.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PackedPath {
+    impairment: PackedImpairment,
+    selectors: Arc<[PacketSelector]>,
 }
 
 /// A step whose name and paths start where those of the previous step end.
@@ -37,8 +45,6 @@ struct PackedStep {
     at: Span,
     name_end: usize,
     paths_end: usize,
-    /// The change without its paths.
-    rest: Arc<RowChange>,
 }
 
 impl ReplaySteps {
@@ -72,12 +78,13 @@ impl ReplaySteps {
         let previous = self.steps[..index].last();
         let name_start = previous.map_or(0, |previous| previous.name_end);
         let paths_start = previous.map_or(0, |previous| previous.paths_end);
-        let mut change = RowChange::clone(&step.rest);
+        let rest = self.rests.partition_point(|(first, _)| *first <= index) - 1;
+        let mut change = self.rests[rest].1.clone();
         *paths_mut(&mut change) = self.paths[paths_start..step.paths_end]
             .iter()
-            .map(|(selectors, impairment)| RowPath {
-                selectors: selectors.to_vec(),
-                impairment: impairment.unpack(),
+            .map(|path| RowPath {
+                selectors: path.selectors.to_vec(),
+                impairment: path.impairment.unpack(),
             })
             .collect();
         ReplayStep {
@@ -98,41 +105,46 @@ struct StepPacker {
     packed: ReplaySteps,
     impairments: ImpairmentPool,
     selectors: BTreeSet<Arc<[PacketSelector]>>,
+    paths: BTreeSet<Arc<PackedPath>>,
 }
 
 impl StepPacker {
     fn push(&mut self, mut step: ReplayStep) {
         for path in std::mem::take(paths_mut(&mut step.change)) {
-            let selectors = self.intern(&path.selectors);
-            let impairment = self.impairments.pack(path.impairment);
-            self.packed.paths.push((selectors, impairment));
+            let path = PackedPath {
+                impairment: self.impairments.pack(path.impairment),
+                selectors: intern(&mut self.selectors, path.selectors.into()),
+            };
+            self.packed
+                .paths
+                .push(intern(&mut self.paths, Arc::new(path)));
         }
         self.packed.names.push_str(&step.name);
-        let rest = match self.packed.steps.last() {
-            Some(previous) if *previous.rest == step.change => Arc::clone(&previous.rest),
-            _ => Arc::new(step.change),
-        };
+        let rests = &mut self.packed.rests;
+        if rests.last().is_none_or(|(_, rest)| *rest != step.change) {
+            rests.push((self.packed.steps.len(), step.change));
+        }
         self.packed.steps.push(PackedStep {
             at: step.at,
             name_end: self.packed.names.len(),
             paths_end: self.packed.paths.len(),
-            rest,
         });
     }
+}
 
-    fn intern(&mut self, selectors: &[PacketSelector]) -> Arc<[PacketSelector]> {
-        if let Some(known) = self.selectors.get(selectors) {
-            return Arc::clone(known);
-        }
-        let shared: Arc<[PacketSelector]> = selectors.into();
-        self.selectors.insert(Arc::clone(&shared));
-        shared
+fn intern<T: Ord + ?Sized>(pool: &mut BTreeSet<Arc<T>>, value: Arc<T>) -> Arc<T> {
+    if let Some(known) = pool.get(&value) {
+        return Arc::clone(known);
     }
+    pool.insert(Arc::clone(&value));
+    value
 }
 
 impl FromIterator<ReplayStep> for ReplaySteps {
     fn from_iter<I: IntoIterator<Item = ReplayStep>>(steps: I) -> Self {
+        let steps = steps.into_iter();
         let mut packer = StepPacker::default();
+        packer.packed.steps.reserve_exact(steps.size_hint().0);
         for step in steps {
             packer.push(step);
         }
@@ -204,8 +216,8 @@ mod tests {
         assert_eq!(steps.iter().collect::<Vec<_>>(), plain);
         assert_eq!(steps.get(30), None);
         assert_eq!(serde_json::to_string(&steps).unwrap(), text);
-        assert_eq!(Arc::strong_count(&steps.steps[3].rest), 27);
-        assert_eq!(Arc::strong_count(&steps.paths[0].0), 20);
+        assert_eq!(steps.rests.len(), 4);
+        assert_eq!(Arc::strong_count(&steps.paths[0].selectors), 20);
     }
 
     #[test]
@@ -219,5 +231,12 @@ mod tests {
         let text = serde_json::to_string(&request).unwrap();
         let forwarded: ForwardedReplay = json::from_str(&text).unwrap();
         assert_eq!(serde_json::to_string(&forwarded).unwrap(), text);
+    }
+
+    #[test]
+    fn repeated_paths_are_stored_once() {
+        let steps: ReplaySteps = [4, 7, 4].into_iter().map(step).collect();
+        assert!(Arc::ptr_eq(&steps.paths[0], &steps.paths[2]));
+        assert_eq!(steps.get(1), Some(step(7)));
     }
 }

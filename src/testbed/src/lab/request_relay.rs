@@ -1,6 +1,7 @@
 //! A lab's event loop: relays requests to agents and responses to clients until the lab ends.
 
 mod forwarding;
+mod replay_line;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,6 +14,7 @@ use nix::sys::signalfd::SignalFd;
 use nix::sys::socket::MsgFlags;
 use nix::sys::wait::{WaitPidFlag, waitpid};
 
+use self::replay_line::ReplayLine;
 use super::control_protocol::{
     ClientMessage, LabInfo, LabRequest, LabResponse, LabResponseMessage, RequestHeader,
 };
@@ -24,7 +26,6 @@ use longhaul_agent::lease::LeaseTime;
 use longhaul_agent::line_io::LineStream;
 use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
 use longhaul_agent::protocol::{CancelMessage, ResponseMessage};
-use longhaul_agent::replay_steps::ForwardedReplay;
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::supervised_process::SupervisedProcess;
 use longhaul_core::topology::NodeIndex;
@@ -219,13 +220,12 @@ impl<'a> RequestRelay<'a> {
     }
 
     fn handle_line(&mut self, client: u64, line: Vec<u8>) {
-        let replay = longhaul_core::json::from_slice::<ClientMessage<ForwardedReplay>>(&line);
-        if let Ok(ClientMessage { id, ask, log }) = replay
-            && let LabRequest::Relay { node, request } = ask
-        {
-            drop(line);
-            if let Err(message) = self.forward(client, id, node, &request, log) {
-                self.fail(client, id, message);
+        if let Some(replay) = ReplayLine::parse(&line) {
+            let forwarded = self.forward(client, replay.id, replay.node, |agent, id| {
+                agent.write_owned(replay.readdress(line, id))
+            });
+            if let Err(message) = forwarded {
+                self.fail(client, replay.id, message);
             }
             return;
         }

@@ -1,6 +1,9 @@
 //! Passes the request of a client to the agent of a node.
 
+use std::io;
+
 use super::{PendingRequest, RequestRelay, number};
+use longhaul_agent::line_io::LineStream;
 use longhaul_agent::protocol::RequestMessage;
 use longhaul_core::log::Verbosity;
 use longhaul_core::topology::NodeIndex;
@@ -29,16 +32,18 @@ impl RequestRelay<'_> {
         {
             evidence.observe(node, request);
         }
-        self.forward(client, id, node, request, log)
+        self.forward(client, id, node, |agent, id| {
+            agent.write_json(&RequestMessage { id, request, log })
+        })
     }
 
+    /// Registers a request, and calls `write` with the agent's stream and the relay's request ID.
     pub(super) fn forward(
         &mut self,
         client: u64,
         id: u64,
         node: NodeIndex,
-        request: &impl serde::Serialize,
-        log: Option<Verbosity>,
+        write: impl FnOnce(&mut LineStream, u64) -> io::Result<()>,
     ) -> Result<(), String> {
         let Some(slot) = self.agents.get_mut(node) else {
             return Err(format!("this lab has no node {}", number(node)));
@@ -54,15 +59,10 @@ impl RequestRelay<'_> {
             ));
         };
         self.next_request += 1;
-        let line = RequestMessage {
-            id: self.next_request,
-            request,
-            log,
-        };
         self.pending
             .insert(self.next_request, PendingRequest { client, id, node });
         // A write failure shows up as the end of the stream in the next iteration.
-        let _ = agent.lines.write_json(&line);
+        let _ = write(&mut agent.lines, self.next_request);
         Ok(())
     }
 }
