@@ -16,6 +16,8 @@ use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{BackendChoice, PacketSelector};
 use serde_json::Value;
 
+use super::node_latencies;
+
 pub type DelaysObject = KubernetesObject<NodeDelaysSpec, NodeDelaysStatus>;
 
 mirror! {
@@ -129,6 +131,14 @@ mirror! {
 }
 
 impl Kubectl {
+    pub fn latencies(&self) -> Result<Vec<node_latencies::Row>, KubectlError> {
+        let objects = self.to_engine().latencies()?;
+        Ok(objects
+            .into_iter()
+            .map(node_latencies::released_row)
+            .collect())
+    }
+
     forward! { to [.to_engine()]
         pub fn region_pods(&self, choice: &PodQuery, is_strict: bool)
             -> Result<Vec<(RegionPod, String)>, RegionPodsError>;
@@ -136,7 +146,6 @@ impl Kubectl {
             -> Result<Option<UnvalidatedPodDelays>, KubectlError>;
         pub fn delete_pod_delays(&self, namespace: Option<&str>) -> Result<bool, KubectlError>;
         pub fn services_to(&self, pods: &[RegionPod]) -> Vec<String>;
-        pub fn latencies(&self) -> Result<Vec<engine::LatenciesObject>, KubectlError>;
         pub fn measuring_nodes(&self) -> Result<BTreeSet<String>, KubectlError>;
         pub fn testbed(&self, selector: Option<&str>) -> Result<Vec<TestbedNode>, KubectlError>;
         pub fn exec(&self) -> Vec<String>;

@@ -14,6 +14,7 @@ pub(crate) mod compose;
 pub(crate) mod judgement;
 pub(crate) mod kubernetes;
 pub(crate) mod lab;
+pub(crate) mod node_latencies;
 pub(crate) mod protocol;
 pub(crate) mod shaping;
 pub(crate) mod sim;

@@ -106,18 +106,20 @@ pub mod kubernetes {
     pub use crate::compat::kubernetes::{
         Declared, DelaysObject, NodeDelaysSpec, PodDelaysSpec, Task,
     };
+    pub use crate::compat::node_latencies::{
+        NodeLatenciesStatus, PathLatency, Row, latencies, read_row,
+    };
     pub use longhaul_kubernetes::{
         CONFIG_MAP, ClusterLatencies as Latencies, Condition, DEFAULT_IMAGE,
         DEFAULT_SCHEDULER_IMAGE, DELAYS_KIND, DELAYS_PLURAL, GROUP, KIND,
-        KubernetesObject as Object, KubernetesVersion as Release, LatenciesObject as Row,
-        MAX_WHOLE, ManifestOptions, ManifestSet as Set, MeasuringAgent as Agent, Metadata,
-        NodeDelaysStatus, NodeLatenciesSpec, NodeLatenciesStatus, NodeState, PLURAL,
-        POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path, PathLatency,
+        KubernetesObject as Object, KubernetesVersion as Release, MAX_WHOLE, ManifestOptions,
+        ManifestSet as Set, MeasuringAgent as Agent, Metadata, NodeDelaysStatus, NodeLatenciesSpec,
+        NodeState, PLURAL, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path,
         PathRtt as Round, Peer, PodDelaysStatus, PodError, PodNetworks,
         PodOutsideNodeNetwork as StrayPod, PodQuery as PodChoice, REGION, RegionPod,
         RegionPodsError, SpecError, TESTBED, UnsupportedImpairment as NotKept,
-        UnvalidatedPodDelays as KeptDelays, VERSION, instant, latencies, manifests, parse_image,
-        peers_of, read_row, region_of,
+        UnvalidatedPodDelays as KeptDelays, VERSION, instant, manifests, parse_image, peers_of,
+        region_of,
     };
 
     pub mod kubectl {

@@ -21,8 +21,7 @@ use longhaul_core::storage;
 use longhaul_core::units::Rtt;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError, TIMEOUT};
-use longhaul_kubernetes::node_measurement::{NodeMeasurement, current_latencies};
-use longhaul_kubernetes::{ClusterLatencies, PathRtt, measured_matrix};
+use longhaul_kubernetes::{ClusterLatencies, LatenciesObject, PathRtt, latencies, measured_matrix};
 use longhaul_matrix::DelayMatrix;
 
 /// Maximum number of paths in the table. If there are more, the longest round trips are shown.
@@ -32,7 +31,7 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The objects of the selected nodes.
 struct ClusterSnapshot {
-    measurements: Vec<NodeMeasurement>,
+    measurements: Vec<LatenciesObject>,
     /// Nodes without a readable object.
     unknown: Vec<String>,
     at: SystemTime,
@@ -40,7 +39,7 @@ struct ClusterSnapshot {
 
 impl ClusterSnapshot {
     fn latencies(&self) -> ClusterLatencies {
-        let mut found = current_latencies(&self.measurements, self.at);
+        let mut found = latencies(&self.measurements, self.at);
         found.missing.extend_from_slice(&self.unknown);
         found.missing.sort();
         found.missing.dedup();

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use crate::cli::append_option::Recorder;
 use crate::cli::hold::print_notes;
 use longhaul_core::units::Rtt;
-use longhaul_kubernetes::node_measurement::NodeMeasurement;
+use longhaul_kubernetes::LatenciesObject;
 use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
 use longhaul_replay::{PathSample, ProbeTimes, RecordingTail};
 
@@ -26,7 +26,7 @@ impl ClusterRecorder {
     /// Appends the measurements and gaps that the file lacks, and returns their number.
     pub(super) fn record(
         &mut self,
-        measurements: &[NodeMeasurement],
+        measurements: &[LatenciesObject],
         starting: &[String],
         now: SystemTime,
     ) -> anyhow::Result<usize> {

@@ -20,7 +20,6 @@ pub use self::error::KubectlError;
 pub(crate) use self::error::{RejectionReason, default_if};
 use super::node_delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
 use super::node_latencies::{GROUP, LatenciesObject, PLURAL, read_row};
-use super::node_measurement::NodeMeasurement;
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
@@ -158,11 +157,7 @@ fn testbed_node(pod: &Pod, node: &Node, address: IpAddr) -> TestbedNode {
 impl Kubectl {
     /// Reads the `NodeLatencies` objects of all nodes, skipping those that cannot be parsed.
     pub fn latencies(&self) -> Result<Vec<LatenciesObject>, KubectlError> {
-        let objects: Vec<Value> = self.list(&[&format!("{PLURAL}.{GROUP}")])?;
-        Ok(objects
-            .iter()
-            .filter_map(|object| read_row(object).0)
-            .collect())
+        Ok(self.measurements(None)?.0)
     }
 
     /// Reads the measurements between `nodes`, or between all nodes. Also returns the names of the
@@ -171,7 +166,7 @@ impl Kubectl {
     pub fn measurements(
         &self,
         nodes: Option<&BTreeSet<String>>,
-    ) -> Result<(Vec<NodeMeasurement>, Vec<String>), KubectlError> {
+    ) -> Result<(Vec<LatenciesObject>, Vec<String>), KubectlError> {
         let mut measurements = Vec::new();
         let mut unreadable = Vec::new();
         for object in self.list::<Value>(&[&format!("{PLURAL}.{GROUP}")])? {
@@ -179,7 +174,7 @@ impl Kubectl {
             if nodes.is_some_and(|nodes| !nodes.contains(name)) {
                 continue;
             }
-            let (measurement, faults) = NodeMeasurement::read(&object);
+            let (measurement, faults) = read_row(&object);
             for fault in faults {
                 tracing::debug!("[{name}] cannot parse the NodeLatencies object: {fault}");
             }

@@ -44,18 +44,9 @@ pub struct PathRtt {
 /// Combines the measurements of all nodes at time `now`. A path that was measured only in the
 /// reverse direction uses that round trip.
 pub fn latencies(objects: &[LatenciesObject], now: SystemTime) -> ClusterLatencies {
-    latencies_without(objects, &BTreeSet::new(), now)
-}
-
-/// Like [`latencies`], but the nodes that are known to be `stale` count as missing too.
-pub(crate) fn latencies_without(
-    objects: &[LatenciesObject],
-    stale: &BTreeSet<String>,
-    now: SystemTime,
-) -> ClusterLatencies {
     let recent: Vec<&LatenciesObject> = objects
         .iter()
-        .filter(|object| is_fresh(object, now) && !stale.contains(&object.metadata.name))
+        .filter(|object| object.fresh_at(now).is_some())
         .collect();
     let mut fresh = recent.clone();
     fresh.retain(|object| !is_lost(object, &recent));
@@ -146,16 +137,11 @@ pub(crate) fn max_age(interval: Duration) -> Duration {
     (interval * STALE_INTERVALS).max(Duration::from_secs(45 * 60))
 }
 
-fn is_fresh(object: &LatenciesObject, now: SystemTime) -> bool {
-    measured_at(object).is_some_and(|at| now <= at + max_age(object.spec.interval.as_duration()))
-}
-
 fn rounds_of(object: &LatenciesObject) -> Vec<PathRtt> {
     let from = &object.metadata.name;
     object
-        .status
+        .paths()
         .iter()
-        .flat_map(|status| &status.paths)
         .map(|path| PathRtt {
             from: from.clone(),
             to: path.to.clone(),

@@ -32,8 +32,7 @@ mod manifests;
 mod metrics;
 mod node_delays;
 mod node_latencies;
-#[doc(hidden)]
-pub mod node_measurement;
+mod node_measurement;
 mod peer_selection;
 mod pod_delays;
 mod pod_delays_state;

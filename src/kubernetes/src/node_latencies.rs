@@ -70,8 +70,8 @@ pub struct NodeLatenciesStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// Round-trip statistics for one peer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Round-trip statistics for one peer. Agents before 0.6.0 write no `min`, `max` and `probes`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathLatency {
     pub to: String,
     /// Median round-trip time; `None` if no probe was answered.
@@ -88,8 +88,22 @@ pub struct PathLatency {
         skip_serializing_if = "Option::is_none"
     )]
     pub p99: Option<Rtt>,
+    #[serde(
+        default,
+        with = "serde_units::optional",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub min: Option<Rtt>,
+    #[serde(
+        default,
+        with = "serde_units::optional",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub max: Option<Rtt>,
     /// Number of unanswered probes.
     pub lost: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probes: Option<u32>,
 }
 
 /// A standard Kubernetes status condition.
@@ -145,11 +159,7 @@ pub fn read_row(object: &Value) -> (Option<LatenciesObject>, Vec<String>) {
     (row, faults)
 }
 
-pub(crate) fn part<T: DeserializeOwned>(
-    object: &Value,
-    name: &str,
-    faults: &mut Vec<String>,
-) -> Option<T> {
+fn part<T: DeserializeOwned>(object: &Value, name: &str, faults: &mut Vec<String>) -> Option<T> {
     longhaul_core::json::from_ref::<T>(&object[name])
         .map_err(|error| faults.push(format!("{name}: {error}")))
         .ok()

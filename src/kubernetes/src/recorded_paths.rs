@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use crate::latency_matrix::max_age;
-use crate::node_measurement::{MeasuredPath, NodeMeasurement};
+use crate::node_latencies::{LatenciesObject, PathLatency};
 use crate::peer_selection::MAX_FULL_MESH_NODES;
 
 /// Resolution of `measuredAt`. A recorder may add milliseconds to it.
@@ -23,7 +23,7 @@ pub struct PendingSample {
     pub from: String,
     pub to: String,
     /// The number of probes and their result; `None` for a gap.
-    pub result: Option<(u32, MeasuredPath)>,
+    pub result: Option<(u32, PathLatency)>,
 }
 
 impl PendingSample {
@@ -63,10 +63,10 @@ pub struct RecordedPaths {
 
 impl RecordedPaths {
     /// Returns the age of the oldest line that may follow one of these measurements in a file.
-    pub fn look_back(measurements: &[NodeMeasurement]) -> Duration {
+    pub fn look_back(measurements: &[LatenciesObject]) -> Duration {
         measurements
             .iter()
-            .map(NodeMeasurement::max_age)
+            .map(LatenciesObject::max_age)
             .max()
             .unwrap_or_else(|| max_age(Duration::ZERO))
             * 2
@@ -92,13 +92,13 @@ impl RecordedPaths {
     /// yet. Without any `measurements`, all known paths get a gap.
     pub fn pending(
         &mut self,
-        measurements: &[NodeMeasurement],
+        measurements: &[LatenciesObject],
         starting: &[String],
         now: SystemTime,
     ) -> Vec<PendingSample> {
         let Some(interval) = measurements
             .iter()
-            .map(|row| row.object.spec.interval.as_duration())
+            .map(|row| row.spec.interval.as_duration())
             .min()
         else {
             return self.pending_gaps(now);
@@ -144,11 +144,11 @@ impl RecordedPaths {
     fn new_sample(
         &self,
         path: &PathKey,
-        row: &NodeMeasurement,
+        row: &LatenciesObject,
         at: SystemTime,
         now: SystemTime,
     ) -> Option<PendingSample> {
-        let result = row.paths.iter().find(|result| result.to == path.1);
+        let result = row.paths().iter().find(|result| result.to == path.1);
         let last = self.last.get(path).copied().unwrap_or_default();
         let recorded = if result.is_some() {
             last.value
@@ -162,10 +162,7 @@ impl RecordedPaths {
         Some(PendingSample {
             result: result.map(|result| {
                 (
-                    result
-                        .probes
-                        .unwrap_or(row.object.spec.probes)
-                        .max(result.lost),
+                    result.probes.unwrap_or(row.spec.probes).max(result.lost),
                     result.clone(),
                 )
             }),
@@ -182,20 +179,20 @@ impl RecordedPaths {
 }
 
 fn expected_paths(
-    measurements: &[NodeMeasurement],
+    measurements: &[LatenciesObject],
     starting: &[String],
     now: SystemTime,
 ) -> Vec<PathKey> {
     let nodes: BTreeSet<&str> = measurements
         .iter()
-        .map(NodeMeasurement::node)
+        .map(LatenciesObject::node)
         .chain(starting.iter().map(String::as_str))
         .collect();
     let mut paths = BTreeSet::new();
     for row in measurements {
         let is_fresh = row.fresh_at(now).is_some();
         paths.extend(
-            row.paths
+            row.paths()
                 .iter()
                 .map(|path| (row.node(), path.to.as_str()))
                 .filter(|(_, to)| is_fresh || nodes.contains(to)),
@@ -220,7 +217,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn measurement(node: &str, at: SystemTime) -> NodeMeasurement {
+    fn measurement(node: &str, at: SystemTime) -> LatenciesObject {
         let object = json!({
             "metadata": {"name": node},
             "spec": {"interval": "10m", "probes": 10},
@@ -229,7 +226,7 @@ mod tests {
                 "paths": [{"to": "hub", "p50": "1ms", "lost": 0, "probes": 10}],
             },
         });
-        NodeMeasurement::read(&object).0.unwrap()
+        crate::read_row(&object).0.unwrap()
     }
 
     #[test]

@@ -9,8 +9,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::json;
 
 use super::measurement_status::{drop_departed, measured_paths, node_index, result};
-use crate::node_latencies::{NodeLatenciesSpec, Peer};
-use crate::node_measurement::{NodeMeasurement, current_latencies};
+use crate::latency_matrix::latencies;
+use crate::node_latencies::{LatenciesObject, NodeLatenciesSpec, Peer, read_row};
 use crate::peer_selection::{MeasuringAgent, peers_of};
 use crate::recorded_paths::{PendingSample, RecordedPaths};
 use longhaul_core::units::{Rtt, Span};
@@ -37,7 +37,7 @@ struct Model {
     agents: Vec<MeasuringAgent>,
     started_pods: u32,
     peers: BTreeMap<String, Vec<Peer>>,
-    objects: BTreeMap<String, NodeMeasurement>,
+    objects: BTreeMap<String, LatenciesObject>,
     recorded: RecordedPaths,
     file: Vec<PendingSample>,
 }
@@ -95,7 +95,7 @@ impl Model {
             let status = result(&spec, &paths, None, at, &[]);
             let object = json!({"metadata": {"name": node}, "spec": spec, "status": status});
             self.objects
-                .insert(node.clone(), NodeMeasurement::read(&object).0.unwrap());
+                .insert(node.clone(), read_row(&object).0.unwrap());
         }
     }
 
@@ -109,7 +109,7 @@ impl Model {
 
     fn record(&mut self, now: SystemTime) {
         let objects: Vec<_> = self.objects.values().cloned().collect();
-        for path in current_latencies(&objects, now).rounds {
+        for path in latencies(&objects, now).rounds {
             assert_eq!(path.lost > 0, (&*path.from, &*path.to) == CUT);
         }
         let lines = self.recorded.pending(&objects, &[], now);

@@ -8,8 +8,7 @@ use longhaul_measure::{ProbeError, ProbeReport, percentile};
 use serde_json::{Value, json};
 
 use super::status_conditions::{condition, rfc3339};
-use crate::node_latencies::{Condition, NodeLatenciesSpec, Peer};
-use crate::node_measurement::MeasuredPath;
+use crate::node_latencies::{Condition, NodeLatenciesSpec, PathLatency, Peer};
 use crate::peer_selection::MeasuringAgent;
 
 /// Minimum time that an agent needs to prepare a measurement.
@@ -38,11 +37,7 @@ pub(super) fn node_index(peers: &[Peer], node: &str) -> NodeIndex {
 }
 
 /// Returns the statistics of each peer that was probed.
-pub(super) fn measured_paths(
-    peers: &[Peer],
-    node: &str,
-    report: &ProbeReport,
-) -> Vec<MeasuredPath> {
+pub(super) fn measured_paths(peers: &[Peer], node: &str, report: &ProbeReport) -> Vec<PathLatency> {
     let me = node_index(peers, node);
     peers
         .iter()
@@ -56,7 +51,7 @@ pub(super) fn measured_paths(
 /// Drops the paths that lost probes to an address at which none of the `agents` runs any more.
 /// Such a loss says nothing about the network.
 pub(super) fn drop_departed(
-    paths: &mut Vec<MeasuredPath>,
+    paths: &mut Vec<PathLatency>,
     peers: &[Peer],
     agents: &[MeasuringAgent],
 ) {
@@ -73,7 +68,7 @@ pub(super) fn drop_departed(
 /// Builds the status after a successful measurement.
 pub(super) fn result(
     spec: &NodeLatenciesSpec,
-    paths: &[MeasuredPath],
+    paths: &[PathLatency],
     refusal: Option<&str>,
     start: SystemTime,
     before: &[Condition],
@@ -129,12 +124,12 @@ pub(super) fn round_trips(report: &ProbeReport, to: NodeIndex) -> Vec<Rtt> {
     round_trips
 }
 
-fn path(to: &str, index: NodeIndex, report: &ProbeReport) -> Option<MeasuredPath> {
+fn path(to: &str, index: NodeIndex, report: &ProbeReport) -> Option<PathLatency> {
     let round_trips = round_trips(report, index);
     // A probe that a stalled agent never sent is not lost.
     let sent = report.sent.iter().filter(|probe| probe.to == index).count();
     let probes = u32::try_from(sent).ok().filter(|probes| *probes > 0)?;
-    Some(MeasuredPath {
+    Some(PathLatency {
         to: to.to_owned(),
         p50: percentile(&round_trips, 50).map(round_to_micros),
         p99: percentile(&round_trips, 99).map(round_to_micros),

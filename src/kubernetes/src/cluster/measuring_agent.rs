@@ -20,8 +20,8 @@ use super::measurement_status::{
     drop_departed, failure, measured_paths, next_start, node_index, result,
 };
 use super::node_resource_watch::{follow, objects};
-use crate::node_latencies::{NodeLatencies, NodeLatenciesSpec, Peer};
-use crate::node_measurement::{MeasuredPath, PROBE_INTERVAL};
+use crate::node_latencies::{NodeLatencies, NodeLatenciesSpec, PathLatency, Peer};
+use crate::node_measurement::PROBE_INTERVAL;
 
 /// Timeout for the reply to a probe.
 const GRACE: Span = Span::from_millis(2_000);
@@ -106,7 +106,7 @@ where
 
 /// Keeps only the losses to agents that still run. The peer list cannot tell, because the refresh
 /// controller that maintains it restarts in the same upgrade as the agents.
-async fn confirm_losses(client: Client, paths: &mut Vec<MeasuredPath>, peers: &[Peer]) {
+async fn confirm_losses(client: Client, paths: &mut Vec<PathLatency>, peers: &[Peer]) {
     let agents = match agent_slices(client).await {
         Ok(slices) => ready_agents(&slices).await,
         Err(error) => Err(error),

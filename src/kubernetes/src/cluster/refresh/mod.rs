@@ -7,7 +7,7 @@ mod label_removal;
 mod output_publisher;
 mod proxy_alias;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -28,11 +28,10 @@ use self::output_publisher::OutputPublisher;
 use longhaul_core::units::Span;
 
 use super::agent_endpoints::{agent_slices, notify_changes, ready_agents};
-use crate::latency_matrix::latencies_without;
+use crate::latency_matrix::latencies;
 use crate::node_latencies::{
-    GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION,
+    GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION, read_row,
 };
-use crate::node_measurement::NodeMeasurement;
 use crate::peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
 
 /// Pause between two refreshes while measurements are missing.
@@ -97,15 +96,13 @@ struct RefreshController {
 struct LatencyObjects {
     /// Parsed objects by node name; `None` for an unreadable one.
     objects: BTreeMap<String, Option<LatenciesObject>>,
-    /// Nodes without a current measurement.
-    stale: BTreeSet<String>,
     /// Parse errors, each with its object.
     faults: Vec<(ObjectReference, String)>,
 }
 
 impl LatencyObjects {
     fn add(&mut self, object: &DynamicObject) -> serde_json::Result<()> {
-        let (measurement, errors) = NodeMeasurement::read(&serde_json::to_value(object)?);
+        let (measurement, errors) = read_row(&serde_json::to_value(object)?);
         let object_ref = ObjectReference {
             api_version: Some(format!("{GROUP}/{VERSION}")),
             kind: Some(KIND.to_owned()),
@@ -115,14 +112,7 @@ impl LatencyObjects {
         };
         self.faults
             .extend(errors.into_iter().map(|error| (object_ref.clone(), error)));
-        if measurement
-            .as_ref()
-            .is_some_and(|row| row.fresh_at(SystemTime::now()).is_none())
-        {
-            self.stale.insert(object.name_any());
-        }
-        self.objects
-            .insert(object.name_any(), measurement.map(|row| row.object));
+        self.objects.insert(object.name_any(), measurement);
         Ok(())
     }
 }
@@ -176,7 +166,7 @@ impl RefreshController {
             .into_iter()
             .partition(|(_, row)| row.is_some());
         let objects: Vec<LatenciesObject> = readable.into_values().flatten().collect();
-        let mut found = latencies_without(&objects, &found.stale, SystemTime::now());
+        let mut found = latencies(&objects, SystemTime::now());
         found.missing.extend(unreadable.into_keys());
         found.missing.sort();
         self.outputs.publish(&objects, &found, &self.nodes).await?;
