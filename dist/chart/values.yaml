@@ -38,6 +38,8 @@ nodeSelector: {}
 imagePullSecrets: []
 # Requests and limits that replace those of every container but the guards.
 resources: {}
+# CPU request of the agents of `testbed` and `pods`, such as 500m. If set, the CPU values of `resources` do not apply to them.
+delayCpuRequest: ""
 
 # Limits the connections to longhaul's pods: see SECURITY.md. The lists hold peers of a NetworkPolicy, and an empty one allows all.
 networkPolicy:

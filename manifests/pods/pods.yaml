@@ -147,7 +147,7 @@ spec:
             capabilities:
               drop: [ALL]
               # SYS_ADMIN enters network namespaces. The others do there what they do for the set `testbed`.
-              add: [SYS_ADMIN, NET_ADMIN, NET_RAW, BPF, KILL]
+              add: [SYS_ADMIN, NET_ADMIN, NET_RAW, BPF, KILL, SYS_NICE]
           volumeMounts:
             # Those of pods that start later show up too.
             - {name: namespaces, mountPath: /run/netns, readOnly: true, mountPropagation: HostToContainer}
@@ -158,7 +158,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 60
           resources:
-            requests: {cpu: 10m, memory: 32Mi}
+            # The weight of the delay line where the kernel refuses real time. A CPU limit would stall packets.
+            requests: {cpu: 100m, memory: 32Mi}
             # For each pod the processes of its agent, and the packets that its delay line holds.
             limits: {memory: 2Gi}
         # Removes the delays when all processes of the agent's container have been killed at once.

@@ -136,7 +136,8 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              add: [NET_ADMIN, NET_RAW, BPF, KILL]
+              # SYS_NICE lets the delay line run before busy pods.
+              add: [NET_ADMIN, NET_RAW, BPF, KILL, SYS_NICE]
           volumeMounts:
             # Files of the programs of a plan.
             - {name: files, mountPath: /tmp}
@@ -147,7 +148,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 60
           resources:
-            requests: {cpu: 10m, memory: 16Mi}
+            # The weight of the delay line where the kernel refuses real time. A CPU limit would stall packets.
+            requests: {cpu: 100m, memory: 16Mi}
             # The user-space delay line holds up to 256 MiB of packets.
             limits: {memory: 512Mi}
         # Removes the delays when all processes of the agent's container have been killed at once.

@@ -14,6 +14,7 @@ use super::terminal::{self, hanging};
 use longhaul_core::formats;
 use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};
 use longhaul_tc::abilities;
+use longhaul_tc::line::CpuPriority;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::lab::{self, LabFeatures};
 use longhaul_uml::Kernel;
@@ -36,12 +37,14 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let lab = lab::preflight();
     let features = lab.as_ref().ok();
     let abilities = abilities::probe();
+    let priority = CpuPriority::available();
     let choice = choose(BackendChoice::Auto, &abilities);
     let kernel = Kernel::find();
     if !json_instead(&args.json, out, formats::DOCTOR, || {
         serde_json::json!({
             "backend": choice.as_ref().ok().map(|(backend, _)| backend),
             "capture": abilities.capture(),
+            "linePriority": priority,
             "reason": choice.as_ref().map_or_else(ToString::to_string, |(_, reason)| reason.clone()),
             "root": Uid::effective().is_root(),
             "abilities": abilities,
@@ -59,6 +62,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         };
         let text = describe(
             &abilities,
+            priority,
             lab.as_ref(),
             &virtual_time,
             Uid::effective(),
@@ -72,6 +76,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 
 fn describe(
     abilities: &KernelCapabilities,
+    priority: CpuPriority,
     lab: Result<&LabFeatures, &TestbedError>,
     virtual_time: &str,
     user: Uid,
@@ -100,6 +105,8 @@ fn describe(
     }
     text.push_str(":\n");
     text.push_str(&features(abilities, columns));
+    let advice = priority_advice(priority);
+    text.push_str(&(hanging("userspace priority: ", advice, 4, columns) + "\n"));
     if works && !user.is_root() {
         text.push_str(&root_benefits(abilities));
     }
@@ -174,6 +181,24 @@ fn capture(abilities: &KernelCapabilities) -> String {
     }
 }
 
+/// Describes the CPU priority of delay lines, and how to improve it.
+const fn priority_advice(priority: CpuPriority) -> &'static str {
+    match priority {
+        CpuPriority::RealTime => "real time; delay lines run before all ordinary programs",
+        CpuPriority::Raised => {
+            "a negative niceness, as real time is refused here; busy programs in other cgroups or \
+             sessions can make packets late. Permit real time (`ulimit -r`, RestrictRealtime=no, \
+             or the cgroup's cpu.rt_runtime_us), or give longhaul more CPU weight (CPUWeight=, \
+             --cpu-shares, or a pod's CPU request)"
+        }
+        CpuPriority::Normal => {
+            "normal; busy programs can make packets late. Run as root, in a container with \
+             `--cap-add SYS_NICE`, or add `USER - rtprio 1` to /etc/security/limits.conf and log \
+             in again"
+        }
+    }
+}
+
 /// Formats one line per capability, with the reason and the remedy for each missing one.
 fn list(abilities: &KernelCapabilities, columns: usize) -> String {
     let all = abilities.list();
@@ -239,13 +264,21 @@ mod tests {
             bridge_table_error: Some("unsupported".to_owned()),
             ..LabFeatures::default()
         };
-        let text = describe(&abilities, Ok(&features), "", Uid::from_raw(1000), 60);
+        let text = describe(
+            &abilities,
+            CpuPriority::Normal,
+            Ok(&features),
+            "",
+            Uid::from_raw(1000),
+            60,
+        );
         for expected in [
             "kernel 6.18.0, as an ordinary user (uid 1000)",
             "  netem                   no  CONFIG_NET_SCH_NETEM is not\n                              set\n",
             "\n                              → modprobe sch_netem\n",
             "netem backend: not available; missing: netem\n",
             "userspace backend: available",
+            "userspace priority: normal; busy programs",
             "`ci` cannot count undelayed packets",
             "labs work here, with the userspace backend\n",
             "userspace capture: u32 filters (tcx is unavailable); if an\n    agent is killed",
@@ -260,6 +293,7 @@ mod tests {
     fn reports_unusable_kernel() {
         let text = describe(
             &KernelCapabilities::none("everything is forbidden", "run as root"),
+            CpuPriority::RealTime,
             Ok(&LabFeatures::default()),
             "",
             Uid::from_raw(0),

@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 
+use longhaul_harness::scheduling::{assert_line_class, line_policy};
 use longhaul_harness::{Holder, executable};
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
@@ -249,6 +250,16 @@ impl Engine {
         wait_until("the agents are gone", || {
             left_behind(&self.namespaces[1..]).is_empty()
         });
+    }
+
+    /// Asserts that the agents' delay lines run in real time if this test may. With netem there
+    /// are none.
+    pub(super) fn assert_line_classes(&self) {
+        for (pid, _) in left_behind(&self.namespaces[1..]) {
+            if line_policy(pid.as_raw()).is_some() {
+                assert_line_class(pid.as_raw(), Command::new("chrt"));
+            }
+        }
     }
 
     /// Kills the agents' worker processes, which their daemons then replace.

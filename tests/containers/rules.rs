@@ -92,6 +92,7 @@ fn replay_runs_beneath_rules_and_survives_its_worker() {
         await_both_steps();
         engine.kill_workers();
         await_both_steps();
+        engine.assert_line_classes();
         run(&engine, "clear", 0);
         engine.assert_clean();
     });

@@ -14,3 +14,18 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Sets the CPU of an agent that delays packets, in place. Takes its `resources` and `values`. */}}
+{{- define "longhaul.delayCpu" }}
+{{- if .values.delayCpuRequest }}
+{{- $_ := set .resources.requests "cpu" .values.delayCpuRequest }}
+{{- $_ := unset .resources.limits "cpu" }}
+{{- else if and .resources.limits.cpu (not (dig "requests" "cpu" "" (default dict .values.resources))) }}
+{{- /* Kubernetes refuses a request above the limit. */}}
+{{- $limit := toString .resources.limits.cpu }}
+{{- $millicores := mulf (trimSuffix "m" $limit) (ternary 1 1000 (hasSuffix "m" $limit)) }}
+{{- if lt $millicores (trimSuffix "m" (toString .resources.requests.cpu) | float64) }}
+{{- $_ := set .resources.requests "cpu" $limit }}
+{{- end }}
+{{- end }}
+{{- end }}

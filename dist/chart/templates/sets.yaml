@@ -1,7 +1,7 @@
 {{- $image := printf "image: \"longhaul:%s\"" .Chart.AppVersion }}
 {{- $schedulerImage := "image: \"registry.k8s.io/kube-scheduler:v1.34.0\"" }}
 {{- $namespace := include "longhaul.namespace" . }}
-{{- $customizes := or .Values.tolerations .Values.nodeSelector .Values.imagePullSecrets .Values.resources }}
+{{- $customizes := or .Values.tolerations .Values.nodeSelector .Values.imagePullSecrets .Values.resources .Values.delayCpuRequest }}
 {{- $managed := .Values.reschedulerNamespaces | uniq | sortAlpha }}
 {{- $arguments := printf "--namespaces=%s" (join "," $managed) | toJson }}
 {{- $volumes := list }}
@@ -55,6 +55,9 @@
 {{- end }}
 {{- if and $customizes (has $object.kind (list "DaemonSet" "Deployment")) }}
 {{- include "longhaul.customize" (dict "pod" $object.spec.template.spec "values" $.Values) }}
+{{- if has $object.metadata.name (list "longhaul-testbed" "longhaul-pods") }}
+{{- include "longhaul.delayCpu" (dict "resources" (first $object.spec.template.spec.containers).resources "values" $.Values) }}
+{{- end }}
 {{- $text = toYaml $object }}
 {{- end }}
 {{- if eq (dig "roleRef" "name" "" $object) "longhaul-rescheduler-namespace" }}

@@ -13,6 +13,7 @@ use super::keeper::{AgentDaemon, DaemonConfig, HostKernel};
 use super::line_io::{read_only_line, write_json};
 use super::privilege;
 use super::process_control::{close_all_but, fork_off, leave_starter, set_name};
+use super::scheduling_group;
 
 /// Timeout for connecting to the daemon, in addition to the lease duration (the time after which a
 /// hung daemon is replaced).
@@ -203,5 +204,6 @@ fn start_keeper<'a>(
             error,
         })?
         .ok_or(DaemonStartError::Taken)?;
+    scheduling_group::raise_weight();
     AgentDaemon::start(config.clone(), listener, host).map_err(DaemonStartError::Other)
 }

@@ -59,6 +59,7 @@ pub mod replay;
 pub mod replay_steps;
 pub mod request_failure;
 mod row_protocol;
+mod scheduling_group;
 pub mod session;
 mod session_client;
 pub mod supervised_process;

@@ -13,6 +13,7 @@ mod holder;
 pub mod messages;
 pub mod namespaces;
 pub mod programs;
+pub mod scheduling;
 mod skip;
 mod wait;
 

@@ -1,6 +1,7 @@
 //! Tests that the agent rejects unsuitable setups with an explanation before changing anything, and
 //! keeps only minimal privileges.
 
+use longhaul_harness::scheduling::assert_line_class;
 use serde_json::json;
 
 use super::node::{Node, ROLES};
@@ -120,6 +121,18 @@ fn drops_unneeded_capabilities() {
         }
         assert_eq!(field(&status, "NoNewPrivs:"), "1", "{role}");
     }
+    session.end();
+}
+
+#[test]
+fn line_runs_in_real_time_where_permitted() {
+    let node = Node::new(false);
+    let mut session = Session::start(&node, lease(10000));
+    let mut request = row(30, 1);
+    request["apply"]["backend"] = json!("userspace");
+    let answer = session.ask(&request);
+    assert!(answer["failed"].is_null(), "{answer}");
+    assert_line_class(node.process("lh-worker"), node.enter(&["chrt"]));
     session.end();
 }
 

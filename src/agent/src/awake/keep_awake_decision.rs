@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use crate::scheduling_group::group_of;
+
 /// The environment variable that overrides whether CPUs are kept awake: `yes` or `no`.
 pub const VARIABLE: &str = "LONGHAUL_KEEP_AWAKE";
 
@@ -104,16 +106,6 @@ fn quota_in(groups: &str, read: impl Fn(&Path) -> Option<String>) -> CpuQuotaSta
         Some((_, "0")) => CpuQuotaStatus::Absent,
         Some(_) => CpuQuotaStatus::Present,
     }
-}
-
-/// Returns the cgroup of `controller` in the text of `/proc/self/cgroup`. The unified hierarchy has
-/// an empty name.
-fn group_of<'a>(groups: &'a str, controller: &str) -> Option<&'a str> {
-    groups
-        .lines()
-        .filter_map(|line| line.split_once(':')?.1.split_once(':'))
-        .find(|(names, _)| names.split(',').any(|name| name == controller))
-        .map(|(_, group)| group.trim_start_matches('/'))
 }
 
 #[cfg(test)]

@@ -11,11 +11,15 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use longhaul_core::log::OrLog;
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::unistd::Pid;
 
 use super::keep_awake_decision::has_quota;
+use crate::scheduling_group::set_session_niceness;
+
+const WORST_NICENESS: i32 = 19;
 
 /// Interval between checks for a CPU quota. One above the cgroup namespace shows only once it has
 /// throttled this process.
@@ -46,7 +50,7 @@ impl SpinnerThreads {
     /// Starts the threads, which do not spin until activated. The process must run in its own
     /// session (see `setsid(2)`).
     pub(super) fn start() -> io::Result<Self> {
-        lower_session_weight();
+        set_session_niceness(WORST_NICENESS).or_log("cannot lower the weight of the autogroup");
         let is_active = Arc::new(AtomicBool::new(false));
         let thefts = Arc::new(AtomicU32::new(0));
         let allowed = sched_getaffinity(THIS_THREAD)?;
@@ -73,19 +77,6 @@ impl SpinnerThreads {
         self.is_active.store(is_active, Ordering::Relaxed);
         if is_active {
             self.threads.iter().for_each(Thread::unpark);
-        }
-    }
-}
-
-/// Gives this session's autogroup the lowest weight. The file is missing if autogroups are
-/// disabled. Without privileges, the kernel accepts only one such write per 100 ms system-wide.
-fn lower_session_weight() {
-    for _ in 0..5 {
-        match std::fs::write("/proc/self/autogroup", "19") {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                thread::sleep(Duration::from_millis(100));
-            }
-            _ => return,
         }
     }
 }

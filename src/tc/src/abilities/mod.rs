@@ -32,6 +32,8 @@ const SYSCTLS: [&str; 3] = [
 /// unprivileged lab.
 pub fn probe() -> KernelCapabilities {
     tracing::debug!("trying the kernel's features in a new network namespace");
+    // This probe starts a thread, which a forked child must not do.
+    let priority = sockets::priority();
     let tried = std::thread::spawn(|| Namespace::Network.create().map(|()| run_probes())).join();
     let mut abilities = match tried {
         Ok(Ok(abilities)) => abilities,
@@ -42,6 +44,8 @@ pub fn probe() -> KernelCapabilities {
             "report this with the output of `dmesg`",
         ),
     };
+
+    abilities.priority = priority;
     abilities.kernel = nix::sys::utsname::uname()
         .map(|name| name.release().to_string_lossy().into_owned())
         .unwrap_or_default();
@@ -60,7 +64,6 @@ fn run_probes() -> KernelCapabilities {
         large_buffers: sockets::large_buffers(),
         tun: sockets::tun(),
         tcx: bpf::tcx(),
-        priority: sockets::priority(),
         namespace: CapabilityStatus::Present,
         ..links
     }

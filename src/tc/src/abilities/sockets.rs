@@ -1,5 +1,5 @@
 //! Detects support for socket features, scheduling priorities and the TUN device.
-#![allow(unsafe_code)] // ioctl and setpriority have no safe wrapper here
+#![allow(unsafe_code)] // ioctl has no safe wrapper here
 
 use std::fs::OpenOptions;
 use std::io::{Error, ErrorKind};
@@ -8,13 +8,12 @@ use std::os::fd::AsRawFd;
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, setsockopt, socket, sockopt};
 
+use longhaul_line::CpuPriority;
 use longhaul_shaping::CapabilityStatus;
 
 /// Buffer size above any system's default limit.
 const LARGE: usize = 64 << 20;
 const TUN: &str = "/dev/net/tun";
-/// The nice value that gives a non-real-time task the highest priority.
-const HIGHEST: i32 = -20;
 
 fn to_ability(what: &str, result: Result<(), Errno>, remedy: &str) -> CapabilityStatus {
     match result {
@@ -54,14 +53,13 @@ pub(super) fn large_buffers() -> CapabilityStatus {
 }
 
 pub(super) fn priority() -> CapabilityStatus {
-    // SAFETY: the call takes no pointers. It only affects the calling thread, which exits after the
-    // probe.
-    let result = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, HIGHEST) };
-    to_ability(
-        "cannot raise the scheduling priority to nice -20",
-        Errno::result(result).map(drop),
-        "run as root (CAP_SYS_NICE outside of user namespaces), or raise `ulimit -e`",
-    )
+    match CpuPriority::available() {
+        CpuPriority::RealTime | CpuPriority::Raised => CapabilityStatus::Present,
+        CpuPriority::Normal => CapabilityStatus::missing(
+            "neither the real-time class nor a negative niceness is permitted",
+            "run as root (CAP_SYS_NICE outside of user namespaces), or raise `ulimit -r` to 1",
+        ),
+    }
 }
 
 pub(super) fn tun() -> CapabilityStatus {
