@@ -88,8 +88,13 @@ impl HistoryBuilder {
 
     pub fn finish(mut self, scan: TraceScan) -> History {
         let bounds = Bounds::new(self.paths.len());
-        for path in self.paths.values_mut() {
+        for (ends, path) in &mut self.paths {
             path.reduce(0, bounds);
+            if let Some(outside) = scan.times_outside.get(ends) {
+                let complete = path.coverage.revise_edges(outside);
+                path.starts_on_time = complete.start < path.first;
+                path.end = path.end.max(complete.end);
+            }
             path.shrink(bounds);
         }
         let logs = self.paths.values();
@@ -153,7 +158,8 @@ impl HistoryBuilder {
             .map(|path| path.end - path.last)
             .min()
             .map_or(interval, Duration::from_nanos);
-        if history.start.saturating_sub(window.start) > interval.mul_f64(LATE) {
+        let starts_on_time = self.paths.values().all(|path| path.starts_on_time);
+        if !starts_on_time && history.start.saturating_sub(window.start) > interval.mul_f64(LATE) {
             history.start = window.start;
         }
         if window.end.saturating_sub(history.end) > interval.max(last_interval).mul_f64(LATE) {
@@ -197,6 +203,8 @@ struct PathLog {
     end: u64,
     /// Mean of the batches' median intervals.
     interval: u64,
+    /// No line is missing between the last one before the window and the first sample.
+    starts_on_time: bool,
     is_disordered: bool,
 }
 

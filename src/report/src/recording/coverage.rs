@@ -2,12 +2,17 @@
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::time::Duration;
 
 use super::Period;
-use super::sample::{Sample, period};
+use super::sample::{Sample, nanos, period};
 
 /// Number of intervals on each side from which the local interval is inferred.
 const NEIGHBOURS: usize = 16;
+/// Number of samples at each edge of a window that are compared with the lines beyond it.
+const EDGE: usize = 4;
+/// Number of samples that are kept for that comparison.
+const EDGE_CONTEXT: usize = 3 * EDGE;
 
 /// Returns the end of each sample's period: the next sample, or one interval later if lines are
 /// missing. The samples are sorted by time.
@@ -67,19 +72,55 @@ pub(super) struct Coverage {
     /// Gaps are derived from these periods at the end, as a later batch may fill one.
     measured: Vec<Range<u64>>,
     outages: Vec<Range<u64>>,
+    /// The earliest and the latest samples, in order.
+    edges: Vec<Sample>,
     pub dropped: usize,
 }
 
 impl Coverage {
     pub(super) fn add(&mut self, samples: &[Sample], ends: &[u64]) {
         for (sample, &end) in samples.iter().zip(ends) {
-            if sample.is_measured() {
-                append(&mut self.measured, sample.at..end);
-            }
-            if sample.is_outage() {
-                append(&mut self.outages, sample.at..end);
+            self.cover(sample, end);
+        }
+        let mut all = [&self.edges, samples].concat();
+        all.sort_by_key(|sample| sample.at);
+        let (earliest, rest) = all.split_at(EDGE_CONTEXT.min(all.len()));
+        self.edges = [earliest, &rest[rest.len().saturating_sub(EDGE_CONTEXT)..]].concat();
+    }
+
+    fn cover(&mut self, sample: &Sample, end: u64) {
+        if sample.is_measured() {
+            append(&mut self.measured, sample.at..end);
+        }
+        if sample.is_outage() {
+            append(&mut self.outages, sample.at..end);
+        }
+    }
+
+    /// Judges the edges of a window again with the times of the lines `outside`, which tell a new
+    /// interval from a gap. Returns the time around the samples in which no line is due.
+    pub(super) fn revise_edges(&mut self, outside: &[Duration]) -> Range<u64> {
+        let edges = std::mem::take(&mut self.edges);
+        let mut times: Vec<u64> = edges.iter().map(|sample| sample.at).collect();
+        times.extend(outside.iter().copied().map(nanos));
+        times.sort_unstable();
+        times.dedup();
+        let intervals: Vec<u64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
+        let mut complete = edges[0].at..edges[0].at;
+        for (position, sample) in edges.iter().enumerate() {
+            if position < EDGE || position + EDGE >= edges.len() {
+                let index = times.partition_point(|&time| time < sample.at);
+                complete.end = sample.at.saturating_add(covered_time(&intervals, index));
+                self.cover(sample, complete.end);
             }
         }
+        if let Some(previous) = times.iter().rposition(|&time| time < complete.start)
+            && covered_time(&intervals, previous) == intervals[previous]
+        {
+            complete.start = times[previous];
+            self.measured.push(complete.start..edges[0].at);
+        }
+        complete
     }
 
     /// Keeps the `limit` longest gaps and outages.

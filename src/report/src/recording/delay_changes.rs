@@ -35,6 +35,7 @@ impl DelayAnalysis<'_> {
         self.merge_similar(&mut plateaus);
         let overlapping = remove_overlaps(&mut plateaus, |plateau| {
             plateau.is_abrupt()
+                && !self.is_jitter(plateau.jump, plateau.before, plateau.samples)
                 && self.log.evidence(plateau.jump, plateau.samples) > self.needed_evidence
         });
         let mut findings = Vec::new();
@@ -267,16 +268,19 @@ impl DelayAnalysis<'_> {
         let is_return = size < 0.0
             && during.level
                 > before.level.min(after.level).max(self.usual) - smallest_change(usual);
-        let is_jitter = during.samples < WINDOWS[2] as f64
-            && size.abs() < 0.5 * usual
-            && self.limits.is_routine(size)
-            && self.log.is_common_spike(size);
         let is_significant = size / rise > 0.4
             && !is_return
-            && !is_jitter
+            && !self.is_jitter(size, usual, during.samples)
             && size.abs() > smallest_change(usual)
             && self.log.evidence(height, during.samples) > self.needed_evidence;
         is_significant.then(|| temporary(usual, during))
+    }
+
+    fn is_jitter(&self, size: f64, usual: f64, samples: f64) -> bool {
+        samples < WINDOWS[2] as f64
+            && size.abs() < 0.5 * usual
+            && self.limits.is_routine(size)
+            && self.log.is_common_spike(size)
     }
 
     fn lasting_changes(&self, plateaus: &[Plateau], excursions: &[Finding]) -> Vec<Finding> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use longhaul_core::units::Delay;
 
+use super::clusters::{Cluster, clusters};
 use super::finding::Finding;
 use super::sample::{median, to_delay};
 use super::{History, Incident, IncidentKind, Period, Subject};
@@ -24,9 +25,6 @@ pub(super) struct PathFindings {
     /// Smallest detectable step, in milliseconds.
     pub resolution: f64,
 }
-
-/// Simultaneous findings of one class, by path.
-type Cluster = BTreeMap<usize, Finding>;
 
 struct Occurrence {
     finding: Finding,
@@ -106,63 +104,6 @@ pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident
         }
     }
     rank(incidents)
-}
-
-/// Returns the period by which findings are matched: that around the moment for lasting ones.
-fn signature(finding: &Finding, interval: Duration) -> Period {
-    let Period { start, end } = finding.period;
-    match finding.kind {
-        IncidentKind::LastingChange { .. } => Period {
-            start,
-            end: start + 24 * interval,
-        },
-        IncidentKind::Left => Period {
-            start,
-            end: start + 4 * interval,
-        },
-        IncidentKind::Joined => Period {
-            start: end,
-            end: end + 4 * interval,
-        },
-        _ => Period {
-            start,
-            end: end + 2 * interval,
-        },
-    }
-}
-
-fn clusters<'a>(paths: impl Iterator<Item = &'a Vec<Finding>>, interval: Duration) -> Vec<Cluster> {
-    let mut all: Vec<(usize, &Finding)> = Vec::new();
-    for (index, findings) in paths.enumerate() {
-        all.extend(findings.iter().map(|finding| (index, finding)));
-    }
-    all.sort_by_key(|(_, finding)| (finding.class(), signature(finding, interval)));
-    let mut closed = Vec::new();
-    for class in all.chunk_by(|a, b| a.1.class() == b.1.class()) {
-        // The ends of a loss episode are a matter of chance.
-        let is_loss = matches!(class[0].1.kind, IncidentKind::Loss { .. });
-        let needed = if is_loss { 0.2 } else { 0.5 };
-        let mut open: Vec<(Period, Cluster)> = Vec::new();
-        for &(path, finding) in class {
-            let period = signature(finding, interval);
-            closed.extend(
-                open.extract_if(.., |entry| entry.0.end < period.start)
-                    .map(|entry| entry.1),
-            );
-            let matching = open.iter_mut().find(|(other, cluster)| {
-                period.overlap(*other) >= period.length().max(other.length()).mul_f64(needed)
-                    && !cluster.contains_key(&path)
-            });
-            match matching {
-                Some((_, cluster)) => {
-                    cluster.insert(path, *finding);
-                }
-                None => open.push((period, Cluster::from([(path, *finding)]))),
-            }
-        }
-        closed.extend(open.into_iter().map(|entry| entry.1));
-    }
-    closed
 }
 
 /// Returns the finding of median size, apart from weak ones.

@@ -3,10 +3,11 @@
 //! [`HistoryBuilder`] collects the samples of each path in batches, and reduces each batch to
 //! `buckets` for graphs, delay `segments`, bursts of `loss` and the `coverage` of time. These
 //! summaries are judged at the end, when the noise of the path and the number of samples are known.
-//! `incidents` then combines the findings of all paths.
+//! `incidents` then names the place of each of the `clusters` of simultaneous findings.
 
 mod buckets;
 mod builder;
+mod clusters;
 mod coverage;
 mod delay_changes;
 mod finding;

@@ -149,10 +149,7 @@ impl DelayLog {
                 None => [0.0; WINDOWS.len()],
             };
             for (maximum, window) in maxima.iter_mut().zip(WINDOWS) {
-                for index in start.max(window)..end.min(times.len().saturating_sub(window)) {
-                    *maximum =
-                        maximum.max(series.contrast(index, window, 0..times.len()).size.abs());
-                }
+                *maximum = maximum.max(series.largest_contrast(start..end, window));
             }
             if self.daily_maxima.len() == REMEMBERED_DAYS {
                 self.daily_maxima.remove(0);

@@ -92,6 +92,16 @@ impl Series {
         }
     }
 
+    /// Returns the largest difference between two whole windows that meet at one of `indices`.
+    pub(super) fn largest_contrast(&self, indices: Range<usize>, window: usize) -> f64 {
+        let sums = &self.prefix_sums;
+        let end = indices.end.min(self.values.len().saturating_sub(window));
+        let largest = (indices.start.max(window)..end)
+            .map(|index| (sums[index + window] - 2.0 * sums[index] + sums[index - window]).abs())
+            .fold(0.0, f64::max);
+        largest / window as f64
+    }
+
     /// Returns the candidates for steps, the `pauses` and both ends of the series, in order.
     pub(super) fn cuts(&self, pauses: &[usize]) -> Vec<usize> {
         let mut cuts = [&[0], pauses, &[self.values.len()]].concat();

@@ -2,6 +2,7 @@
 
 mod attribution;
 
+use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 use std::time::Duration;
 
@@ -56,6 +57,7 @@ struct Line {
     round: u64,
     path: [usize; 2],
     extra_delay: f64,
+    factor: f64,
     loss: f64,
     is_gap: bool,
     is_missing: bool,
@@ -99,6 +101,7 @@ impl Scenario {
                     round,
                     path: [from, to],
                     extra_delay: 0.0,
+                    factor: 1.0,
                     loss: 0.001,
                     is_gap: false,
                     is_missing: false,
@@ -115,7 +118,8 @@ impl Scenario {
                     at: Duration::from_secs(round * INTERVAL_SECS + below(&mut random, 20) as u64),
                     from,
                     to,
-                    delay: (!line.is_gap && lost < self.probes).then(|| to_delay(delay)),
+                    delay: (!line.is_gap && lost < self.probes)
+                        .then(|| to_delay(delay * line.factor)),
                     min: None,
                     max: None,
                     loss: (!line.is_gap)
@@ -138,6 +142,7 @@ impl Scenario {
             has_dates: true,
             is_measured: true,
             covered: None,
+            times_outside: BTreeMap::new(),
             notes: Vec::new(),
         }
     }

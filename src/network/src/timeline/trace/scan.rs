@@ -1,6 +1,6 @@
 //! Passes on the samples of a trace without keeping them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,6 +11,9 @@ use super::{PathLine, SelectionError, TraceLine};
 use crate::timeline::trace_error::TraceError;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Probability};
+
+/// Number of times that are kept for a path on each side of the window.
+const TIMES_OUTSIDE: usize = 8;
 
 /// One line of a path. A value is `None` if the line has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub struct TraceScan {
     /// The window, if one is given, clipped to the first and last time of the whole file. It is on
     /// the clock of [`TraceSample::at`].
     pub covered: Option<Range<Duration>>,
+    /// The times of the nearest lines before and after the window, by `from` and `to`.
+    pub times_outside: BTreeMap<(usize, usize), Vec<Duration>>,
     pub notes: Vec<String>,
 }
 
@@ -66,6 +71,10 @@ impl SampledNodes {
         })
     }
 
+    fn find(&self, node: NodeIndex) -> Option<usize> {
+        *self.indices.get(node)?
+    }
+
     fn sample(
         &mut self,
         time: u128,
@@ -83,6 +92,38 @@ impl SampledNodes {
             loss: line.values.loss,
             probes: spread.probes,
         }
+    }
+}
+
+/// The times of each path before the window and after it, the nearest first.
+#[derive(Default)]
+struct TimesOutside(BTreeMap<[NodeIndex; 2], [Vec<u128>; 2]>);
+
+impl TimesOutside {
+    fn add(&mut self, ends: [NodeIndex; 2], time: u128, selector: &Selector<'_>) {
+        let (side, edge) = match (selector.since, selector.until) {
+            (Some(since), _) if time < since => (0, since),
+            (_, Some(until)) if time >= until => (1, until),
+            _ => return,
+        };
+        let times = &mut self.0.entry(ends).or_default()[side];
+        if let Err(rank) =
+            times.binary_search_by_key(&time.abs_diff(edge), |other| other.abs_diff(edge))
+            && rank < TIMES_OUTSIDE
+        {
+            times.truncate(TIMES_OUTSIDE - 1);
+            times.insert(rank, time);
+        }
+    }
+
+    fn finish(self, nodes: &SampledNodes) -> BTreeMap<(usize, usize), Vec<Duration>> {
+        let mut paths = BTreeMap::new();
+        for ([from, to], sides) in self.0 {
+            if let Some(path) = nodes.find(from).zip(nodes.find(to)) {
+                paths.insert(path, sides.into_iter().flatten().map(to_duration).collect());
+            }
+        }
+        paths
     }
 }
 
@@ -107,10 +148,14 @@ impl TraceInput<'_> {
     ) -> Result<(TraceScan, TraceSummary), TraceError> {
         let mut selector = Selector::new(options);
         let mut nodes = SampledNodes::default();
+        let mut outside = TimesOutside::default();
         let mut set_at_start = BTreeSet::new();
         let mut has_other_lines = false;
         let mut summary = self.read(options, &mut |parsed| {
             if !selector.accepts(&parsed)? {
+                if matches!(parsed.line, TraceLine::Path(_)) {
+                    outside.add(parsed.ends, parsed.when.nanos(), &selector);
+                }
                 return Ok(false);
             }
             let TraceLine::Path(line) = &parsed.line else {
@@ -142,6 +187,7 @@ impl TraceInput<'_> {
                 .push("the lines for nodes and links are left out".to_owned());
         }
         let scan = TraceScan {
+            times_outside: outside.finish(&nodes),
             names: nodes.names,
             has_dates: selector.has_dates,
             is_measured,

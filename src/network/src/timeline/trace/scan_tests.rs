@@ -1,7 +1,7 @@
 //! Tests of recordings, selections and medians.
 #![allow(clippy::unwrap_used)]
 
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -224,6 +224,22 @@ fn covered_time_is_the_window_within_the_file() {
             .map(|part| part.start.as_secs()..part.end.as_secs());
         assert_eq!(seconds, expected, "{words}");
     }
+}
+
+#[test]
+fn the_nearest_times_outside_the_window_are_kept() {
+    let lines: Vec<String> = (0..40)
+        .map(|line| format!("{},a,b,5,0%\n", line * 7 % 40))
+        .collect();
+    let text = format!("{SHORT}0,old,b,5,0%\n{}", lines.concat());
+    let (_, scanned) = scan(TraceInput::from_text(&text), "since=15s until=25s").unwrap();
+    let expected: Vec<Duration> = (7..15)
+        .rev()
+        .chain(25..33)
+        .map(Duration::from_secs)
+        .collect();
+    assert_eq!(scanned.times_outside.len(), 1);
+    assert_eq!(scanned.times_outside[&(0, 1)], expected);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use longhaul_core::random::{RandomStreams, unit_interval};
+use longhaul_core::random::{RandomStreams, below, unit_interval};
 use longhaul_network::timeline::TraceScan;
 
 use super::{DAY, INTERVAL_SECS, Line, Scenario, WEEK, named};
@@ -198,4 +198,92 @@ fn a_large_rise_within_a_small_one_keeps_its_time() {
             "TemporaryChange Node(2) 66..114 x1"
         ]
     );
+}
+
+#[test]
+fn two_randomly_overlapping_incidents_keep_their_own_times() {
+    let places: [(&str, &[usize]); 4] = [
+        ("Network", &[]),
+        ("Node(2)", &[2]),
+        ("Node(3)", &[3]),
+        ("Pair(0, 2)", &[0, 2]),
+    ];
+    for seed in 0..60 {
+        let mut random = RandomStreams::new(seed).stream("overlap", 0);
+        let mut time = 30;
+        let [first, second, early, late] = [(); 4].map(|()| {
+            time += 5 + below(&mut random, 40) as u64;
+            time
+        });
+        let periods = match below(&mut random, 6) {
+            0 => [first..late, second..late],
+            1 => [first..late, first..early],
+            2 | 3 => [first..late, second..early],
+            _ => [first..early, second..late],
+        };
+        let planted = periods.map(|rounds| {
+            let (subject, nodes) = places[below(&mut random, places.len())];
+            let effect = [(10.0, 1.0), (17.0, 1.0), (55.0, 1.0), (0.0, 2.0)][below(&mut random, 4)];
+            (subject, nodes, rounds, effect)
+        });
+        // Nothing shows which of two equal changes in one place ends first.
+        if planted[0].0 == planted[1].0 && planted[0].3 == planted[1].3 {
+            continue;
+        }
+        let history = Scenario { seed, ..CALM }.history(|line| {
+            for (_, nodes, rounds, (millis, factor)) in &planted {
+                if rounds.contains(&line.round) && nodes.iter().all(|node| line.path.contains(node))
+                {
+                    line.extra_delay += millis;
+                    line.factor *= factor;
+                }
+            }
+        });
+        let mut expected = planted
+            .each_ref()
+            .map(|(subject, _, rounds, _)| format!("TemporaryChange {subject} {rounds:?} x1"));
+        expected.sort();
+        assert_eq!(named(&history), expected, "seed {seed}: {planted:?}");
+    }
+}
+
+/// Names the incidents in a window of a recording that lacks some rounds.
+fn named_in_window(rounds: Range<u64>, is_missing: fn(u64) -> bool) -> Vec<String> {
+    let [start, end] =
+        [rounds.start, rounds.end].map(|round| Duration::from_secs(round * INTERVAL_SECS));
+    let scenario = Scenario { nodes: 2, ..CALM };
+    let mut scan = scenario.scan();
+    scan.covered = Some(start..end);
+    let mut builder = HistoryBuilder::default();
+    for sample in scenario.samples(|line| line.is_missing = is_missing(line.round)) {
+        if (start..end).contains(&sample.at) {
+            builder.add(sample);
+        } else {
+            let path = (sample.from, sample.to);
+            scan.times_outside.entry(path).or_default().push(sample.at);
+        }
+    }
+    named(&builder.finish(scan))
+}
+
+#[test]
+fn lines_outside_a_window_tell_a_new_interval_from_a_gap() {
+    for margin in 0..16 {
+        for window in [50..100 + margin, 200 - margin..250] {
+            let lines = named_in_window(window, |round| {
+                (100..200).contains(&round) && round % 4 != 0
+            });
+            assert!(lines.is_empty(), "{margin}: {lines:?}");
+        }
+    }
+    for (window, gap) in [
+        (50..104, 100..104),
+        (50..107, 100..106),
+        (102..150, 102..106),
+    ] {
+        assert_eq!(
+            named_in_window(window, |round| (100..106).contains(&round)),
+            [format!("Gap Pair(0, 1) {gap:?} x1")]
+        );
+    }
 }
