@@ -13,7 +13,7 @@ use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
 use longhaul_testbed::supervision::SignalQueue;
 
 /// Interval between checks for signals.
-const TICK: Duration = Duration::from_millis(50);
+pub(super) const TICK: Duration = Duration::from_millis(50);
 
 /// Lifetime of the applied delays.
 #[derive(Debug, Clone, Args)]
@@ -98,6 +98,7 @@ pub(super) fn hold(
     out: &mut dyn Write,
 ) -> anyhow::Result<DelayHoldOutcome> {
     let watched = watch(testbed, signals, out);
+    print_notes(testbed.take_lateness().note());
     let is_uninterrupted = report_gaps(testbed, out);
     let released = testbed.release();
     watched?;
@@ -113,6 +114,8 @@ fn watch(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     print_events(testbed.watch_now()?);
+    // The agents may have counts from earlier commands.
+    testbed.take_lateness();
     writeln!(out, "press Ctrl-C to remove the delays")?;
     out.flush()?;
     while signals.wait(TICK).is_none() {

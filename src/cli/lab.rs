@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::hold::print_notes;
 use super::json_option::JsonOutputArgs;
 use super::lab_exec::{self, ExecArgs};
 use super::lab_forward::ForwardArgs;
@@ -204,7 +205,9 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         (false, None) => vec![lab::find_running(None)?.info().name.clone()],
     };
     for name in names {
-        Lab::connect(&name)?.stop()?;
+        let running = Lab::connect(&name)?;
+        print_notes(lab::final_lateness_note(&name));
+        running.stop()?;
         writeln!(out, "lab `{name}` is down")?;
     }
     Ok(ExitCode::SUCCESS)

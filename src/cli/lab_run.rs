@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use super::hold::print_notes;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use super::terminal;
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
@@ -16,6 +17,7 @@ use longhaul_core::program::time;
 use longhaul_core::storage::output_directory;
 use longhaul_core::units::Span;
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_testbed::judgement::LatenessReport;
 use longhaul_testbed::lab::{LabHealthChecker, temporary_name};
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::supervision::{self, CommandOutcome, LabCommandOptions};
@@ -124,10 +126,11 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         writeln!(terminal::errors(), "warning: {finding}")?;
     }
     // A node whose agent died has lost its delays without the command noticing.
-    testbed
+    let statuses = testbed
         .testbed()
         .status()
         .context("the lab failed while the command was running")?;
+    print_notes(LatenessReport::from_statuses(&statuses).note());
     if !packets.is_empty() && packets == testbed.delayed_packets()? {
         writeln!(
             terminal::errors(),

@@ -1,20 +1,27 @@
 //! `longhaul lab up`: starts a lab that lasts until Ctrl-C, `lab down` or the end of the input.
 
 use std::io::{self, BufRead, Write};
-use std::process::ExitCode;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
+use std::thread;
 
 use anyhow::{bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
+use super::hold::{TICK, print_notes};
 use super::json_option::JsonOutputArgs;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_testbed::lab::addressing::host_names;
-use longhaul_testbed::lab::{Lab, LabHealthChecker, LabInfo, program_control, temporary_name};
+use longhaul_testbed::lab::exec::SignalForwarder;
+use longhaul_testbed::lab::{
+    Lab, LabHealthChecker, LabInfo, final_lateness_note, program_control, temporary_name,
+};
+use longhaul_testbed::supervision::SignalQueue;
 
 #[derive(Debug, Args)]
 pub(super) struct UpArgs {
@@ -47,7 +54,7 @@ pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
     };
     let name = args.name.clone().unwrap_or(default_name);
     let intended = args.lab.matrix.for_lab()?;
-    let (mut lab, backends, notes) = bring_up(&args.lab, &intended, &name, files)?;
+    let (lab, backends, notes) = bring_up(&args.lab, &intended, &name, files)?;
     if args.detach {
         // Detach first, so that a closed pipe, as in `… | head -1`, does not stop the lab.
         announce(args, &lab.detach()?, &backends, &notes, out)?;
@@ -59,7 +66,20 @@ pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         return judge_until_eof(args, lab, health_checker, out);
     }
     announce(args, lab.info(), &backends, &notes, out)?;
-    lab.wait_for_end();
+    run_until_signal(lab, &name)
+}
+
+/// Waits for a termination signal, reports late packets, and then lets the signal end the process.
+fn run_until_signal(mut lab: Lab, name: &str) -> anyhow::Result<ExitCode> {
+    let signals = SignalQueue::take_unless_ignored()?;
+    let lab_end = thread::spawn(move || lab.wait_for_end());
+    while !lab_end.is_finished() {
+        if let Some(signal) = signals.wait(TICK) {
+            print_notes(final_lateness_note(name));
+            SignalForwarder::die_like(ExitStatus::from_raw(signal.into()));
+            return Ok(ExitCode::from(128 + signal));
+        }
+    }
     bail!("lab `{name}` has stopped: its lab process exited, or `longhaul lab down` was called")
 }
 
@@ -132,6 +152,7 @@ fn judge_until_eof(
         report(args, &name, &findings, &health_checker, out)?;
     }
     add_findings(&mut health_checker, &mut findings);
+    print_notes(final_lateness_note(&name));
     drop(lab);
     report(args, &name, &findings, &health_checker, out)?;
     Ok(yes_or_no(findings.is_empty()))

@@ -21,7 +21,7 @@ use longhaul_core::topology::Node;
 use longhaul_network::intended::{NameScope, PathOverride, Rules};
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::{RowPath, beyond_delay};
-use longhaul_testbed::judgement::{drops_note, link_lines};
+use longhaul_testbed::judgement::{LatenessReport, drops_note, link_lines};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, NodeListing};
 
 /// Maximum number of differences per node in the table. The output of `--json` lists all of them.
@@ -108,11 +108,8 @@ fn print(
     set_paths.retain(set_impairments::is_visible);
     let topology = LinkStatus::read(&testbed, &statuses)?;
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
-    let wrong = statuses.len()
-        - reachable
-            .iter()
-            .filter(|status| status.differences.is_empty())
-            .count();
+    let wrong = statuses.iter().filter(|status| differs(status)).count();
+    let lateness = LatenessReport::from_statuses(&reachable);
     let overdue = super::timed_change::overdue_line(&rules, &reachable);
     let code = yes_or_no(wrong == 0 && !survey.has_failed && overdue.is_none());
     if json_instead(&args.json, out, formats::STATUS, || {
@@ -130,6 +127,7 @@ fn print(
             .map(set_impairments::DownlinkOverride::document)
             .collect();
         let mut status = json!({ testbed.identity.kind: testbed.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
+        status["lateness"] = lateness.document();
         add_rules(&rules, &mut status);
         topology.add_to(&mut status);
         members.add_to(&mut status);
@@ -150,6 +148,7 @@ fn print(
     writeln!(out, "{}", summary(wrong, statuses.len(), &reachable))?;
     let mut lines = survey.notes;
     lines.extend(drops_note(&reachable));
+    lines.extend(lateness.note());
     let known = nodes.iter().zip(&statuses);
     lines.extend(link_lines(
         known.filter_map(|(node, status)| Some((node, status.as_ref().ok()?))),
@@ -186,6 +185,10 @@ fn print(
         writeln!(out, "{line}")?;
     }
     Ok(code)
+}
+
+fn differs(status: &Result<NodeStatus, String>) -> bool {
+    !matches!(status, Ok(status) if status.differences.is_empty())
 }
 
 fn summary(wrong: usize, nodes: usize, reachable: &[NodeStatus]) -> String {
@@ -290,6 +293,7 @@ fn document(status: &Result<NodeStatus, String>, nodes: &[Node]) -> Value {
             "differences": status.differences,
             "restarts": status.restarts,
             "traffic": status.traffic,
+            "lateness": LatenessReport::from_statuses([status]).document(),
             "replay": status.replay.as_ref().map(replay_document),
         }),
     }
@@ -556,14 +560,8 @@ mod tests {
         ] {
             let statuses = replays.map(|replay| {
                 Ok(NodeStatus {
-                    member: None,
-                    is_backend_automatic: false,
-                    backend: None,
-                    row: longhaul_shaping::Row::default(),
-                    differences: vec![],
-                    traffic: None,
-                    restarts: vec![],
                     replay: replay.cloned(),
+                    ..NodeStatus::default()
                 })
             });
             assert_eq!(replay_lines(&nodes, &statuses), expected);

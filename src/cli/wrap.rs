@@ -185,13 +185,7 @@ fn summary_lines(summary: &WrapSummary) -> Vec<String> {
         .iter()
         .map(|text| format!("warning: {text}"))
         .collect();
-    if summary.dropped > 0 {
-        lines.push(format!(
-            "warning: the emulation could not keep up, and lost {} packets by mistake; set a --rate, \
-             or raise net.core.rmem_max",
-            summary.dropped
-        ));
-    }
+    lines.extend(summary.lateness.note());
     lines.push(match (summary.impaired, summary.carried) {
         (None, sent) => format!("longhaul: packets on loopback: {sent}; `clear` has removed the count of impaired ones"),
         (Some([0, 0]), 0) => "warning: no packet was impaired; the command sent none, or used only Unix sockets; for containers, use `longhaul set --containers`".to_owned(),

@@ -13,6 +13,7 @@ mod coverage;
 mod everyday;
 mod host;
 mod impaired;
+mod lateness;
 mod life;
 mod names;
 mod ownership;

@@ -23,6 +23,7 @@ use longhaul_measure::{
 };
 use longhaul_shaping::timeline::{ReplayGap, ReplaySchedule, SwitchRecord};
 use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, RowChange};
+use longhaul_tc::line::Lateness;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RequestMessage<T> {
@@ -313,6 +314,9 @@ pub struct NodeStatus {
     pub differences: Vec<String>,
     /// The backend's packet counters; `None` when nothing is applied.
     pub traffic: Option<BackendCounters>,
+    /// The late packets of all delay lines since the agent started, including cleared ones.
+    #[serde(default, skip_serializing_if = "Lateness::is_empty")]
+    pub lateness: Lateness,
     /// The reasons for the most recent restarts of the agent's worker process, oldest first. The
     /// impairments were reapplied each time unless the reason says otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

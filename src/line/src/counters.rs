@@ -1,11 +1,13 @@
 //! The counters that the line's thread keeps for each sender.
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
 use super::capture::CaptureSockets;
+use super::cpu_priority::CpuPriority;
+use super::lateness::Lateness;
 use super::monotonic_time::MonotonicTime;
 use super::timestamp_conversion;
 use longhaul_core::units::Span;
@@ -20,6 +22,9 @@ pub struct LineCounters {
     pub unmatched: u64,
     /// Packets emitted more than a millisecond after their due time.
     pub late: u64,
+    /// Details of the late packets, including those from before a move to a central line.
+    #[serde(default)]
+    pub lateness: Lateness,
     /// Captured packets dropped by the configured loss of their path.
     pub lost: u64,
     /// Duplicates created by the configured duplication.
@@ -45,6 +50,9 @@ pub struct LineCounters {
     pub dropped_unsupported: u64,
     /// The niceness of the line's thread: −20 where that is permitted, 0 otherwise.
     pub niceness: i32,
+    /// The priority of the line's thread, or `None` if there is no thread.
+    #[serde(default)]
+    pub priority: Option<CpuPriority>,
     /// Total size of the receive buffers in bytes, as the kernel counts it.
     pub receive_buffer: usize,
     /// Number of sockets over which the receive buffer is split.
@@ -66,7 +74,6 @@ pub(crate) struct AtomicCounters {
     pub(crate) emitted: AtomicU64,
     pub(crate) held: AtomicU64,
     pub(crate) unmatched: AtomicU64,
-    pub(crate) late: AtomicU64,
     pub(crate) lost: AtomicU64,
     pub(crate) duplicated: AtomicU64,
     pub(crate) dropped_queue: AtomicU64,
@@ -81,6 +88,25 @@ pub(crate) struct AtomicCounters {
     pub(crate) dropped_unsupported: AtomicU64,
     pub(crate) niceness: AtomicI32,
     dropped_capture: AtomicU64,
+    /// Packets whose lateness was measured.
+    timed: AtomicU64,
+    late: AtomicU64,
+    late_total_micros: AtomicU64,
+    late_max_nanos: AtomicU64,
+    overloads: AtomicU64,
+}
+
+impl AtomicCounters {
+    pub(crate) fn add_lateness(&self, lateness: Lateness) {
+        add(&self.timed, lateness.packets);
+        if lateness.late > 0 {
+            self.late_max_nanos
+                .fetch_max(lateness.max.as_nanos(), Ordering::Relaxed);
+            add(&self.late_total_micros, lateness.total_micros);
+            add(&self.late, lateness.late);
+            add(&self.overloads, lateness.overloads);
+        }
+    }
 }
 
 pub(crate) fn add(counter: &AtomicU64, count: u64) {
@@ -94,6 +120,7 @@ pub(crate) struct SenderStatus {
     pub(crate) numbers: AtomicCounters,
     /// True if large segments may be sent through the interface's egress.
     pub(crate) kernel_segments: AtomicBool,
+    pub(crate) priority: OnceLock<CpuPriority>,
     failure: Mutex<Option<String>>,
 }
 
@@ -104,6 +131,21 @@ impl SenderStatus {
 
     pub(crate) fn fail(&self, failure: String) {
         *lock(&self.failure) = Some(failure);
+    }
+
+    /// Returns the lateness without reading the capture sockets, which would reset drop counts that
+    /// may belong to a central line by now.
+    pub(crate) fn lateness(&self) -> Lateness {
+        let numbers = &self.numbers;
+        Lateness {
+            overloads: read(&numbers.overloads),
+            late: read(&numbers.late),
+            total_micros: read(&numbers.late_total_micros),
+            max: Span::from_nanos(read(&numbers.late_max_nanos)),
+            packets: read(&numbers.timed),
+            dropped: read(&numbers.dropped_capture) + read(&numbers.dropped_memory),
+            priority: self.priority.get().copied(),
+        }
     }
 
     pub(crate) fn counters(&self, capture: &CaptureSockets) -> LineCounters {
@@ -120,6 +162,7 @@ impl SenderStatus {
             held,
             unmatched: read(&numbers.unmatched),
             late: read(&numbers.late),
+            lateness: self.lateness(),
             lost: read(&numbers.lost),
             duplicated: read(&numbers.duplicated),
             dropped_queue: read(&numbers.dropped_queue),
@@ -134,6 +177,7 @@ impl SenderStatus {
             dropped_capture: read(&numbers.dropped_capture),
             dropped_unsupported: read(&numbers.dropped_unsupported),
             niceness: numbers.niceness.load(Ordering::Relaxed),
+            priority: self.priority.get().copied(),
             receive_buffer: capture.receive_buffer(),
             receive_sockets: capture.sockets.len(),
             failure: self.failure(),

@@ -7,6 +7,7 @@ use crate::capture::{CaptureSockets, ReceiveBuffers};
 use crate::counters::{SenderStatus, add};
 use crate::error::LineError;
 use crate::frame_emitter::FrameEmitter;
+use crate::lateness::LatenessMeter;
 use crate::monotonic_time::MonotonicTime;
 use crate::packet_buffer::{BufferPool, Packet};
 use crate::packet_preprocessor::PacketPreprocessor;
@@ -22,8 +23,6 @@ const RECEIVE_BUDGET: usize = 256;
 /// Maximum number of packets and of bytes sent before the capture sockets are polled again.
 const BATCH_PACKETS: usize = 64;
 const BATCH_BYTES: usize = 1 << 20;
-/// Packets that leave more than this long after their due time are counted as late.
-const LATE: Span = Span::from_millis(1);
 /// Packet size in bytes, and number of held packets, from which the thread frees memory the next
 /// time it is idle.
 const LARGE_PACKET: usize = 4096;
@@ -73,6 +72,7 @@ pub(crate) struct InterfaceSender {
     pub(crate) schedule: PacketScheduler<Packet>,
     emitter: FrameEmitter,
     preprocessor: PacketPreprocessor,
+    lateness: LatenessMeter,
     /// The time under which the thread has listed this sender.
     pub(crate) listed_at: Option<MonotonicTime>,
     /// True if the sender captures no more packets.
@@ -105,6 +105,7 @@ impl InterfaceSender {
             schedule,
             emitter,
             preprocessor,
+            lateness: LatenessMeter::default(),
             listed_at: None,
             is_retired: false,
             retry_at: None,
@@ -299,7 +300,7 @@ impl InterfaceSender {
         batch: &mut SentBatch,
         pool: &mut BufferPool,
     ) {
-        add(&self.shared.numbers.late, u64::from(now.since(due) > LATE));
+        self.lateness.record(due, now);
         batch.packets += 1;
         batch.bytes += packet.size();
         self.emitter.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
@@ -367,6 +368,7 @@ impl InterfaceSender {
         add(&numbers.dropped_queue, counts.dropped_queue);
         add(&numbers.dropped_early, counts.dropped_early);
         add(&numbers.marked, counts.marked);
+        numbers.add_lateness(self.lateness.take());
         let uplink_free = self
             .schedule
             .uplink_free(now)

@@ -47,6 +47,7 @@ mod frame_parser;
 mod impairment_sampler;
 mod ingress_framing;
 mod interface_sender;
+mod lateness;
 #[doc(hidden)]
 pub mod loopback;
 mod monotonic_time;
@@ -94,6 +95,8 @@ use self::frame_parser::LinkFraming;
 #[doc(hidden)]
 pub use self::ingress_framing::BARE_RETURN_ADDRESS;
 use self::interface_sender::InterfaceSender;
+#[doc(hidden)]
+pub use self::lateness::Lateness;
 #[doc(hidden)]
 pub use self::neighbours::Neighbour;
 use self::packet_buffer::Packet;
@@ -346,13 +349,36 @@ impl DelayLine {
     #[doc(hidden)]
     pub fn try_counters(&self) -> Result<LineCounters, LineError> {
         match (&self.central, &self.own) {
-            (Some(central), _) => central.counters(),
+            (Some(central), own) => {
+                let mut counters = central.counters()?;
+                if let Some(own) = own {
+                    counters.lateness = counters.lateness + own.handle.shared.lateness();
+                }
+                Ok(counters)
+            }
             (None, own) => Ok(own
                 .as_ref()
                 .map(|own| own.handle.counters())
                 .unwrap_or_default()),
         }
     }
+}
+
+impl Drop for DelayLine {
+    fn drop(&mut self) {
+        let lateness = self.counters().lateness;
+        let mut ended = lock(&ENDED_LINES);
+        *ended = Some(ended.unwrap_or_default() + lateness);
+    }
+}
+
+/// Kept for the process, which serves one node, as lines end with their rows and interfaces.
+static ENDED_LINES: Mutex<Option<Lateness>> = Mutex::new(None);
+
+/// Returns the lateness of all lines of this process that have ended.
+#[doc(hidden)]
+pub fn lateness_of_ended_lines() -> Lateness {
+    lock(&ENDED_LINES).unwrap_or_default()
 }
 
 fn random_seed() -> u64 {

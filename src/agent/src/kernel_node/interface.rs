@@ -270,6 +270,7 @@ impl ShapedInterface {
             status.row = last.row.clone();
             let traffic = self.tc()?.traffic()?;
             let drops_unknown = self.drops_unknown && traffic.may_include_loss;
+            status.lateness = traffic.lateness;
             status.traffic = Some(BackendCounters {
                 packets: traffic.packets,
                 impaired: traffic.impaired,

@@ -252,6 +252,7 @@ impl NodeControl for KernelNode {
             replay,
             ..kernel.status()?
         };
+        status.lateness = status.lateness + tc::line::lateness_of_ended_lines();
         if self
             .timer
             .next()

@@ -328,6 +328,7 @@ fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
         first.differences.push(difference.to_owned());
     }
     first.differences.extend(second.differences);
+    first.lateness = first.lateness + second.lateness;
     if let Some((a, b)) = first.traffic.zip(second.traffic) {
         first.traffic = Some(BackendCounters {
             packets: a.packets + b.packets,

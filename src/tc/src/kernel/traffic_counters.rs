@@ -6,6 +6,7 @@ use netlink_packet_route::tc::{TcAttribute, TcMessage, TcStats2, TcXstats};
 use super::{KernelTc, device};
 use crate::TcError;
 use longhaul_core::units::Span;
+use longhaul_line::Lateness;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TrafficCounters {
@@ -23,6 +24,7 @@ pub struct TrafficCounters {
     /// Packets that left more than a millisecond late. Always 0 for netem, which does not report
     /// this.
     pub late: u64,
+    pub lateness: Lateness,
     /// Packets dropped by a link's configured queue.
     pub queue_drops: u64,
     /// The part of `queue_drops` that a queue discipline dropped before its queue was full.
@@ -47,6 +49,7 @@ impl KernelTc {
             traffic.impaired_incoming = counters.captured.saturating_sub(counters.unmatched);
             traffic.held += counters.held;
             traffic.late += counters.late;
+            traffic.lateness = traffic.lateness + counters.lateness;
             traffic.queue_drops += counters.dropped_queue;
             traffic.early_drops += counters.dropped_early;
             traffic.ecn_marks += counters.marked;
@@ -72,6 +75,7 @@ impl KernelTc {
                 dropped: counters.dropped() + device_drops,
                 may_include_loss: false,
                 late: counters.late,
+                lateness: counters.lateness,
                 queue_drops: counters.dropped_queue,
                 early_drops: counters.dropped_early,
                 ecn_marks: counters.marked,

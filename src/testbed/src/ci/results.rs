@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::CiError;
 use crate::evidence::FaultRecord;
+use crate::judgement::LatenessReport;
 use crate::port::DelayGap;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::storage;
@@ -35,6 +36,8 @@ pub struct JobResults {
     pub(super) gaps_before_test: Vec<DelayGap>,
     pub(super) gaps: Vec<DelayGap>,
     pub(super) faults: Vec<FaultRecord>,
+    /// The late packets of the test, or `None` if it has not finished.
+    pub(super) lateness: Option<LatenessReport>,
     pub(super) requires_traffic: bool,
     pub warnings: Vec<String>,
     /// The reason why `gaps` may be incomplete.
@@ -135,6 +138,7 @@ impl JobResults {
             gaps: Vec::new(),
             blind_spot: None,
             faults: Vec::new(),
+            lateness: None,
             requires_traffic: false,
             warnings: Vec::new(),
             test: None,
@@ -182,6 +186,7 @@ impl JobResults {
             "gaps": gaps_json(&self.gaps),
             "blind_spot": self.blind_spot,
             "faults": self.faults,
+            "lateness": self.lateness.as_ref().map(LatenessReport::document),
             "warnings": self.warnings,
             "test": test,
         })

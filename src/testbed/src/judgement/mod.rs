@@ -6,6 +6,7 @@ mod caveats;
 pub mod compat;
 mod confidence_notes;
 mod expected_results;
+mod lateness;
 mod link_summary;
 mod testbed_status;
 mod verification_coverage;
@@ -14,6 +15,9 @@ pub(crate) use caveats::agentless_note;
 pub use caveats::{EmulationFaults, caveats, drops_note};
 
 pub use expected_results::{ExpectedResults, lost_as_intended_note};
+pub(crate) use lateness::LatenessLedger;
+#[doc(hidden)]
+pub use lateness::LatenessReport;
 #[doc(hidden)]
 pub use link_summary::shared_link_lines;
 pub use link_summary::{link_lines, queue_note, queue_note_of};

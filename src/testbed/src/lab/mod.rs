@@ -22,6 +22,7 @@ mod delay_gap_log;
 #[doc(hidden)]
 pub mod exec;
 mod feature_checks;
+mod final_lateness;
 #[doc(hidden)]
 pub mod fuzzing;
 mod gateway;
@@ -70,6 +71,8 @@ pub use control_protocol::LabInfo;
 pub use control_protocol::LabOptions;
 #[doc(hidden)]
 pub use feature_checks::LabFeatures;
+#[doc(hidden)]
+pub use final_lateness::final_lateness_note;
 #[doc(hidden)]
 pub use health_check::{LabHealthChecker, LabProblem};
 pub use lab_lookup::find_running;

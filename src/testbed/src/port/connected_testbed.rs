@@ -15,11 +15,12 @@ use super::{
     AdapterStatus, DelayGap, DelayHolder, GapSummary, MonitorEvent, OperationReport,
     TestbedAdapter, TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
 };
-use crate::judgement::agentless_note;
+use crate::judgement::{LatenessLedger, LatenessReport, agentless_note};
 use crate::lab::{EffectiveTcpSettings, SharedLinks};
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::awake::{self, AwakeGuard};
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
 use longhaul_shaping::{PacketSelector, Row};
@@ -43,6 +44,7 @@ pub struct ConnectedTestbed {
     connector: TestbedConnector,
     adapter: Box<dyn TestbedAdapter>,
     monitor: DelayMonitor,
+    lateness: LatenessLedger,
     next_check: Instant,
     gaps: GapSummary,
 }
@@ -68,6 +70,7 @@ impl ConnectedTestbed {
             connector,
             adapter,
             monitor: DelayMonitor::default(),
+            lateness: LatenessLedger::default(),
             next_check: Instant::now(),
             gaps: GapSummary::default(),
         }
@@ -306,6 +309,23 @@ impl ConnectedTestbed {
             .collect())
     }
 
+    /// Returns the lateness that [`watch`](Self::watch) has seen since the last call.
+    pub fn take_lateness(&mut self) -> LatenessReport {
+        self.lateness.take()
+    }
+
+    /// Like [`take_lateness`](Self::take_lateness), but queries the nodes first.
+    pub(crate) fn take_lateness_now(&mut self) -> LatenessReport {
+        if let Some(statuses) = self
+            .testbed
+            .statuses()
+            .or_log("cannot count the late packets")
+        {
+            self.lateness.observe(self.testbed.nodes(), &statuses);
+        }
+        self.take_lateness()
+    }
+
     /// Returns `true` if the network between the nodes may have a latency of its own.
     pub fn has_real_network(&self) -> bool {
         self.adapter.has_real_network()
@@ -367,6 +387,7 @@ impl ConnectedTestbed {
     fn check(&mut self) -> Result<Vec<MonitorEvent>, TestbedError> {
         let started = Instant::now();
         let statuses = self.testbed.statuses()?;
+        self.lateness.observe(self.testbed.nodes(), &statuses);
         self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
         let mut events = Vec::new();
         let mut running = BTreeSet::new();

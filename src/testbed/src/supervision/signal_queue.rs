@@ -28,7 +28,22 @@ impl SignalQueue {
     pub fn take() -> Result<Self, SupervisionError> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let all = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
-        Self::take_only(&all[..if ignores_hangups(&status) { 2 } else { 3 }])
+        Self::take_only(
+            &all[..if is_ignored(&status, Signal::SIGHUP) {
+                2
+            } else {
+                3
+            }],
+        )
+    }
+
+    /// Like [`Self::take`], but leaves every ignored signal alone, such as `SIGINT` in a script's
+    /// background job.
+    pub fn take_unless_ignored() -> Result<Self, SupervisionError> {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let mut signals = vec![Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
+        signals.retain(|signal| !is_ignored(&status, *signal));
+        Self::take_only(&signals)
     }
 
     /// Like [`Self::take`], but only for `signals`. Others keep their default action.
@@ -69,13 +84,13 @@ impl SignalQueue {
     }
 }
 
-/// Returns `true` if the text of `/proc/PID/status` shows `SIGHUP`, bit 0 of the mask, as ignored.
-fn ignores_hangups(status: &str) -> bool {
+/// Returns `true` if the text of `/proc/PID/status` shows `signal` as ignored.
+fn is_ignored(status: &str, signal: Signal) -> bool {
     let mask = status
         .lines()
         .find_map(|line| line.strip_prefix("SigIgn:"))
         .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 == 1)
+    mask.is_some_and(|mask| (mask >> (signal as u32 - 1)) & 1 == 1)
 }
 
 /// Returns `true` if a signal arriving `now` is distinct from the one that arrived at `last`.
@@ -90,8 +105,10 @@ mod tests {
     #[test]
     fn detects_ignored_sighup() {
         let status = |mask| format!("Name:\tx\nSigIgn:\t{mask}\nSigCgt:\t1\n");
-        assert!(ignores_hangups(&status("0000000000001001")));
-        assert!(!ignores_hangups(&status("0000000000001000")) && !ignores_hangups(""));
+        assert!(is_ignored(&status("0000000000001001"), Signal::SIGHUP));
+        assert!(is_ignored(&status("0000000000001002"), Signal::SIGINT));
+        assert!(!is_ignored(&status("0000000000001002"), Signal::SIGHUP));
+        assert!(!is_ignored("", Signal::SIGHUP));
     }
 
     #[test]

@@ -41,6 +41,11 @@ impl Job<'_> {
                 .print(&format!("note: {NO_PACKETS}; {advice}"));
             unused.extend(faults.is_empty().then(|| NO_PACKETS.to_owned()));
         }
+        let lateness = self.system.target().take_lateness_now();
+        if let Some(note) = lateness.note() {
+            self.frontend.print(&note);
+        }
+        self.results.lateness = Some(lateness);
         self.results.faults = faults;
         self.results.requires_traffic = self.config.requires_traffic;
         self.results.is_judged = true;

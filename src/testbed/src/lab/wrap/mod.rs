@@ -33,6 +33,7 @@ use super::{
     HostNetworkAccess, LAB_VARIABLE, Lab, LabOptions, NODE_INTERFACE, enter_network, enter_user,
     system, temporary_name, uplink,
 };
+use crate::judgement::LatenessReport;
 use crate::{Testbed, TestbedError};
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_agent::lab_link;
@@ -157,8 +158,8 @@ pub struct WrapSummary {
     pub impaired: Option<[u64; 2]>,
     /// Packets on loopback, impaired or not.
     pub carried: u64,
-    /// Packets that the emulation lost by mistake.
-    pub dropped: u64,
+    /// Packets that the emulation sent late or lost by mistake.
+    pub lateness: LatenessReport,
     /// Problems that the user must know about.
     pub warnings: Vec<String>,
 }
@@ -250,6 +251,9 @@ impl WrappedNetwork {
         warnings.extend(joined(self.bridge.join())?);
         let activity = *lock(&self.activity);
         let [client, server] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
+        let LatenessReport(mut lateness) = LatenessReport::from_statuses(&statuses);
+        // The backends' counts include the drops of their devices, but do not outlast `clear`.
+        lateness.dropped = lateness.dropped.max(client.dropped + server.dropped) + activity.dropped;
         Ok(WrapSummary {
             impaired: statuses
                 .iter()
@@ -259,7 +263,7 @@ impl WrappedNetwork {
                         .map(|(from, to)| from.impaired.max(to.impaired_incoming))
                 }),
             carried: activity.carried,
-            dropped: activity.dropped + client.dropped + server.dropped,
+            lateness: LatenessReport(lateness),
             warnings,
         })
     }

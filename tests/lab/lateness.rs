@@ -1,0 +1,169 @@
+//! Tests of the note on late packets. Pausing a lab's delay lines stands in for a busy machine.
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Output, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+
+use super::host::processes_of;
+use super::user::{User, describe};
+
+const NOTE: &str = "packets were late, by ";
+
+/// Sends 60 packets in over a second between two lines of input, and awaits their arrival.
+const SENDER: &str = "
+import socket, sys, time
+target = (socket.gethostbyname(sys.argv[1]), 9)
+sender = socket.socket(type=socket.SOCK_DGRAM)
+def round_trip():
+    socket.socket().connect_ex(target)
+round_trip()
+print('ready', flush=True)
+input()
+for _ in range(60):
+    sender.sendto(b'x', target)
+    time.sleep(0.02)
+print('sent', flush=True)
+input()
+round_trip()
+";
+
+fn user() -> User {
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", "0,5\n5,0\n");
+    user.write("send.py", SENDER);
+    user
+}
+
+fn start(user: &User, arguments: &str) -> Child {
+    user.command(&[])
+        .args(arguments.split_whitespace())
+        .env("LONGHAUL_LAB_LEASE", "10min")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap()
+}
+
+fn await_line(child: &mut Child, expected: &str) {
+    let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
+    assert!(
+        lines.any(|line| line.unwrap() == expected),
+        "no line `{expected}`"
+    );
+}
+
+/// Signals the agents and the central line of the user's lab.
+fn signal_lines(user: &User, signal: Signal) {
+    for pid in processes_of(user.folder()) {
+        let [command, name] = ["cmdline", "comm"]
+            .map(|file| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default());
+        if command.contains("agent-session") || name == "lh-line\n" {
+            kill(Pid::from_raw(pid), signal).unwrap();
+        }
+    }
+}
+
+/// Runs the sender under a longhaul command, and pauses the lines while it sends.
+fn overload(user: &User, command: &str, target: &str) -> Output {
+    let mut child = start(
+        user,
+        &format!("{command} -- /usr/bin/python3 send.py {target}"),
+    );
+    for (line, signal) in [("ready", Signal::SIGSTOP), ("sent", Signal::SIGCONT)] {
+        await_line(&mut child, line);
+        signal_lines(user, signal);
+        child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
+    }
+    let output = child.wait_with_output().unwrap();
+    assert!(output.status.success(), "{}", describe(&output));
+    output
+}
+
+#[track_caller]
+fn assert_note(output: &Output) {
+    let printed = describe(output);
+    assert_eq!(printed.matches(NOTE).count(), 1, "{printed}");
+}
+
+#[track_caller]
+fn assert_counts(json: &str) {
+    let document: Value = json.parse().unwrap();
+    let lateness = &document["lateness"];
+    assert!(lateness["late"].as_u64().unwrap() >= 50, "{lateness}");
+    assert!(lateness["max_ms"].as_f64().unwrap() > 900.0, "{lateness}");
+    assert!(lateness["note"].as_str().unwrap().contains(NOTE));
+}
+
+fn lab_up(user: &User, line: &str) -> Child {
+    let mut lab = start(
+        user,
+        &format!("lab up net.csv --backend userspace --line {line}"),
+    );
+    await_line(&mut lab, "press Ctrl-C to stop it");
+    lab
+}
+
+#[test]
+fn late_packets_are_reported_until_the_lab_is_down() {
+    for line in ["per-node", "central"] {
+        let user = user();
+        let mut lab = lab_up(&user, line);
+        assert!(!user.succeed(&["status"]).contains(NOTE));
+        overload(&user, "lab exec n1", "n2");
+        assert_note(&user.run(&["status"]));
+        user.succeed(&["clear"]);
+        assert_counts(&user.succeed(&["status", "--json"]));
+        assert_note(&user.run(&["lab", "down"]));
+        assert_eq!(lab.wait().unwrap().code(), Some(2));
+    }
+}
+
+#[test]
+fn attached_lab_reports_late_packets_and_dies_of_its_signal() {
+    let user = user();
+    let lab = lab_up(&user, "per-node");
+    overload(&user, "lab exec n1", "n2");
+    kill(Pid::from_raw(lab.id().cast_signed()), Signal::SIGTERM).unwrap();
+    let output = lab.wait_with_output().unwrap();
+    assert_note(&output);
+    assert_eq!(output.status.signal(), Some(Signal::SIGTERM as i32));
+}
+
+#[test]
+fn lab_run_reports_late_packets() {
+    let command = "lab run net.csv --backend userspace -- ./longhaul lab exec n1";
+    assert_note(&overload(&user(), command, "n2"));
+}
+
+#[test]
+fn ci_reports_late_packets_of_a_downlink() {
+    let user = user();
+    user.write("net.csv", "0,0\n5,0\n");
+    user.write(
+        "net.yaml",
+        "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {n2: {down: 1gbit}}\n",
+    );
+    let command = "ci --out out --probes 5 --tolerance 0%,19ms --lab net.yaml --on n1";
+    assert_note(&overload(&user, command, "n2"));
+    assert_counts(&std::fs::read_to_string(user.folder().join("out/ci.json")).unwrap());
+}
+
+#[test]
+fn lab_goes_down_while_its_agents_hang() {
+    let user = user();
+    let mut lab = lab_up(&user, "per-node");
+    signal_lines(&user, Signal::SIGSTOP);
+    let down = user.run(&["lab", "down"]);
+    let printed = describe(&down);
+    assert!(down.status.success(), "{printed}");
+    assert!(
+        printed.contains("late packets were not counted"),
+        "{printed}"
+    );
+    lab.wait().unwrap();
+}
