@@ -4,6 +4,7 @@
 mod application;
 mod awake;
 mod bench;
+mod bench_load;
 mod clients;
 mod crash;
 mod examples;

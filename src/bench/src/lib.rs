@@ -28,6 +28,7 @@ mod runner;
 mod setup;
 mod sim;
 mod stopwatch;
+mod tcp_traffic;
 mod udp_traffic;
 mod virtual_time;
 
@@ -58,6 +59,9 @@ enum BenchCommand {
     /// Send or receive a stream of small packets, for use inside nodes.
     #[command(hide = true)]
     Traffic(udp_traffic::TrafficArgs),
+    /// Send and receive TCP streams and probe their paths, for use inside nodes.
+    #[command(hide = true)]
+    Streams(tcp_traffic::StreamsArgs),
     /// Time other programs, for use inside nodes.
     #[command(hide = true)]
     Stopwatch(stopwatch::StopwatchArgs),
@@ -76,6 +80,7 @@ pub fn run(args: &BenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         BenchCommand::Files(args) => files::run(args, out),
         BenchCommand::Virtual(args) => virtual_time::run(args, out),
         BenchCommand::Stopwatch(args) => stopwatch::run(args, out).map(|()| ExitCode::SUCCESS),
+        BenchCommand::Streams(args) => tcp_traffic::run(args, out).map(|()| ExitCode::SUCCESS),
         BenchCommand::Usage(args) => files::run_usage(args, out).map(|()| ExitCode::SUCCESS),
         BenchCommand::Traffic(args) => udp_traffic::run(args, out).map(|()| ExitCode::SUCCESS),
     }

@@ -3,8 +3,10 @@
 
 mod delay_accuracy;
 mod idle_agents;
+mod loaded_mesh;
 mod mesh_measurement;
 mod packet_rate;
+mod rare_loss;
 mod rattan_comparison;
 mod shared_link_throughput;
 mod startup;
@@ -15,6 +17,7 @@ mod verify_scaling;
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::{Args, ValueEnum};
 
 use super::result_output;
@@ -23,14 +26,16 @@ use super::runner::{BenchOptions, BenchRun, selected};
 use super::setup::BenchContext;
 use longhaul_console::backend_option::BackendArgs;
 use longhaul_console::progress::Progress;
+use longhaul_core::units::Rate;
 
 /// Benchmark a lab's delay accuracy, throughput and startup time on this machine.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  longhaul bench lab            # everything; about ten minutes
-  longhaul bench lab --quick    # shorter, once each; about a minute
+  longhaul bench lab            # everything; about a quarter of an hour
+  longhaul bench lab --quick    # shorter, once each; about two minutes
   longhaul bench lab --only accuracy mesh --json bench.json
+  longhaul bench lab --only load --load 900mbit
   longhaul bench lab --only tcp --repetitions 10 --backend userspace
 
 Every figure is the median of the repetitions, with the minimum and maximum.
@@ -44,12 +49,18 @@ pub(super) struct LabBenchArgs {
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1.., value_delimiter = ',')]
     only: Vec<LabBenchmark>,
+    /// Full load of the measurement `load`, on all paths together [default: the lowest that keeps
+    /// the CPUs 95 % busy without delays]
+    #[arg(long, value_name = "RATE", value_parser = loaded_mesh::parse_load)]
+    load: Option<Rate>,
     #[command(flatten)]
     backend: BackendArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum LabBenchmark {
+    /// Delay error and throughput with TCP on all paths of 10 nodes, at full and half load
+    Load,
     /// Delay error on all paths of an idle lab of 9 nodes, with every available backend
     Accuracy,
     /// Time to start and stop a lab of 50 nodes
@@ -62,6 +73,8 @@ enum LabBenchmark {
     Rest,
     /// TCP throughput over a path with 10 ms delay (needs iperf3, optionally ethtool)
     Tcp,
+    /// TCP throughput with very rare loss, compared with none (needs iperf3)
+    Loss,
     /// TCP throughput over 3 shared links (needs iperf3)
     Links,
     /// Packet loss and maximum packet rate for small packets on a 10 ms path
@@ -73,23 +86,29 @@ enum LabBenchmark {
 }
 
 pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    ensure!(
+        args.load.is_none() || args.only.is_empty() || args.only.contains(&LabBenchmark::Load),
+        "--load applies only to the measurement `load`; add that to --only"
+    );
     let mut run = BenchRun::start(&args.options, 3)?;
     let progress = Progress::new();
     let context = BenchContext::survey(run.durations, args.backend.choice(), &progress)?;
     for (name, measurement) in selected(&args.only) {
-        let measure = match measurement {
-            LabBenchmark::Accuracy => delay_accuracy::measure,
-            LabBenchmark::Life => startup::measure,
-            LabBenchmark::Mesh => mesh_measurement::measure,
-            LabBenchmark::Scale => verify_scaling::measure,
-            LabBenchmark::Links => shared_link_throughput::measure,
-            LabBenchmark::Rest => idle_agents::measure,
-            LabBenchmark::Tcp => tcp_throughput::measure,
-            LabBenchmark::Packets => packet_rate::measure,
-            LabBenchmark::Unmatched => undelayed_overhead::measure,
-            LabBenchmark::Rattan => rattan_comparison::measure,
+        let rows = match measurement {
+            LabBenchmark::Load => loaded_mesh::measure(&context, args.load),
+            LabBenchmark::Accuracy => delay_accuracy::measure(&context),
+            LabBenchmark::Life => startup::measure(&context),
+            LabBenchmark::Mesh => mesh_measurement::measure(&context),
+            LabBenchmark::Scale => verify_scaling::measure(&context),
+            LabBenchmark::Links => shared_link_throughput::measure(&context),
+            LabBenchmark::Rest => idle_agents::measure(&context),
+            LabBenchmark::Tcp => tcp_throughput::measure(&context),
+            LabBenchmark::Loss => rare_loss::measure(&context),
+            LabBenchmark::Packets => packet_rate::measure(&context),
+            LabBenchmark::Unmatched => undelayed_overhead::measure(&context),
+            LabBenchmark::Rattan => rattan_comparison::measure(&context),
         };
-        run.add(&name, measure(&context));
+        run.add(&name, rows);
     }
     progress.finish();
     run.finish_with(table, context.backend(), out)

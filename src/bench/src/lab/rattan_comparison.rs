@@ -1,5 +1,5 @@
-//! Compares longhaul with Rattan, another user-space emulator, on one path with the same delay and
-//! default TCP windows.
+//! Compares longhaul with Rattan, another user-space emulator, with the same delay and default TCP
+//! windows: on one path, and on many loaded paths.
 
 use std::net::Ipv4Addr;
 use std::process::Command;
@@ -10,12 +10,13 @@ use anyhow::Context;
 use super::packet_rate::search;
 use crate::results::{BaselineComparison, ResultRow, ResultUnit, median};
 use crate::setup::iperf::transfer;
+use crate::setup::loaded_paths::{self, Endpoint, LoadResult, full_mesh, megabits};
 use crate::setup::node_commands::{ChildProcess, find_program, output};
 use crate::setup::packet_stream::RunningStream;
 use crate::setup::{BenchContext, BenchNodes, uniform};
 use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Delay, Span};
+use longhaul_core::units::{Delay, Rate, Span};
 
 pub(super) const NAME: &str = "rattan";
 
@@ -23,6 +24,13 @@ pub(super) const NAME: &str = "rattan";
 const DELAY: Delay = Delay::from_millis(10);
 /// Time for the TCP window to grow before measuring.
 const SETTLE: Duration = Duration::from_secs(1);
+
+/// Size of the lab whose paths are all loaded.
+const NODES: usize = 5;
+const PATHS: usize = NODES * (NODES - 1);
+/// Rate of each paced stream. Pacing compares the errors at the same load, whereas unpaced streams
+/// load the faster emulator more.
+const PACE: Rate = Rate::from_bits_per_second(10_000_000);
 
 /// Target factor by which longhaul should beat Rattan in each measurement.
 const GOAL: f64 = 2.0;
@@ -66,7 +74,84 @@ pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRo
         lab.clear()?;
     }
     lab.stop()?;
-    Ok(vec![stream, trip, packets])
+    let mut rows = vec![stream, trip, packets];
+    rows.extend(measure_loaded(context)?);
+    Ok(rows)
+}
+
+/// Sends one stream on each of [`PATHS`] paths: those of one lab, and one for each Rattan process.
+fn measure_loaded(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>> {
+    let mut levels = [LoadedRows::new(None), LoadedRows::new(Some(PACE))];
+    let mut lab = context.lab("rattan-load", uniform(NODES, DELAY)?)?;
+    lab.apply()?;
+    for _ in context.repetitions("comparison with Rattan on loaded paths") {
+        run_levels(context, &full_mesh(&lab), true, &mut levels)?;
+        let paths = (0..PATHS)
+            .map(|_| RattanPath::start())
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        let endpoints: Vec<_> = paths.iter().flat_map(RattanPath::endpoints).collect();
+        run_levels(context, &endpoints, false, &mut levels)?;
+    }
+    lab.stop()?;
+    Ok(levels
+        .into_iter()
+        .flat_map(|rows| [rows.carried, rows.p99, rows.lost])
+        .collect())
+}
+
+fn run_levels(
+    context: &BenchContext<'_>,
+    endpoints: &[Endpoint<'_>],
+    is_longhaul: bool,
+    levels: &mut [LoadedRows],
+) -> anyhow::Result<()> {
+    loaded_paths::prepare(endpoints)?;
+    for rows in levels {
+        let result = loaded_paths::run(endpoints, context.durations.load(rows.rate))?;
+        rows.record(is_longhaul, &result)?;
+    }
+    Ok(())
+}
+
+/// The results of the loaded paths at one pacing rate.
+struct LoadedRows {
+    rate: Option<Rate>,
+    carried: ResultRow,
+    p99: ResultRow,
+    lost: ResultRow,
+}
+
+impl LoadedRows {
+    fn new(rate: Option<Rate>) -> Self {
+        let load = match rate {
+            Some(rate) => format!("TCP at {rate} on each of {PATHS} paths"),
+            None => format!("unpaced TCP on {PATHS} paths"),
+        };
+        let mut carried = ResultRow::new(NAME, format!("{load}: carried"), ResultUnit::Megabits);
+        if rate.is_none() {
+            carried = carried.relation_at_least(GOAL);
+        }
+        Self {
+            rate,
+            carried,
+            p99: ResultRow::new(NAME, format!("{load}: RTT |error| p99"), ResultUnit::Millis)
+                .with_label("  RTT |error| p99")
+                .beside(BaselineComparison::Speedup, [])
+                .relation_at_least(GOAL),
+            lost: ResultRow::new(NAME, format!("{load}: probes lost"), ResultUnit::Percent)
+                .with_label("  probes lost")
+                .beside(BaselineComparison::Difference, []),
+        }
+    }
+
+    fn record(&mut self, is_longhaul: bool, result: &LoadResult) -> anyhow::Result<()> {
+        self.carried
+            .side(is_longhaul)
+            .push(megabits(result.carried));
+        self.p99.side(is_longhaul).push(result.error(DELAY, 99)?);
+        self.lost.side(is_longhaul).push(result.lost_percent());
+        Ok(())
+    }
 }
 
 /// Returns the reason why Rattan cannot be measured here, if any.
@@ -138,6 +223,15 @@ impl RattanPath {
             far: far
                 .parse()
                 .with_context(|| format!("Rattan printed the invalid address `{far}`"))?,
+        })
+    }
+
+    /// Returns the endpoints of one stream from the left namespace to the right one.
+    fn endpoints(&self) -> [Endpoint<'_>; 2] {
+        [(0, vec![self.far]), (1, Vec::new())].map(|(node, peers)| Endpoint {
+            network: self,
+            node,
+            peers,
         })
     }
 }

@@ -1,7 +1,9 @@
 //! Setup shared by all benchmarks: repetition counts and durations, available backends, and labs
 //! that stop when the program exits.
 
+pub(super) mod cpu_usage;
 pub(super) mod iperf;
+pub(super) mod loaded_paths;
 pub(super) mod node_commands;
 pub(super) mod packet_stream;
 pub(super) mod process_stats;
@@ -13,14 +15,17 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 
+use crate::tcp_traffic::Load;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_console::progress::Progress;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::{Delay, Span};
+use longhaul_core::units::{Delay, Rate, Span};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{ProbeSample, percentile};
+use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, choose};
 use longhaul_testbed::lab::Lab;
+use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{MeasureOptions, Testbed};
 
 /// The percentiles shown in tables of delay errors.
@@ -68,6 +73,16 @@ impl BenchDurations {
             stream: Duration::from_millis(500),
             trial: Duration::from_millis(250),
             ..full
+        }
+    }
+
+    /// Returns a load with `rate` on each path. It ends within 10 s, after which BBR pauses a
+    /// stream to measure the round trip.
+    pub(super) fn load(self, rate: Option<Rate>) -> Load {
+        Load {
+            rate,
+            settle: Span::from_millis(if self.quick { 600 } else { 2_000 }),
+            length: Span::from_millis(if self.quick { 1_000 } else { 7_000 }),
         }
     }
 }
@@ -190,6 +205,14 @@ impl BenchLab {
         testbed
             .apply_matrix(&self.matrix, &vec![choice; self.matrix.len()])
             .context("cannot apply the delays")?;
+        Ok(())
+    }
+
+    /// Applies `network` instead of the matrix, with the requested backend.
+    pub(super) fn apply_network(&mut self, network: &IntendedNetwork) -> anyhow::Result<()> {
+        let backends = vec![self.choice; self.matrix.len()];
+        apply_intended(&mut self.lab, network, &backends)
+            .context("cannot apply the impairments")?;
         Ok(())
     }
 

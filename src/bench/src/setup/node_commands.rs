@@ -104,11 +104,16 @@ impl ChildProcess {
 
 impl ChildProcess {
     /// Sends SIGINT and waits for the process to exit. Fails on timeout.
-    pub(crate) fn interrupt(mut self) -> anyhow::Result<()> {
+    pub(crate) fn interrupt(self) -> anyhow::Result<()> {
         kill(
             Pid::from_raw(i32::try_from(self.child.id())?),
             Signal::SIGINT,
         )?;
+        self.wait()
+    }
+
+    /// Waits for the process to exit. Fails on timeout.
+    pub(crate) fn wait(mut self) -> anyhow::Result<()> {
         // Stdout closes when the process exits.
         loop {
             match self.lines.recv_timeout(self.timeout) {
