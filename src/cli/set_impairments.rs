@@ -319,9 +319,12 @@ fn notes_on_paths(args: &SetArgs, paths: &[PathOverride], nodes: &[Node]) -> Vec
     let [has_rate, has_delay] = ["rate", "delay"].map(|field| args.options.has(field));
     let mut found = Vec::new();
     if has_rate {
-        let paths = paths
-            .iter()
-            .map(|path| (path.from, path.to, path.now.all.clone()));
+        let paths = paths.iter().flat_map(|path| {
+            let services = path.now.ports.iter().map(|(_, impairment)| impairment);
+            services
+                .chain([&path.now.all])
+                .map(move |impairment| (path.from, path.to, impairment.clone()))
+        });
         found.extend(queue_note_of(&names, paths));
     }
     if has_rate || has_delay {

@@ -21,6 +21,7 @@ use longhaul_network::timeline::TraceInput;
 use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
+use longhaul_testbed::judgement::queue_note_of;
 use longhaul_testbed::lab::exec::SignalForwarder;
 use longhaul_testbed::lab::wrap::{self, WrapSummary, WrappedNetwork};
 
@@ -61,6 +62,17 @@ pub(super) struct WrapArgs {
 /// The bridge passes packets between loopback addresses, for which netem has no rules.
 const BACKENDS: [BackendChoice; 2] = [BackendChoice::Userspace; 2];
 
+/// Returns the note on a long default queue between the two nodes.
+fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<String> {
+    let names: Vec<_> = scope.nodes.iter().map(|node| node.name.clone()).collect();
+    let paths = rows.iter().enumerate().flat_map(|(from, row)| {
+        row.paths
+            .iter()
+            .map(move |path| (from, 1 - from, path.impairment.clone()))
+    });
+    queue_note_of(&names, paths)
+}
+
 pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let scope = NameScope::new(&wrap::nodes(), &Regions::default());
     let unimpaired = [Row::default(), Row::default()];
@@ -95,11 +107,13 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     for change in args.options.wrapped_changes()? {
         rules.record(&change, &scope, &Regions::default(), &base)?;
     }
+    let rows = rules.as_base(&scope, &base);
+    print_notes(queue_note(&scope, &rows));
     let (mut lab, isolation) = wrap::start_lab()?;
     let testbed: &mut dyn Testbed = &mut lab;
     match timeline {
         Some(timeline) => wrapped_trace::start(testbed, &timeline, &rules, &scope, &BACKENDS)?,
-        None => drop(testbed.apply(rules.as_base(&scope, &base), &BACKENDS)?),
+        None => drop(testbed.apply(rows, &BACKENDS)?),
     }
     print_notes(
         isolation

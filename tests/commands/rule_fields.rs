@@ -79,7 +79,7 @@ fn default_modifiers_apply_to_later_path_rules() {
         ),
         (
             "defaults: {perPacket: true, loss: 1%}\npaths: [{from: a, perPacket: false}]",
-            "20ms loss 1%",
+            "20ms loss 1% per segment",
         ),
     ] {
         assert_eq!(with_rules(rules).as_deref(), Ok(expected), "{rules}");

@@ -245,8 +245,10 @@ fn keep_order_prevents_jitter_reordering() {
 fn per_packet_loss_splits_gso_packets() {
     let user = User::all().pop().unwrap();
     lab(&user, "seed: 1\npaths: [{from: a, loss: 30%}]\n");
-    for is_per_packet in [false, true] {
-        user.succeed(&["set", "a", "b", "--per-packet", &is_per_packet.to_string()]);
+    for option in [None, Some("false"), Some("true")] {
+        if let Some(value) = option {
+            user.succeed(&["set", "a", "b", "--per-packet", value]);
+        }
         let datagrams = receive(&user, "9000", "5", || {
             for _ in 0..6 {
                 assert!(send(&user, "segment b 9000").wait().unwrap().success());
@@ -264,7 +266,7 @@ fn per_packet_loss_splits_gso_packets() {
         assert!(!datagrams.is_empty());
         assert_eq!(
             counts.iter().any(|count| *count != counts[0]),
-            is_per_packet,
+            option != Some("false"),
             "{counts:?}"
         );
     }

@@ -3,6 +3,7 @@
 
 #[path = "../support/campaign.rs"]
 mod campaign;
+mod mathis;
 mod traffic;
 #[allow(dead_code)] // The other suites use the rest.
 mod user;

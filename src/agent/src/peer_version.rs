@@ -6,13 +6,28 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::program::version;
 
-use super::protocol::Request;
+use super::protocol::{Request, Response};
 pub use super::protocol_range::ProtocolRange;
 use super::request_failure::{FailureCode, RequestFailure};
 
 /// The release whose clients support only protocol 1. They refuse any agent that reports another
 /// version, and they are the only clients that start with [`Request::Hello`].
 pub const FIRST_RELEASE: &str = "0.1.0 (607e6beabea3)";
+
+/// The first protocol whose agents lose single packets by default.
+const PACKET_LOSS_PROTOCOL: u32 = 10;
+
+/// The remark on an earlier agent, which follows the reason for its backend.
+pub const WHOLE_SEGMENTS_CAVEAT: &str = "this agent is older, and decides loss, duplication and \
+    corruption for whole segments, so TCP runs too fast: upgrade it, or set `perPacket: true`";
+
+/// Adds a [caveat](PeerVersion::caveat) to the response to its request.
+pub fn with_caveat(mut response: Response, caveat: Option<&str>) -> Response {
+    if let (Response::Applied(applied), Some(caveat)) = (&mut response, caveat) {
+        applied.reason = format!("{}; {caveat}", applied.reason);
+    }
+    response
+}
 
 /// The version information that a peer reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +82,22 @@ impl PeerVersion {
         })
     }
 
+    /// Returns a remark if this program accepts `request`, but gives it another effect.
+    pub fn caveat(&self, request: &Request) -> Option<&'static str> {
+        if self.protocols.newest >= PACKET_LOSS_PROTOCOL {
+            return None;
+        }
+        let differs = match request {
+            Request::Apply { row, .. } => row.splits_on_hit(),
+            Request::Replay(replay) => replay
+                .steps
+                .iter()
+                .any(|step| step.change.row().splits_on_hit()),
+            _ => false,
+        };
+        differs.then_some(WHOLE_SEGMENTS_CAVEAT)
+    }
+
     /// If an agent of another version failed with an unknown request, appends both versions and the
     /// `advice` to the message.
     pub fn explain(&self, mut failure: RequestFailure, advice: &str) -> RequestFailure {
@@ -85,11 +116,29 @@ impl PeerVersion {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use longhaul_shaping::{BackendChoice, Impairment, Row, RowPath};
 
     fn program(oldest: u32, newest: u32) -> PeerVersion {
         PeerVersion {
             version: "9".to_owned(),
             protocols: ProtocolRange { oldest, newest },
+        }
+    }
+
+    #[test]
+    fn earlier_agent_gets_a_caveat_unless_whole_segments_are_asked_for() {
+        for whole_segments in [false, true] {
+            let mut path = Impairment::default();
+            path.duplicate.probability = longhaul_core::units::Probability::ONE;
+            path.whole_segments = whole_segments;
+            let request = Request::Apply {
+                row: Row::from_iter([RowPath::to(&[], path)]),
+                backend: BackendChoice::Auto,
+            };
+            let earlier = program(1, 9);
+            assert_eq!(earlier.refusal(&request, ""), None);
+            assert_eq!(earlier.caveat(&request).is_none(), whole_segments);
+            assert_eq!(PeerVersion::own().caveat(&request), None);
         }
     }
 

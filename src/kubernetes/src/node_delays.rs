@@ -170,6 +170,7 @@ impl NodeDelaysSpec {
             .map(|path| {
                 let impairment = path.impairment.clone();
                 let is_plain = !impairment.has_memory()
+                    && !impairment.whole_segments
                     && impairment.seed.is_none()
                     && impairment.uplink.is_none();
                 Some(Path {

@@ -81,7 +81,7 @@ impl Impairment {
     /// | `keep-order` | `true`: jitter does not reorder packets |
     /// | `burst-length` | `3`: the mean number of packets that are lost in a row |
     /// | `bursts` | `{toBad: 1%, toGood: 30%, badLoss: 80%}`: Gilbert-Elliott loss |
-    /// | `per-packet` | `true`: impair each packet on the wire, not whole TCP segments |
+    /// | `per-packet` | `true`: jitter and rates also act on single packets; `false`: loss hits whole TCP segments |
     /// | `queue` | `50ms`, `100`, `fq_codel`, `pie ecn`: the queue in front of the rate |
     ///
     /// The error for an unknown name lists all of them.

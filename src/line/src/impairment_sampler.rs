@@ -113,6 +113,21 @@ pub(crate) struct PacketTiming {
     pub(crate) overtakes: bool,
 }
 
+/// The decisions on the loss, duplication and corruption of a packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PacketOutcome {
+    /// Number of instances that arrive: 0, 1 or 2.
+    pub(crate) survivors: u8,
+    pub(crate) corruption: Option<Corruption>,
+}
+
+impl PacketOutcome {
+    pub(crate) const INTACT: Self = Self {
+        survivors: 1,
+        corruption: None,
+    };
+}
+
 /// The random states that decide about the packets of one path or service.
 pub(crate) struct ImpairmentSampler<'a> {
     pub(crate) states: &'a mut [RandomState],
@@ -158,6 +173,21 @@ impl ImpairmentSampler<'_> {
             // As in netem, one instance arrives of a packet that is both duplicated and lost.
             _ => 1,
         }
+    }
+
+    /// Decides on up to `limit` packets, and stops at the first that does not stay intact. Returns
+    /// the number of packets before it, and its outcome.
+    ///
+    /// Each packet takes one step of each model, so a seed selects the same packets however the
+    /// sender has batched them.
+    pub(crate) fn next_hit(&mut self, limit: usize) -> Option<(usize, PacketOutcome)> {
+        (0..limit).find_map(|distance| {
+            let outcome = PacketOutcome {
+                survivors: self.survivors(),
+                corruption: self.damage(PacketCopy::Original),
+            };
+            (outcome != PacketOutcome::INTACT).then_some((distance, outcome))
+        })
     }
 
     pub(crate) fn damage(&mut self, of: PacketCopy) -> Option<Corruption> {

@@ -73,6 +73,16 @@ pub(crate) fn checksum_only(start: u16, offset: u16) -> [u8; OFFLOAD_HEADER] {
     [NEEDS_CHECKSUM, 0, 0, 0, 0, 0, a, b, c, d]
 }
 
+/// Returns `header` with another length of the frame's headers. A captured length may include
+/// payload, and the kernel refuses a frame that is shorter than it.
+pub(crate) fn with_header_length(
+    mut header: [u8; OFFLOAD_HEADER],
+    length: u16,
+) -> [u8; OFFLOAD_HEADER] {
+    header[2..4].copy_from_slice(&length.to_ne_bytes());
+    header
+}
+
 /// Strips the dummy Ethernet header that the capture program prepends on interfaces without link
 /// headers, and returns the new start offset.
 ///

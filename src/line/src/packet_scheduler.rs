@@ -13,6 +13,7 @@ mod bottlenecks;
 mod held_packet;
 mod path_state;
 mod path_table_update;
+mod random_effects;
 mod reorder_prevention;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -40,6 +41,17 @@ pub(crate) trait SchedulablePacket: Sized + Debug + Send + 'static {
     /// Returns the number of frames on the wire.
     fn frames(&self) -> usize {
         1
+    }
+
+    /// Returns the number of frames that [`part`](Self::part) can separate.
+    fn separable_frames(&self, _link_layer: LinkLayer) -> usize {
+        1
+    }
+
+    /// Returns `count` frames from number `first` on as one packet, with the memory that it uses.
+    /// Returns `None` if the packet cannot be split.
+    fn part(&self, _first: usize, _count: usize, _link_layer: LinkLayer) -> Option<(Self, usize)> {
+        None
     }
 
     fn copy(&self) -> Self;
@@ -261,49 +273,6 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             is_marked: false,
             served: Box::default(),
         }
-    }
-
-    fn enter_path(
-        &mut self,
-        now: MonotonicTime,
-        packet: ArrivingPacket<T>,
-        path: Option<PathIndex>,
-    ) {
-        let (Some(lane), Some(flow)) = (path.and_then(|path| self.lane_of[path]), packet.flow)
-        else {
-            if self.admit(&packet) {
-                self.counts.unmatched += u64::from(path.is_none());
-                self.delay(now, packet, path, PacketTiming::default());
-            }
-            return;
-        };
-        let mut fates = ImpairmentSampler {
-            states: &mut self.random_states,
-            owners: self.path_states[lane].owners,
-        };
-        let survivors = fates.survivors();
-        let corruption = fates.damage(PacketCopy::Original);
-        let timing = self
-            .timings
-            .value(&flow, || fates.timing(PacketCopy::Original));
-        if survivors == 0 {
-            self.counts.lost += 1;
-            return;
-        }
-        if survivors == 2 {
-            let corruption = fates.damage(PacketCopy::Duplicate);
-            let timing = match flow.fragment {
-                Some(_) => timing,
-                None => fates.timing(PacketCopy::Duplicate),
-            };
-            let copy = ArrivingPacket {
-                packet: packet.packet.copy(),
-                ..packet
-            };
-            self.counts.duplicated += 1;
-            self.enter_lane(now, copy, (path, lane), corruption, timing);
-        }
-        self.enter_lane(now, packet, (path, lane), corruption, timing);
     }
 
     fn enter_lane(

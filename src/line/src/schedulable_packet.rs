@@ -7,6 +7,7 @@ use super::neighbours::Neighbour;
 use super::offload_header::{self, OffloadHeader};
 use super::packet_buffer::{OFFLOAD_HEADER, Packet};
 use super::packet_scheduler::SchedulablePacket;
+use super::segmentation::LargeSegment;
 use longhaul_shaping::Corruption;
 
 /// Offset of the checksum in a TCP header. It distinguishes TCP from UDP in the offload header.
@@ -123,6 +124,16 @@ impl SchedulablePacket for Packet {
 
     fn frames(&self) -> usize {
         frames_and_headers(self.bytes()).0
+    }
+
+    fn separable_frames(&self, link_layer: LinkLayer) -> usize {
+        LargeSegment::parse(self.bytes(), link_layer).map_or(1, |segment| segment.frames())
+    }
+
+    fn part(&self, first: usize, count: usize, link_layer: LinkLayer) -> Option<(Self, usize)> {
+        let part = Self::Copied(LargeSegment::parse(self.bytes(), link_layer)?.part(first, count));
+        let size = part.size();
+        Some((part, size))
     }
 
     fn copy(&self) -> Self {

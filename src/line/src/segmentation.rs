@@ -28,63 +28,100 @@ const UDP_LENGTH: usize = 4;
 /// Splits a large segment into frames, each with an offload header that leaves only the checksum
 /// pending. Returns `None` if the bytes are not a large segment.
 pub(crate) fn split(bytes: &[u8], link_layer: LinkLayer) -> Option<Vec<Box<[u8]>>> {
-    let offload = OffloadHeader::parse(bytes)?;
-    let frame = bytes.get(OFFLOAD_HEADER..)?;
-    let kind = offload
-        .large
-        .filter(|_| offload.needs_checksum && offload.segment > 0)?;
-    let network = frame_parser::network(frame, link_layer)?;
-    let transport = offload.start;
-    let sum = offload.start + offload.offset;
-    let shortest = if frame.get(network)? >> 4 == 4 {
-        IPV4_HEADER
-    } else {
-        IPV6_HEADER
-    };
-    let header = match kind {
-        SegmentKind::Tcp4 | SegmentKind::Tcp6 => {
-            usize::from(frame.get(transport + TCP_LENGTH)? >> 4) * 4
-        }
-        SegmentKind::Udp => UDP_HEADER,
-    };
-    let fits = transport >= network + shortest && sum + 2 <= transport + header;
-    if !fits || matches!(kind, SegmentKind::Tcp4 | SegmentKind::Tcp6) && header < TCP_HEADER {
-        return None;
-    }
-    let (headers, payload) = frame
-        .split_at_checked(transport + header)
-        .filter(|(_, payload)| !payload.is_empty())?;
-    let layout = HeaderOffsets {
-        kind,
-        ecn: offload.ecn,
-        network,
-        transport,
-        sum,
-        whole: frame.len() - transport,
-    };
-    let start = offload_header::checksum_only(
-        u16::try_from(transport).ok()?,
-        u16::try_from(offload.offset).ok()?,
-    );
-    let last = payload.len().div_ceil(offload.segment).saturating_sub(1);
-    let frames = payload
-        .chunks(offload.segment)
-        .enumerate()
-        .map(|(number, part)| {
-            let mut bytes = Vec::with_capacity(OFFLOAD_HEADER + headers.len() + part.len());
-            bytes.extend_from_slice(&start);
-            bytes.extend_from_slice(headers);
-            layout.adjust(
-                &mut bytes[OFFLOAD_HEADER..],
-                number,
-                number * offload.segment,
-                part.len(),
-                number == last,
-            );
-            bytes.extend_from_slice(part);
-            bytes.into_boxed_slice()
-        });
+    let segment = LargeSegment::parse(bytes, link_layer)?;
+    let frames = (0..segment.frames()).map(|number| segment.part(number, 1));
     Some(frames.collect())
+}
+
+/// A large segment whose headers allow it to be split.
+pub(crate) struct LargeSegment<'a> {
+    headers: &'a [u8],
+    payload: &'a [u8],
+    /// Payload size of each frame but the last.
+    frame_payload: usize,
+    layout: HeaderOffsets,
+    /// The offload header of a single frame.
+    single_offload: [u8; OFFLOAD_HEADER],
+    /// The offload header of a part with several frames.
+    large_offload: [u8; OFFLOAD_HEADER],
+}
+
+impl<'a> LargeSegment<'a> {
+    pub(crate) fn parse(bytes: &'a [u8], link_layer: LinkLayer) -> Option<Self> {
+        let offload = OffloadHeader::parse(bytes)?;
+        let frame = bytes.get(OFFLOAD_HEADER..)?;
+        let kind = offload
+            .large
+            .filter(|_| offload.needs_checksum && offload.segment > 0)?;
+        let network = frame_parser::network(frame, link_layer)?;
+        let transport = offload.start;
+        let sum = offload.start + offload.offset;
+        let shortest = if frame.get(network)? >> 4 == 4 {
+            IPV4_HEADER
+        } else {
+            IPV6_HEADER
+        };
+        let header = match kind {
+            SegmentKind::Tcp4 | SegmentKind::Tcp6 => {
+                usize::from(frame.get(transport + TCP_LENGTH)? >> 4) * 4
+            }
+            SegmentKind::Udp => UDP_HEADER,
+        };
+        let fits = transport >= network + shortest && sum + 2 <= transport + header;
+        if !fits || matches!(kind, SegmentKind::Tcp4 | SegmentKind::Tcp6) && header < TCP_HEADER {
+            return None;
+        }
+        let (headers, payload) = frame
+            .split_at_checked(transport + header)
+            .filter(|(_, payload)| !payload.is_empty())?;
+        let layout = HeaderOffsets {
+            kind,
+            ecn: offload.ecn,
+            network,
+            transport,
+            sum,
+            whole: frame.len() - transport,
+        };
+        Some(Self {
+            headers,
+            payload,
+            frame_payload: offload.segment,
+            layout,
+            single_offload: offload_header::checksum_only(
+                u16::try_from(transport).ok()?,
+                u16::try_from(offload.offset).ok()?,
+            ),
+            large_offload: offload_header::with_header_length(
+                *bytes.first_chunk()?,
+                u16::try_from(headers.len()).ok()?,
+            ),
+        })
+    }
+
+    pub(crate) fn frames(&self) -> usize {
+        self.payload.len().div_ceil(self.frame_payload)
+    }
+
+    /// Returns `count` frames from number `first` on. Several frames remain one large segment.
+    pub(crate) fn part(&self, first: usize, count: usize) -> Box<[u8]> {
+        let end = ((first + count) * self.frame_payload).min(self.payload.len());
+        let start = (first * self.frame_payload).min(end);
+        let payload = &self.payload[start..end];
+        let offload = if count == 1 {
+            &self.single_offload[..]
+        } else {
+            &self.large_offload[..]
+        };
+        let mut bytes = [offload, self.headers, payload].concat();
+        self.layout.adjust(
+            &mut bytes[OFFLOAD_HEADER..][..self.headers.len()],
+            first,
+            start,
+            payload.len(),
+            end == self.payload.len(),
+        );
+        bytes.into_boxed_slice()
+    }
 }
 
 /// Offsets of header fields of a large segment, from the start of the frame.
@@ -163,14 +200,20 @@ fn set(bytes: &mut [u8], offset: usize, value: usize) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     #![allow(clippy::unwrap_used, clippy::cast_possible_truncation)]
     use super::*;
     use proptest::prelude::*;
 
     /// Builds a large (GSO) segment with checksums as the kernel leaves them, and a payload of
     /// incrementing bytes.
-    fn large(kind: SegmentKind, six: bool, tag: usize, segment: u16, payload: usize) -> Vec<u8> {
+    pub(crate) fn large(
+        kind: SegmentKind,
+        six: bool,
+        tag: usize,
+        segment: u16,
+        payload: usize,
+    ) -> Vec<u8> {
         let (number, protocol, offset, header): (u8, u8, u16, usize) = match kind {
             SegmentKind::Tcp4 => (1 | 0x80, 6, 16, 32),
             SegmentKind::Tcp6 => (4, 6, 16, 32),
@@ -268,6 +311,18 @@ mod tests {
                 together.extend_from_slice(&transport[header..]);
             }
             prop_assert_eq!(&together[..], &whole[whole.len() - payload..]);
+        }
+
+        #[test]
+        fn part_splits_into_the_same_frames(
+            kind in prop::sample::select(vec![SegmentKind::Tcp4, SegmentKind::Tcp6, SegmentKind::Udp]),
+            first in 0usize..5, count in 2usize..5,
+        ) {
+            let whole = large(kind, kind == SegmentKind::Tcp6, 0, 100, 750);
+            let frames = split(&whole, LinkLayer::Ethernet).unwrap();
+            let part = LargeSegment::parse(&whole, LinkLayer::Ethernet).unwrap().part(first, count);
+            let found = split(&part, LinkLayer::Ethernet).unwrap();
+            prop_assert_eq!(&found[..], &frames[first..first + count]);
         }
 
         #[test]

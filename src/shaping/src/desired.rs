@@ -308,7 +308,11 @@ fn netem(
             Some(_) if by_receiver.contains(selector) => {
                 targets.insert(*pattern, Some(FilterTarget::Detour(None)));
             }
-            Some(impairment) => _ = wanted.insert(*pattern, impairment),
+            Some(mut impairment) => {
+                // The option makes no difference to netem, so it needs no class of its own.
+                impairment.whole_segments = false;
+                wanted.insert(*pattern, impairment);
+            }
             None => {}
         }
     }
@@ -565,6 +569,7 @@ mod tests {
         let warns = |change: fn(&mut Impairment)| {
             let mut impairment = plain();
             impairment.seed = Some(7);
+            impairment.whole_segments = true;
             change(&mut impairment);
             let reason = |choice| {
                 let chosen = choose_for(
@@ -604,7 +609,9 @@ mod tests {
 
     #[test]
     fn auto_falls_back_to_userspace() {
-        let row = row(&[duplicating(), plain()]);
+        let mut whole = duplicating();
+        whole.set_per_packet(false);
+        let row = row(&[whole, plain()]);
         let chosen =
             |choice, abilities: &KernelCapabilities| choose_for(choice, abilities, &row).unwrap();
         let (backend, reason) = chosen(BackendChoice::Auto, &refusing());

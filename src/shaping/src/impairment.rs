@@ -1,11 +1,14 @@
 //! [`Impairment`]: a path's effects on packets, with netem's semantics on both backends.
 //!
-//! Loss, duplication, corruption, reordering and rate apply to the buffers that the sender passes
-//! to its interface. With segmentation offload those hold up to 64 KiB of a TCP stream, unless the
+//! Loss, duplication and corruption [hit wire packets](Impairment::hits_wire_packets).
+//!
+//! Jitter, reordering and rate apply to the buffers that the sender passes to its network
+//! interface. With segmentation offload those hold up to 64 KiB of a TCP stream, unless the
 //! impairment [is per packet](Impairment::is_per_packet). Jitter reorders packets, unless there is
 //! a rate or the impairment [keeps the order](Impairment::keep_order).
 
 mod display;
+mod segments;
 mod serialized;
 mod setters;
 
@@ -53,6 +56,9 @@ pub struct Impairment {
     pub keep_order: bool,
     /// True if offloaded segments are split into wire packets even without a queue or an uplink.
     pub per_packet: bool,
+    /// True if loss, duplication and corruption hit a segment as a whole, unless it has been split
+    /// for another reason. Users write `perPacket: false`.
+    pub whole_segments: bool,
     /// Rate limit: consecutive packets are spaced by their transmission time at this rate. A rate
     /// of 0 is an outage, during which packets wait.
     pub rate: Option<Rate>,
@@ -168,6 +174,7 @@ impl Impairment {
             == Self {
                 seed: self.seed,
                 stream: self.stream,
+                whole_segments: self.whole_segments,
                 ..Self::default()
             }
     }
@@ -179,6 +186,7 @@ impl Impairment {
             != Self {
                 seed: self.seed,
                 stream: self.stream,
+                whole_segments: self.whole_segments,
                 uplink: self.uplink,
                 route: self.route.clone().filter(|route| !route.has_memory()),
                 ..Self::delay(self.delay)
@@ -206,15 +214,6 @@ impl Impairment {
             ("corruption", self.corrupt),
             ("reordering", reorder.unwrap_or_default()),
         ]
-    }
-
-    /// Returns `true` if offloaded segments are split, so that each wire packet is impaired
-    /// separately.
-    pub fn is_per_packet(&self) -> bool {
-        self.per_packet
-            || self.queue.is_some()
-            || self.uplink.is_some()
-            || self.shared_route().is_some_and(Route::has_memory)
     }
 
     /// Returns `true` if the rate of the path or of its uplink is 0.

@@ -20,6 +20,7 @@ pub enum NetemDeviation {
     Queue,
     RateChange,
     RandomStateChange,
+    WholeSegments,
 }
 
 impl NetemDeviation {
@@ -49,6 +50,7 @@ impl NetemDeviation {
                 Self::Queue,
                 impairments.any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
             ),
+            (Self::WholeSegments, row.splits_on_hit()),
         ]
         .into_iter()
         .filter_map(|(deviation, applies)| applies.then_some(deviation))
@@ -138,6 +140,7 @@ impl fmt::Display for NetemDeviation {
             }
             Self::ReorderingWithRate => "netem lets reordered packets exceed the rate limit",
             Self::Queue => "netem has a longer queue on rate-limited paths, because it also counts packets in flight",
+            Self::WholeSegments => "netem decides loss, duplication and corruption for whole segments of up to 64 KiB, so TCP runs too fast",
             Self::RateChange => "when a rate changes, netem keeps the old rate for queued packets",
             Self::RandomStateChange => {
                 "netem resets seeded random sequences and loss bursts whenever a path changes"

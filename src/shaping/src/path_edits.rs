@@ -159,6 +159,13 @@ impl Row {
         })
     }
 
+    /// Returns `true` if any path [splits the segments that are hit](Impairment::splits_on_hit).
+    pub fn splits_on_hit(&self) -> bool {
+        self.paths
+            .iter()
+            .any(|path| path.impairment.splits_on_hit())
+    }
+
     /// Returns `true` if packets to or from different nodes can wait in the same queue.
     #[doc(hidden)]
     pub fn has_common_queue(&self) -> bool {

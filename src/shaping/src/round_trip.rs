@@ -26,6 +26,7 @@ impl Impairment {
         };
         if let Some(loss) = combined_loss(self.loss, opposite.loss) {
             both.loss = loss;
+            both.whole_segments |= rest.hits_whole_segments() && !both.per_packet;
             rest.loss = LossModel::None;
         }
         if !rest.has_memory() {

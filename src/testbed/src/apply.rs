@@ -2,6 +2,7 @@
 
 use super::node_operations::{NodeFailure, OperationError};
 use super::{Testbed, TestbedError};
+use longhaul_agent::peer_version::WHOLE_SEGMENTS_CAVEAT;
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
@@ -144,7 +145,7 @@ pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
     }
 }
 
-/// Describes the nodes that a change of their rows took off netem, or on which netem deviates.
+/// Describes the nodes that a change of their rows took off netem, or whose backend deviates.
 pub(crate) fn backend_note<'a>(
     before: impl Iterator<Item = (Option<Backend>, &'a (Row, Row))>,
     outcomes: &[ApplyOutcome],
@@ -152,7 +153,10 @@ pub(crate) fn backend_note<'a>(
     let noteworthy: Vec<ApplyOutcome> = before
         .zip(outcomes)
         .filter(|((before, (old, new)), outcomes)| match outcomes.backend {
-            Backend::Userspace => *before == Some(Backend::Netem),
+            Backend::Userspace => {
+                *before == Some(Backend::Netem)
+                    || (old != new && outcomes.reason.ends_with(WHOLE_SEGMENTS_CAVEAT))
+            }
             Backend::Netem => {
                 old != new
                     && (NetemDeviation::in_change(old, new).is_some()

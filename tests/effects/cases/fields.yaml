@@ -21,6 +21,7 @@ shared:
     - "bursts={toBad: 1%, toGood: 30%, badLoss: 90%}"
     - "states={p13: 1%, p31: 20%}"
     - loss=5% perPacket=true
+    - loss=5% perPacket=false
     - duplicate=1%
     - duplicate=1% duplicateCorrelation=50%
     - corrupt=1%

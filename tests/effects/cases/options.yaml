@@ -315,6 +315,7 @@ subjects:
       - "--bursts='{toBad: 1%, toGood: 30%, badLoss: 90%}'"
       - "--states='{p13: 1%, p31: 20%}'"
       - --loss=5% --per-packet=true
+      - --loss=5% --per-packet=false
       - --duplicate=1%
       - --duplicate=1% --duplicate-correlation=50%
       - --corrupt=1%

@@ -95,11 +95,12 @@ mod tests {
     }
 
     fn lossy(millis: u64, seed: Option<u64>) -> Impairment {
-        Impairment::delay(Delay::from_millis(millis))
-            .with_loss(LossModel::Random(CorrelatedProbability::new(
-                "2%".parse().unwrap(),
-            )))
-            .with_seed(seed)
+        let mut path = Impairment::delay(Delay::from_millis(millis));
+        path.set_per_packet(false);
+        path.with_loss(LossModel::Random(CorrelatedProbability::new(
+            "2%".parse().unwrap(),
+        )))
+        .with_seed(seed)
     }
 
     fn choose(

@@ -78,7 +78,7 @@ pub(super) fn tcp(name: &str, durations: BenchDurations) -> anyhow::Result<Vec<R
                 "Reno with 0.1 % loss",
                 "throughput of TCP Reno with 0.1 % loss",
             ),
-            "loss: 0.1%, perPacket: true",
+            "loss: 0.1%",
             format!("-C reno -O 30 -t {lossy}"),
             (mathis, 10.0),
         ),

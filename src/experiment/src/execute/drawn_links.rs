@@ -30,10 +30,7 @@ impl Plan {
         let overrides = PlanValueOverrides {
             seed: Some(trial.streams.seed() >> 1),
             redraw: Some(false),
-            draws: self
-                .draws
-                .as_ref()
-                .map_or(DrawDefault::Once, |_| DrawDefault::default()),
+            draws: DrawDefault::from_draws(self.draws.as_ref()),
             ..PlanValueOverrides::default()
         };
         let read = |file: &Path| match self.files.get(file) {

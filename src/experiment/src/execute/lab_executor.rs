@@ -15,6 +15,7 @@ use crate::lab::lab_trial::LabTrial;
 use crate::lab::packet_and_log_recorder::TrialRecorder;
 use crate::lab::testbed_setup::PreparedTestbed;
 use crate::lab::{InterruptedError, KEPT, RemoteConnector};
+use crate::plan::DrawDefault;
 use crate::program_failure::ProgramFailure;
 use crate::run::{NetworkConsistencyCheck, PlanFileCopies, RunDirectory, TrialNetworkSettings};
 use crate::time_scale::TimeScale;
@@ -40,6 +41,7 @@ pub type ProgressCallback = Box<dyn Fn(&str) + Send + Sync>;
 pub struct LabExecutor {
     /// The plan, if its trials draw their own links.
     redrawing: Option<Plan>,
+    draws: DrawDefault,
     scale: TimeScale,
     /// True if each trial is also simulated, so that lab and simulation can be compared.
     simulates: bool,
@@ -72,6 +74,7 @@ impl LabExecutor {
     ) -> Self {
         Self {
             redrawing: plan.has_redrawn_links().then(|| plan.clone()),
+            draws: DrawDefault::from_draws(plan.draws.as_ref()),
             scale: plan.time_scale,
             simulates: !plan.cross_check.is_empty(),
             directory: directory.clone(),
@@ -215,7 +218,7 @@ impl LabExecutor {
             kept
         } else {
             PreparedTestbed::build(
-                (key, backend),
+                (key, backend, self.draws),
                 &network,
                 self.remote.as_ref(),
                 self.scale,

@@ -9,6 +9,7 @@ use anyhow::Context;
 use super::desired_network::DesiredNetwork;
 use super::node_backends::NodeBackends;
 use super::testbed_health::EmulationCounters;
+use crate::plan::DrawDefault;
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::AwakeGuard;
 use longhaul_agent::entry_points::lab_environment;
@@ -21,7 +22,7 @@ use longhaul_measure::{DelaySummary, Tolerance, Verdict, VerdictReason, compare_
 use longhaul_network::intended::{IntendedNetwork, TcpSettings};
 use longhaul_report::result_files::measured_matrix;
 use longhaul_report::verdict_text::summary_line;
-use longhaul_shaping::{BackendChoice, Impairment};
+use longhaul_shaping::{Backend, BackendChoice, Impairment};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::lab::{EffectiveTcpSettings, Lab, LabOptions};
 use longhaul_testbed::port::{ConnectedTestbed, ProgramLauncher, TrialNodes, this_command};
@@ -43,7 +44,7 @@ const TOLERANCE: Tolerance = Tolerance {
 
 const SEGMENT_LOSS: &str = "Packet loss drops whole segments of up to 64 KiB, so long messages \
     lose fewer and larger pieces than on a real network. Set `perPacket: true` to lose single \
-    packets.";
+    packets, which needs the user-space backend.";
 
 const UNSHARED: &str = "Paths did not share link bandwidth: each path had the full rate of its slowest link. Only labs support shared links.";
 const CHANGED_BY_SET: &str =
@@ -70,6 +71,7 @@ pub(crate) struct PreparedTestbed {
     pub(crate) initial_backends: NodeBackends,
     /// The choice of backend for each node.
     backends: Vec<BackendChoice>,
+    draws: DrawDefault,
     /// A caveat for all trials, if the measured delays are not as intended.
     caveat: Option<String>,
     /// True if links have rates that their paths do not share.
@@ -91,6 +93,7 @@ impl PreparedTestbed {
             backends: vec![BackendChoice::Auto; testbed.nodes().len()],
             testbed,
             launcher,
+            draws: DrawDefault::default(),
             caveat: None,
             is_unshared: false,
             trial_caveats: BTreeSet::new(),
@@ -103,7 +106,7 @@ impl PreparedTestbed {
     /// state `network`. `write_file` receives the name and text of each measured matrix, whose
     /// delays are in plan time.
     pub(crate) fn build(
-        (key, backend): (LabKey, BackendChoice),
+        (key, backend, draws): (LabKey, BackendChoice, DrawDefault),
         network: &DesiredNetwork,
         remote: Option<&RemoteConnector>,
         scale: TimeScale,
@@ -119,6 +122,7 @@ impl PreparedTestbed {
             None => start_lab(&intended)?,
         };
         let mut setup = Self::new(key, nodes);
+        setup.draws = draws;
         let intended = setup.adapted(intended.clone());
         setup.is_unshared = intended.unshared_note().is_some();
         setup.backends.fill(backend);
@@ -142,11 +146,15 @@ impl PreparedTestbed {
     }
 
     /// Gives each path the rates of its links for itself, unless the testbed can share them.
-    fn adapted(&self, intended: IntendedNetwork) -> IntendedNetwork {
-        match self.testbed.shared_links() {
-            Some(_) => intended,
-            None => intended.unshared(),
+    /// The run of an earlier version keeps that version's loss.
+    fn adapted(&self, mut intended: IntendedNetwork) -> IntendedNetwork {
+        if self.testbed.shared_links().is_none() {
+            intended = intended.unshared();
         }
+        if !self.draws.is_per_packet() {
+            intended.default_to_whole_segments();
+        }
+        intended
     }
 
     pub(crate) fn current_backends(&mut self) -> anyhow::Result<NodeBackends> {
@@ -255,7 +263,7 @@ impl PreparedTestbed {
                 .row
                 .paths
                 .iter()
-                .any(|path| loses_segments(&path.impairment))
+                .any(|path| loses_segments(&path.impairment, status.backend))
             {
                 self.trial_caveats.insert(SEGMENT_LOSS);
             }
@@ -346,11 +354,12 @@ fn caveat(outcome: &MeasurementOutcome) -> Option<String> {
     ))
 }
 
-fn loses_segments(impairment: &Impairment) -> bool {
+fn loses_segments(impairment: &Impairment, backend: Option<Backend>) -> bool {
     // Segments are split before a shared link.
     let impairment = impairment.effective();
     let share = impairment.expected_loss();
-    share > 0.0 && share < 1.0 && !impairment.is_per_packet()
+    let is_whole = impairment.whole_segments || backend == Some(Backend::Netem);
+    share > 0.0 && share < 1.0 && is_whole && !impairment.is_per_packet()
 }
 
 /// Starts a lab for trials. The congestion control defaults to Reno: BBR, the default on some

@@ -122,7 +122,7 @@ impl PlanDocument {
     }
 
     pub(crate) fn redraws(&self) -> bool {
-        let default = self.draws == DrawDefault::EachRepetition;
+        let default = self.draws != DrawDefault::Once;
         self.redraw.as_ref().map_or(default, |at| at.value)
     }
 

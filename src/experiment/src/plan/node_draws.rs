@@ -1,19 +1,37 @@
 //! The nodes that a plan draws at random, and whether each repetition draws its own.
 //!
 //! Versions up to 0.4.0 drew them once per topology, so that the seed alone could change a verdict.
-//! Their runs keep those draws when they are resumed or repeated.
+//! Their runs keep those draws when they are resumed or repeated. Runs up to 0.5.0 likewise keep
+//! drawing loss for whole segments.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// How nodes are drawn if a plan has no field `redraw`.
+/// The draws of a plan without the fields `redraw` and `perPacket`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DrawDefault {
     #[default]
     EachRepetition,
-    /// Once per topology, as up to 0.4.0.
+    /// Nodes for each repetition, but loss for whole segments, as in 0.5.0.
+    WholeSegments,
+    /// Nodes once per topology and loss for whole segments, as up to 0.4.0.
     Once,
+}
+
+impl DrawDefault {
+    /// Returns the default with which a plan or run got its `draws`.
+    pub(crate) fn from_draws(draws: Option<&NodeDraws>) -> Self {
+        match draws {
+            None => Self::Once,
+            Some(draws) if draws.per_packet => Self::EachRepetition,
+            Some(_) => Self::WholeSegments,
+        }
+    }
+
+    pub(crate) fn is_per_packet(self) -> bool {
+        self == Self::EachRepetition
+    }
 }
 
 /// The purpose for which a scenario draws nodes.
@@ -33,6 +51,13 @@ pub struct NodeDraws {
     pub(crate) drawn: BTreeSet<NodeDraw>,
     /// True if each repetition has its own draws.
     pub(crate) redraw: bool,
+    /// True if loss, duplication and corruption are drawn for each wire packet by default.
+    #[serde(
+        default,
+        rename = "perPacket",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub(crate) per_packet: bool,
 }
 
 impl NodeDraws {

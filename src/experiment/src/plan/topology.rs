@@ -99,6 +99,7 @@ pub(crate) fn topology(
         matrix,
         regions: intended.regions().clone(),
         impaired: (intended.beyond_delay().is_some()
+            || intended.has_whole_segments()
             || intended.mtu().is_some()
             || !intended.tcp().is_empty())
         .then_some(intended),
@@ -402,6 +403,12 @@ fn disturbed(
         impairment = rule
             .on(impairment)
             .map_err(|problem| (location, problem.into()))?;
+        // A rule drops the option if it sets nothing else, but an event may add loss later.
+        let per_packet = document
+            .per_packet
+            .as_ref()
+            .and_then(|at| at.value.as_bool());
+        impairment.whole_segments |= per_packet == Some(false);
     }
     IntendedNetwork::uniform(matrix, &impairment).map_err(|problem| (location, problem.into()))
 }

@@ -119,8 +119,8 @@ impl RunDirectory {
     /// Returns the [`DrawDefault`] of the run in `path`, or the default if `path` has no run.
     pub fn draw_default(path: &Path) -> DrawDefault {
         match Self::at(path, "", path).description() {
-            Ok(description) if description.draws.is_none() => DrawDefault::Once,
-            _ => DrawDefault::default(),
+            Ok(description) => DrawDefault::from_draws(description.draws.as_ref()),
+            Err(_) => DrawDefault::default(),
         }
     }
 

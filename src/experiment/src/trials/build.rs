@@ -98,7 +98,11 @@ pub(super) fn plan(
         repetitions: repetitions.unwrap_or(1),
         trial: document.trial.as_ref().map(|at| at.value.clone()),
         redraws: redraw,
-        draws: (!document.has_released_draws()).then_some(NodeDraws { drawn, redraw }),
+        draws: (!document.has_released_draws()).then_some(NodeDraws {
+            drawn,
+            redraw,
+            per_packet: document.draws.is_per_packet(),
+        }),
         point_texts,
         has_faults: text.fields.value(FAULTS).is_some(),
         time_scale: time_scale.unwrap_or(TimeScale::ONE),

@@ -39,6 +39,9 @@ impl Plan {
             return topology.matrix.remarks().to_vec();
         };
         let mut notes = intended.input_notes();
+        if !self.testbed.is_simulated() {
+            notes.extend(intended.long_queue_remark());
+        }
         for (field, is_set) in [
             ("mtu", intended.mtu().is_some()),
             ("tcp", topology.tcp().is_some()),

@@ -246,7 +246,8 @@ impl NetworkChanges {
         self.compare("corruption", Owner::Path, all.map(|path| path.corrupt));
         self.compare("reordering", Owner::Path, all.map(|path| path.reorder));
         self.compare("keepOrder", Owner::Path, all.map(|path| path.keep_order));
-        self.compare("perPacket", Owner::Path, all.map(|path| path.per_packet));
+        let splitting = all.map(|path| (path.per_packet, path.whole_segments));
+        self.compare("perPacket", Owner::Path, splitting);
         // A path that is not impaired is not stored, and neither is its seed.
         if all.iter().all(|path| **path != Impairment::default()) {
             self.compare("the seed", Owner::Path, all.map(|path| path.seed));

@@ -60,11 +60,12 @@ impl<'a> ImpairmentBuilder<'a> {
             impairment.loss = length.loss(impairment.expected_loss())?;
         }
         // Options alone must not send an otherwise unimpaired path through the backend.
-        let bare = impairment
+        let mut bare = impairment
             .clone()
             .with_kept_order(false)
             .with_per_packet(false);
         if bare.is_nothing() {
+            bare.whole_segments = false;
             return Ok(bare);
         }
         impairment = impairment.with_per_packet(self.impairment.per_packet);
@@ -134,7 +135,9 @@ impl Rule {
         }
         below.burst_length = value(self.burst_length).or(below.burst_length);
         let path = &mut below.impairment;
-        path.per_packet = self.per_packet.map_or(path.per_packet, |at| at.value);
+        if let Some(per_packet) = self.per_packet {
+            path.set_per_packet(per_packet.value);
+        }
         path.jitter = self.jitter(shape, path.jitter.clone());
         if let Some(FlowSpread::Offsets(spread)) = self.spread.as_ref().map(|at| &at.value) {
             path.spread = Some(spread.clone()).filter(|spread| !spread.is_zero());

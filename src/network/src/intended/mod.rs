@@ -20,6 +20,7 @@ mod from_topology;
 mod impairment_builder;
 mod impairment_grids;
 mod impairment_resolver;
+mod long_queues;
 mod lookup_table;
 mod mtu;
 mod node_resolver;
@@ -36,6 +37,7 @@ mod setting_warnings;
 mod shared_links;
 mod tcp_settings;
 pub(crate) mod unused_burst_length;
+mod whole_segments;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,6 +52,7 @@ pub use access_profile::{AccessProfile, ProfileFigures, UnknownProfile};
 pub use changes::{ChangedSetting, NetworkChanges, NetworkState};
 pub use error::{ImpairmentFileErrorKind, NetworkLoadError};
 pub use file_loader::is_impairment_file;
+pub use long_queues::long_queue_remark;
 pub use longhaul_shaping::PathOverride;
 #[doc(hidden)]
 pub use lookup_table::{EncodedTable, LookupNode, find_region};

@@ -31,7 +31,7 @@ pub(crate) struct ImpairmentProvenance {
     burst_length: Option<BurstLength>,
     /// The options that an otherwise unimpaired path does not show.
     keep_order: bool,
-    per_packet: bool,
+    per_packet: Option<bool>,
 }
 
 impl ImpairmentProvenance {
@@ -60,7 +60,7 @@ impl ImpairmentProvenance {
         }
         self.burst_length = rule.burst_length.map(|at| at.value.0).or(self.burst_length);
         self.keep_order = rule.keep_order.map_or(self.keep_order, |at| at.value);
-        self.per_packet = rule.per_packet.map_or(self.per_packet, |at| at.value);
+        self.per_packet = rule.per_packet.map(|at| at.value).or(self.per_packet);
     }
 
     /// Returns `true` if the service follows its path in the rule field `field`.
@@ -77,7 +77,8 @@ impl ImpairmentProvenance {
     pub(crate) fn restore_options(&self, impairment: &mut Impairment) {
         if !impairment.is_nothing() {
             impairment.keep_order |= self.keep_order && impairment.reorder.is_none();
-            impairment.per_packet |= self.per_packet;
+            impairment.per_packet |= self.per_packet == Some(true);
+            impairment.whole_segments |= self.per_packet == Some(false) && !impairment.per_packet;
         }
     }
 }

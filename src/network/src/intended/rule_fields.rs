@@ -138,7 +138,8 @@ rule_fields! {
          80%}'";
     states: FourStateSpec, Loss, "loss", "Loss by netem's four-state Markov model, such as '{p13: 1%, p31: 20%}'";
     per_packet: bool, Loss, "per packet",
-        "Impair each packet separately, even if the kernel batches them (GSO): true or false";
+        "Apply all impairments (true) or none (false) to each packet of a batch (GSO)\n\n\
+         By default, only loss, duplication and corruption hit single packets.";
     duplicate: FromStrValue<Probability>, Duplicate, "duplicates", "Share of packets that arrive twice";
     duplicate_correlation: FromStrValue<Probability>, Duplicate, "correlation of duplicates",
         "Correlation of each duplication decision with the previous one";

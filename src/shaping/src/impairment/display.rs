@@ -31,6 +31,8 @@ impl fmt::Display for Impairment {
         }
         if self.per_packet {
             f.write_str(" per packet")?;
+        } else if self.hits_whole_segments() {
+            f.write_str(" per segment")?;
         }
         if let Some(rate) = self.rate {
             write!(f, " rate {rate}")?;

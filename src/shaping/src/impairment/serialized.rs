@@ -1,7 +1,8 @@
 //! The JSON form of an [`Impairment`], as agents, cluster objects and stored runs have it.
 //!
 //! Since protocol 6, the format expresses `keepOrder` as a value of `reorder`, and `perPacket` and
-//! delivery times as values of `queue`.
+//! delivery times as values of `queue`. `perPacket: false` is a field of `duplicate`, where versions
+//! up to 0.5.0 accept unknown fields. They can ignore it, as it asks for their behaviour.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +26,7 @@ pub(super) struct SerializedImpairment {
     #[serde(default, skip_serializing_if = "is_default")]
     loss: LossModel,
     #[serde(default, skip_serializing_if = "is_default")]
-    duplicate: CorrelatedProbability,
+    duplicate: SerializedDuplicate,
     #[serde(default, skip_serializing_if = "is_default")]
     corrupt: CorrelatedProbability,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -46,6 +47,15 @@ pub(super) struct SerializedImpairment {
     route: Option<Route>,
 }
 
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct SerializedDuplicate {
+    probability: Probability,
+    #[serde(default)]
+    correlation: Probability,
+    #[serde(default, skip_serializing_if = "is_default")]
+    whole_segments: bool,
+}
+
 impl From<Impairment> for SerializedImpairment {
     fn from(mut impairment: Impairment) -> Self {
         let queue = match (impairment.deliveries.take(), impairment.queue) {
@@ -64,7 +74,11 @@ impl From<Impairment> for SerializedImpairment {
             delay: impairment.delay,
             jitter: impairment.jitter,
             loss: impairment.loss,
-            duplicate: impairment.duplicate,
+            duplicate: SerializedDuplicate {
+                probability: impairment.duplicate.probability,
+                correlation: impairment.duplicate.correlation,
+                whole_segments: impairment.whole_segments,
+            },
             corrupt: impairment.corrupt,
             rate: impairment.rate,
             uplink: impairment.uplink,
@@ -91,7 +105,11 @@ impl TryFrom<SerializedImpairment> for Impairment {
             delay: written.delay,
             jitter: written.jitter,
             loss: written.loss,
-            duplicate: written.duplicate,
+            duplicate: CorrelatedProbability {
+                probability: written.duplicate.probability,
+                correlation: written.duplicate.correlation,
+            },
+            whole_segments: written.duplicate.whole_segments,
             corrupt: written.corrupt,
             rate: written.rate,
             uplink: written.uplink,

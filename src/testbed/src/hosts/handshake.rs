@@ -7,7 +7,7 @@ use super::{HostTestbed, RESPONSE_TIMEOUT, TimedResponse};
 use crate::inventory::InterfaceChoice;
 use crate::{NodeResponses, TestbedError, request_timeouts};
 use longhaul_agent::host_protocol::ROUTED_INTERFACES;
-use longhaul_agent::peer_version::{PeerVersion, ProtocolRange};
+use longhaul_agent::peer_version::{PeerVersion, ProtocolRange, with_caveat};
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
 use longhaul_agent::replay::now_ns;
 use longhaul_agent::request_failure::{FailureCode, RequestFailure};
@@ -121,6 +121,9 @@ impl HostTestbed {
             let refusal = self
                 .refusal(node, &request)
                 .or_else(|| self.undelayed_network(node, &request));
+            let caveat = self.agent_versions[node]
+                .as_ref()
+                .and_then(|agent| agent.caveat(&request));
             if refusal.is_none() {
                 // An agent handles requests in order, so the settings need no round trip.
                 if let Some(settings) = self.settings_for(node, &request) {
@@ -128,17 +131,17 @@ impl HostTestbed {
                 }
                 values.push((node, request));
             }
-            refusals.push((node, refusal));
+            refusals.push((node, refusal, caveat));
         }
         let mut answers = self.ask_values(values, timeout)?.into_iter();
         Ok(refusals
             .into_iter()
-            .map(|(node, refusal)| {
+            .map(|(node, refusal, caveat)| {
                 if let Some(why) = refusal {
                     return Err(why);
                 }
                 let answer = answers.next().ok_or("the agent did not respond")??;
-                let mut response = self.read(node, answer)?;
+                let mut response = with_caveat(self.read(node, answer)?, caveat);
                 if let Response::Status(status) = &mut response {
                     self.adopt_status(node, status);
                     self.reboots.note_status(node, status);

@@ -7,11 +7,8 @@ use crate::lab::LinkUsage;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
-use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{AccessLink, Impairment, Topology};
-
-/// Threshold above which a path's maximum queueing delay is reported in a note.
-const LONG: Span = Span::from_millis(1_000);
+use longhaul_network::intended::{IntendedNetwork, long_queue_remark};
+use longhaul_shaping::{Impairment, Topology};
 
 /// Describes access links and queue drops, one line per node, such as
 /// `paris: uplink 20mbit queue 50ms (queueing delay 12ms), 34 packets dropped by full queues`.
@@ -103,11 +100,9 @@ fn usage_text(usage: &LinkUsage) -> String {
 /// Returns a note on the path with the longest possible queueing delay, if that delay is long and
 /// the path has no explicit queue size.
 pub fn queue_note(intended: &IntendedNetwork) -> Option<String> {
-    let paths = intended
-        .matrix()
-        .paths()
-        .map(|(from, to)| (from, to, intended.impairment(from, to)));
-    queue_note_of(intended.matrix().names(), paths)
+    intended
+        .long_queue_remark()
+        .map(|remark| format!("note: {remark}"))
 }
 
 /// Like [`queue_note`], for the given paths between the nodes `names`.
@@ -115,26 +110,7 @@ pub fn queue_note_of(
     names: &[NodeName],
     paths: impl Iterator<Item = (NodeIndex, NodeIndex, Impairment)>,
 ) -> Option<String> {
-    let waits: Vec<_> = paths
-        .filter_map(|(from, to, path)| {
-            let rate = path.rate.filter(|_| path.queue.is_none())?;
-            let queue = path.effective_queue();
-            let wait = AccessLink { rate, queue }.longest_wait();
-            (wait > LONG).then_some((wait, rate, from, to))
-        })
-        .collect();
-    let (wait, rate, from, to) = waits.iter().max()?;
-    let more = match waits.len() - 1 {
-        0 => String::new(),
-        1 => ", and 1 more path has a long queue".to_owned(),
-        more => format!(", and {more} more paths have long queues"),
-    };
-    let seconds = wait.as_nanos() / 1_000_000_000;
-    Some(format!(
-        "note: packets from {} to {} may wait for {seconds} s in the queue of the {rate} rate \
-         limit{more}; set a shorter `queue`",
-        names[*from], names[*to]
-    ))
+    long_queue_remark(names, paths).map(|remark| format!("note: {remark}"))
 }
 
 #[cfg(test)]
@@ -159,6 +135,7 @@ mod tests {
             long.contains("may wait for 12 s in the queue of the 1mbit rate limit, and 1 more path has a long queue"),
             "{long}"
         );
+        assert!(long.contains("--queue"), "{long}");
         assert_eq!(note("100mbit", None), None);
         assert_eq!(note("1mbit", Some(QueueConfig::DEFAULT)), None);
     }

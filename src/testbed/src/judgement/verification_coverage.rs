@@ -221,6 +221,7 @@ impl VerificationCoverage {
             || shares
                 .iter()
                 .any(|(_, share)| share.correlation != Probability::ZERO);
+        rest.whole_segments = false;
         let properties = [
             (NetworkProperty::Delay, intent.pings().delay != delay),
             (NetworkProperty::Spread, rest.spread.take().is_some()),

@@ -23,7 +23,7 @@ use super::preflight::{killed_by_seccomp, require_proc};
 use super::{holder_error, name_servers, registry, uplink};
 use crate::{ErrorKind, NodeResponses, OperationError, Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::line_io::write_json;
-use longhaul_agent::peer_version::PeerVersion;
+use longhaul_agent::peer_version::{PeerVersion, with_caveat};
 use longhaul_agent::process_control::receive_files;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::child::{Child, Start};
@@ -390,8 +390,11 @@ impl Testbed for Lab {
             if let Some(node) = self.info.nodes.get(requests[index].0) {
                 log::show(node.name.as_str(), &line.log);
             }
+            let caveat = self.info.program.caveat(&requests[index].1);
             answers[index] = Some(match line.tell {
-                LabResponse::Relayed { response } => self.read(response),
+                LabResponse::Relayed { response } => self
+                    .read(response)
+                    .map(|response| with_caveat(response, caveat)),
                 LabResponse::Failed { message } => Err(message),
                 other => return Err(unexpected(other)),
             });
