@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::program::version;
 
-use super::protocol::{Request, Response};
+use super::protocol::{ApplyOutcome, Request, Response};
 pub use super::protocol_range::ProtocolRange;
 use super::request_failure::{FailureCode, RequestFailure};
 
@@ -23,8 +23,11 @@ pub const WHOLE_SEGMENTS_CAVEAT: &str = "this agent is older, and decides loss, 
 
 /// Adds a [caveat](PeerVersion::caveat) to the response to its request.
 pub fn with_caveat(mut response: Response, caveat: Option<&str>) -> Response {
-    if let (Response::Applied(applied), Some(caveat)) = (&mut response, caveat) {
-        applied.reason = format!("{}; {caveat}", applied.reason);
+    if let Some(caveat) = caveat
+        && let Response::Applied(ApplyOutcome { reason, .. }) | Response::Replaying { reason, .. } =
+            &mut response
+    {
+        *reason = format!("{reason}; {caveat}");
     }
     response
 }

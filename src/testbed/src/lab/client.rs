@@ -262,12 +262,12 @@ impl Lab {
 
     /// Parses an agent's response. Adds upgrade advice to failures caused by an older longhaul
     /// version.
-    fn read(&self, response: serde_json::Value) -> Result<Response, String> {
+    fn read(&self, request: &Request, response: serde_json::Value) -> Result<Response, String> {
         match longhaul_core::json::from_value(response).map_err(|error| error.to_string())? {
             Response::Failed(why) => Ok(Response::Failed(
                 self.info.program.explain(why, UPGRADE_ADVICE),
             )),
-            response => Ok(response),
+            response => Ok(with_caveat(response, self.info.program.caveat(request))),
         }
     }
 
@@ -390,11 +390,8 @@ impl Testbed for Lab {
             if let Some(node) = self.info.nodes.get(requests[index].0) {
                 log::show(node.name.as_str(), &line.log);
             }
-            let caveat = self.info.program.caveat(&requests[index].1);
             answers[index] = Some(match line.tell {
-                LabResponse::Relayed { response } => self
-                    .read(response)
-                    .map(|response| with_caveat(response, caveat)),
+                LabResponse::Relayed { response } => self.read(&requests[index].1, response),
                 LabResponse::Failed { message } => Err(message),
                 other => return Err(unexpected(other)),
             });
