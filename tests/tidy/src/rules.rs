@@ -64,6 +64,8 @@ pub(crate) const PURE: &[&str] = &[
     "src/line/src/offload_header.rs",
     "src/line/src/path_table.rs",
     "src/line/src/wakeup.rs",
+    "src/line/src/lateness.rs",
+    "src/line/src/cpu_priority/starvation.rs",
     "src/line/src/packet_scheduler.rs",
     "src/line/src/segmentation.rs",
     "src/measure/src/probe_schedule.rs",

@@ -33,8 +33,7 @@ fn history(nodes: usize, samples: impl IntoIterator<Item = TraceSample>) -> Hist
         names: (1..=nodes).map(NodeName::numbered).collect(),
         has_dates: true,
         is_measured: true,
-        covered: None,
-        notes: Vec::new(),
+        ..TraceScan::default()
     })
 }
 
