@@ -2,10 +2,11 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 
+use longhaul_harness::scheduling::line_policy;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getsid};
 use serde_json::Value;
 
 use super::host::processes_of;
@@ -166,4 +167,31 @@ fn lab_goes_down_while_its_agents_hang() {
         "{printed}"
     );
     lab.wait().unwrap();
+}
+
+#[test]
+fn lines_have_their_own_groups_and_programs_keep_their_priority() {
+    for user in User::all() {
+        user.write("net.csv", "0,5\n5,0\n");
+        let mut lab = lab_up(&user, "per-node");
+        let agents: Vec<i32> = processes_of(user.folder())
+            .into_iter()
+            .filter(|pid| line_policy(*pid).is_some())
+            .collect();
+        assert_eq!(agents.len(), 2);
+        for agent in agents.into_iter().map(Pid::from_raw) {
+            assert_eq!(getsid(Some(agent)), Ok(agent));
+        }
+        // The niceness and the policy.
+        let fields = ["-d", " ", "-f", "19,41", "/proc/self/stat"];
+        let inside = user
+            .command(&["lab", "exec", "n1", "--", "cut"])
+            .args(fields)
+            .output()
+            .unwrap();
+        let outside = Command::new("cut").args(fields).output().unwrap();
+        assert_eq!(inside.stdout, outside.stdout, "{}", describe(&inside));
+        kill(Pid::from_raw(lab.id().cast_signed()), Signal::SIGTERM).unwrap();
+        lab.wait().unwrap();
+    }
 }

@@ -32,6 +32,18 @@ pub enum DelayLineMode {
 /// Number of nodes from which the central line is more precise than a line per node.
 const MIN_NODES: usize = 50;
 
+impl DelayLineMode {
+    /// Returns `true` if a lab of `nodes` nodes uses the central line even without shared links.
+    #[doc(hidden)]
+    pub fn is_central(self, nodes: usize) -> bool {
+        match self {
+            Self::Auto => nodes >= MIN_NODES,
+            Self::Central => true,
+            Self::PerNode => false,
+        }
+    }
+}
+
 /// A node's access to the central line of its lab.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CentralLineAccess {
@@ -53,11 +65,7 @@ impl CentralLineAccess {
     /// Returns the central line, if a node that uses the user-space backend needs it for `row`.
     pub(crate) fn for_row(&self, row: &Row) -> Option<CentralLine> {
         let links = row.shared_links().cloned();
-        let is_chosen = match self.choice {
-            DelayLineMode::Auto => self.nodes >= MIN_NODES,
-            DelayLineMode::Central => true,
-            DelayLineMode::PerNode => false,
-        };
+        let is_chosen = self.choice.is_central(self.nodes);
         tracing::debug!(mode = ?self.choice, nodes = self.nodes, shared_links = links.is_some(), "the user-space line, if used, is {}", if is_chosen || links.is_some() { "central" } else { "per node" });
         (is_chosen || links.is_some()).then(|| CentralLine {
             socket: self.socket.clone(),

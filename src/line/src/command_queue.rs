@@ -57,6 +57,13 @@ impl CommandQueue {
         &self.wake
     }
 
+    /// Returns `true` if a command is pending. Never waits for a thread that is adding one.
+    pub(crate) fn has_pending(&self) -> bool {
+        self.commands
+            .try_lock()
+            .is_ok_and(|commands| commands.as_ref().is_ok_and(|commands| !commands.is_empty()))
+    }
+
     pub(crate) fn next_id(&self) -> SenderId {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }

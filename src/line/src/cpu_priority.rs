@@ -220,3 +220,45 @@ fn set_policy(policy: Policy) -> bool {
     // failure the thread is unchanged.
     unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) == 0 }
 }
+
+#[cfg(test)]
+mod tests {
+    use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
+    use nix::unistd::Pid;
+
+    use super::*;
+
+    fn is_real_time() -> bool {
+        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        // The policy is the 39th field after the name.
+        stat.rsplit_once(") ").unwrap().1.split(' ').nth(38) == Some("2")
+    }
+
+    #[test]
+    fn thread_that_starves_its_cpu_leaves_real_time_and_returns() {
+        let test = thread::spawn(|| {
+            // The canary inherits this CPU.
+            let mut cpus = CpuSet::new();
+            cpus.set(sched_getcpu().unwrap()).unwrap();
+            sched_setaffinity(Pid::from_raw(0), &cpus).unwrap();
+            let mut guard = PriorityGuard::acquire();
+            let is_permitted = guard.priority == CpuPriority::RealTime;
+            assert_eq!(is_real_time(), is_permitted);
+            assert!(!thread::spawn(is_real_time).join().unwrap());
+            let mut classes: Vec<bool> = (0..100)
+                .map(|step| {
+                    guard.prevent_starvation(MonotonicTime::from_nanos(step * 100_000_000));
+                    is_real_time()
+                })
+                .collect();
+            classes.dedup();
+            let expected: &[bool] = if is_permitted {
+                &[true, false, true]
+            } else {
+                &[false]
+            };
+            assert!(classes.starts_with(expected), "{classes:?}");
+        });
+        test.join().unwrap();
+    }
+}

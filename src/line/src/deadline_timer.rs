@@ -8,6 +8,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use nix::time::{ClockNanosleepFlags, clock_nanosleep};
 
 use super::monotonic_time::MonotonicTime;
 use super::timestamp_conversion;
@@ -40,13 +41,7 @@ impl DeadlineTimer {
         until: Option<MonotonicTime>,
         others: [Option<BorrowedFd>; N],
     ) -> nix::Result<[bool; N]> {
-        // Setting a timer is expensive on virtual machines, and needless for a time that has come.
-        let timeout = if until.is_some_and(|until| until <= timestamp_conversion::now()) {
-            PollTimeout::ZERO
-        } else {
-            self.arm(until)?;
-            PollTimeout::NONE
-        };
+        self.arm(until)?;
         let mut fds: Vec<PollFd> = vec![PollFd::new(self.timer.as_fd(), PollFlags::POLLIN)];
         fds.extend(
             others
@@ -54,7 +49,7 @@ impl DeadlineTimer {
                 .flatten()
                 .map(|fd| PollFd::new(*fd, PollFlags::POLLIN)),
         );
-        match poll(&mut fds, timeout) {
+        match poll(&mut fds, PollTimeout::NONE) {
             Ok(_) | Err(nix::errno::Errno::EINTR) => {}
             Err(error) => return Err(error),
         }
@@ -81,4 +76,20 @@ impl DeadlineTimer {
         self.has_expired = false;
         Ok(())
     }
+}
+
+/// Sleeps until `until`, without a system call if that time has come.
+pub(crate) fn sleep_until(until: MonotonicTime) -> nix::Result<()> {
+    let time = TimeSpec::from_duration(std::time::Duration::from_nanos(until.as_nanos()));
+    while timestamp_conversion::now() < until {
+        match clock_nanosleep(
+            nix::time::ClockId::CLOCK_MONOTONIC,
+            ClockNanosleepFlags::TIMER_ABSTIME,
+            &time,
+        ) {
+            Ok(_) | Err(nix::errno::Errno::EINTR) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

@@ -15,7 +15,7 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollTimeout};
 use crate::capture::{MAX_SOCKETS, ReceiveBuffers};
 use crate::command_queue::CommandQueue;
 use crate::cpu_priority::PriorityGuard;
-use crate::deadline_timer::DeadlineTimer;
+use crate::deadline_timer::{self, DeadlineTimer};
 use crate::error::LineError;
 use crate::interface_sender::{InterfaceSender, SenderId, SentBatch, SharedSenderResources};
 use crate::monotonic_time::MonotonicTime;
@@ -178,11 +178,14 @@ impl EventLoop {
         if has_command {
             self.handle_command(priority)?;
         }
+        let quantum = wakeup::quantum(self.shortest_delay);
+        // Polling a little early saves a wake-up.
+        let slack = Span::from_nanos(quantum.map_or(0, Span::as_nanos) / 4);
         let should_poll = match self.plan.empty_at {
             Some(MonotonicTime::END) => false,
             // Links cannot advance beyond the time up to which all sockets have been read.
             _ if arrived || self.links.has_links() => true,
-            empty_at => empty_at.is_some_and(|at| at <= timestamp_conversion::now()),
+            empty_at => empty_at.is_some_and(|at| at <= timestamp_conversion::now().plus(slack)),
         };
         let more = should_poll && self.drain_capture()?;
         let progress = self.emit_due(timestamp_conversion::now());
@@ -200,7 +203,7 @@ impl EventLoop {
             progress,
             next_due: self.next_due(),
         };
-        self.plan = wakeup::wait(iteration, wakeup::quantum(self.shortest_delay));
+        self.plan = wakeup::wait(iteration, quantum);
         self.reclaim_memory();
         priority.prevent_starvation(now);
         if more || progress == SendProgress::Unfinished {
@@ -221,8 +224,16 @@ impl EventLoop {
         let set = due.map_or(self.plan.until, |due| {
             Some(self.wakeup_latency.before(due, timestamp_conversion::now()))
         });
-        let woken = self.timer.wait(set, others).map_err(io::Error::from);
-        let woken = woken.map_err(kernel_error("wait for the timer of"))?;
+        let woken = match set {
+            // A command can wait for the next poll, and a plain sleep is much cheaper.
+            Some(set) if !listening => {
+                deadline_timer::sleep_until(set).map(|()| [self.commands.has_pending(), false])
+            }
+            _ => self.timer.wait(set, others),
+        };
+        let woken = woken
+            .map_err(io::Error::from)
+            .map_err(kernel_error("wait for the timer of"))?;
         if let (Some(due), Some(set), [false, false]) = (due, set, woken) {
             let mut now = timestamp_conversion::now();
             if set < due {

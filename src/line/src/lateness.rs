@@ -52,6 +52,23 @@ impl Lateness {
         Span::from_nanos((self.total_micros / self.late.max(1)).saturating_mul(1_000))
     }
 
+    /// Adds the lateness of another stage that the same packets pass. A packet that was late in
+    /// both counts twice, up to the number of packets.
+    #[must_use]
+    pub fn in_series(self, stage: Self) -> Self {
+        let sum = self + stage;
+        let packets = if self.packets > 0 {
+            self.packets
+        } else {
+            stage.packets
+        };
+        Self {
+            packets,
+            late: sum.late.min(packets),
+            ..sum
+        }
+    }
+
     /// Returns the increase since `before`. Its `max` is an upper bound, as it may be older.
     #[must_use]
     pub fn since(self, before: Self) -> Self {

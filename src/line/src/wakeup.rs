@@ -122,7 +122,9 @@ pub(crate) fn wait(iteration: IterationSummary, quantum: Option<Span>) -> WaitPl
 /// Limits how often a line wakes up under sustained traffic, which makes it send larger batches.
 ///
 /// A wake-up costs several times as much as a packet, and takes that time from the programs. The
-/// budget is a token bucket, so sparse packets and short bursts keep their exact times.
+/// budget is a token bucket, so sparse packets and short bursts keep their exact times. Once it is
+/// used up, a line that has sent waits for the next tick. Ticks are multiples of their length on the
+/// machine's clock, so that one timer interrupt serves several lines.
 #[derive(Debug, Default)]
 pub(crate) struct WakeupBudget {
     /// The time at which the bucket is full again.
@@ -130,19 +132,23 @@ pub(crate) struct WakeupBudget {
 }
 
 impl WakeupBudget {
-    /// Number of wake-ups that the bucket holds.
+    /// Number of wake-ups that the bucket holds. It regains one in two ticks.
     const BURST: u64 = 100;
-    /// Batching adds at most `1 / SHARE` of the shortest delay, and at most `MAX_GRAIN`.
+    /// A tick lasts at most `1 / SHARE` of the shortest delay, and at most `MAX_TICK`.
     const SHARE: u64 = 64;
-    const MAX_GRAIN: Span = Span::from_micros(300);
+    const MAX_TICK: Span = Span::from_micros(300);
 
     /// Accounts for a wake-up that has sent packets. Returns the minimum time until the next one.
     pub(crate) fn spend(&mut self, now: MonotonicTime, shortest: Option<Delay>) -> Span {
-        let share = shortest.map_or(0, Delay::as_nanos) / Self::SHARE;
-        let spacing = Span::from_nanos(share).clamp(GRAIN, Self::MAX_GRAIN);
-        let empty_at = now.plus(Span::from_nanos(spacing.as_nanos() * Self::BURST));
-        self.full_at = self.full_at.clamp(now, empty_at).plus(spacing);
-        self.full_at.since(empty_at).max(GRAIN)
+        let share = Span::from_nanos(shortest.map_or(0, Delay::as_nanos) / Self::SHARE);
+        let tick = share.clamp(GRAIN, Self::MAX_TICK).as_nanos();
+        let cost = 2 * tick;
+        let limit = now.plus(Span::from_nanos(cost * Self::BURST));
+        self.full_at = self.full_at.clamp(now, limit).plus(Span::from_nanos(cost));
+        if self.full_at <= limit {
+            return GRAIN;
+        }
+        Span::from_nanos(tick - now.as_nanos() % tick).max(GRAIN)
     }
 }
 
@@ -295,7 +301,7 @@ mod tests {
             (8, 0, 1_000, 125),
             (1, 0, 1_000, 30),
             (20, 0, 100, 30),
-            (20, 300, 1_000, 30),
+            (20, 600, 1_000, 30),
         ] {
             let mut budget = WakeupBudget::default();
             let mut now = at(0);

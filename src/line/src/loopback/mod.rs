@@ -24,7 +24,9 @@ use self::flows::{FlowTable, Leg, has_data};
 use crate::capture::{CaptureSockets, ReceiveBuffers};
 use crate::counters::lock;
 use crate::frame_parser::LinkLayer;
+use crate::lateness::{Lateness, LatenessMeter};
 use crate::packet_buffer::{BufferPool, OFFLOAD_HEADER, Packet};
+use crate::timestamp_conversion::TimestampConverter;
 use crate::{LineError, PriorityGuard, packet_socket as socket, timestamp_conversion};
 
 /// Maximum number of sockets for each source of frames, if their buffers are small.
@@ -112,6 +114,8 @@ pub struct BridgeActivity {
     pub carried: u64,
     /// Frames that were lost because the bridge could not keep up.
     pub dropped: u64,
+    /// The time that frames have waited for the bridge, which adds to their delay.
+    pub lateness: Lateness,
     /// Frames with data for relayed servers that have not arrived.
     pub undelivered: u64,
     /// The last time at which such data was sent or delivered, unless data has come back since.
@@ -137,6 +141,8 @@ impl LoopbackBridge {
         let mut pool = BufferPool::default();
         let mut buffers = ReceiveBuffers::new(&mut pool)?;
         let mut flows = FlowTable::default();
+        let mut meter = LatenessMeter::default();
+        let mut converter = TimestampConverter::new(timestamp_conversion::read());
         let mut inputs = Vec::new();
         for (side, end) in self.ends.iter().enumerate() {
             for (kind, source) in end.sources.iter().enumerate() {
@@ -177,7 +183,10 @@ impl LoopbackBridge {
                 }
             }
             frames.sort_by_key(|(at, ..)| *at);
-            for (_, side, is_outgoing, packet) in frames.drain(..) {
+            converter.update(timestamp_conversion::read());
+            for (at, side, is_outgoing, packet) in frames.drain(..) {
+                let now = timestamp_conversion::now();
+                meter.record(converter.moment(at, now), now);
                 let sent = if is_outgoing {
                     let leg = match side {
                         0 => flows.classify(packet.frame(), &mut is_relayed),
@@ -197,7 +206,12 @@ impl LoopbackBridge {
             priority.yield_to_other_lines();
         }
         let sources = self.ends.iter().flat_map(|end| &end.sources);
-        lock(activity).dropped += sources.map(CaptureSockets::drops).sum::<u64>();
+        let mut activity = lock(activity);
+        activity.lateness = Lateness {
+            priority: Some(priority.priority),
+            ..meter.take()
+        };
+        activity.dropped += sources.map(CaptureSockets::drops).sum::<u64>();
         Ok(())
     }
 

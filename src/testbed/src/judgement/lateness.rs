@@ -62,14 +62,16 @@ impl LatenessReport {
 fn priority_remedy(priority: Option<CpuPriority>) -> &'static str {
     match priority {
         Some(CpuPriority::Normal) => {
-            "give the delay line CPU priority with root, CAP_SYS_NICE or `ulimit -r 1`, or reduce \
-             the load"
+            "give the delay line CPU priority with root, CAP_SYS_NICE or `ulimit -r 1`, start busy \
+             programs with `chrt --idle 0`, or reduce the load"
         }
         Some(CpuPriority::Raised) => {
             "give longhaul's cgroup more CPU weight (in a cluster, the agents' CPU requests), or \
              reduce the load"
         }
-        Some(CpuPriority::RealTime) | None => "send less traffic, or use more CPUs",
+        Some(CpuPriority::RealTime) | None => {
+            "send less traffic, or use more CPUs (a lab's central line uses only one; see `--line`)"
+        }
     }
 }
 

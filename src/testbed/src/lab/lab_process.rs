@@ -376,10 +376,18 @@ impl InnerLabProcess<'_> {
             .stdin(Stdio::from(remote.try_clone()?))
             .stdout(Stdio::from(remote));
         let namespace = network.try_clone_to_owned()?;
-        // SAFETY: between fork and exec only one system call is made, on a descriptor that lives in
+        // A session is an autogroup, so each line then weighs as much as all programs of the user's
+        // shell. Unlike a priority, that needs no privilege.
+        let has_own_line = !options.line.is_central(self.config.info.nodes.len());
+        // SAFETY: between fork and exec only system calls are made, on a descriptor that lives in
         // the closure.
         unsafe {
-            command.pre_exec(move || Ok(setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?))
+            command.pre_exec(move || {
+                if has_own_line {
+                    setsid()?;
+                }
+                Ok(setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)?)
+            })
         };
         die_with_parent(&mut command, Signal::SIGKILL);
         // Not waited for here: the relay reaps every child.
