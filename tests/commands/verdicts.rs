@@ -367,6 +367,7 @@ for line in sys.stdin:
     const PLACEMENT: &str = "apiVersion: longhaul/v1
 name: placed
 question: Is it so?
+redraw: false
 testbed: simulation
 repetitions: 3
 topologies: [{random: {nodes: 4, base: 1ms, addition: 20ms}}]

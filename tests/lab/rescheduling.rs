@@ -9,6 +9,7 @@ apiVersion: longhaul/v1
 name: moves
 question: Is a request lost while services move?
 testbed: lab
+redraw: false
 topologies: [{name: workers, matrix: light.csv}]
 strategies: [{name: search, policy: search}]
 rescheduling:

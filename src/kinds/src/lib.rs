@@ -15,6 +15,7 @@ pub mod chains;
 #[doc(hidden)]
 pub mod compat;
 pub mod domains;
+mod drawn_order;
 mod node_capacities;
 pub mod placement;
 pub mod programs;

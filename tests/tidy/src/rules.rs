@@ -48,6 +48,7 @@ pub(crate) const PURE: &[&str] = &[
     "src/experiment/src/lab/desired_network.rs",
     "src/experiment/src/result_table.rs",
     "src/kinds/src/shared_plan_fields.rs",
+    "src/kinds/src/drawn_order.rs",
     "src/kinds/src/node_capacities.rs",
     "src/kinds/src/strategy_curves.rs",
     "src/kinds/src/trial_backend.rs",

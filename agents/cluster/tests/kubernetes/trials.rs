@@ -16,6 +16,7 @@ testbed: kubernetes
 repetitions: 3
 topologies: [{name: apart, uniform: {nodes: 3, delay: 20ms}}]
 strategies: [{policy: pga}, {policy: search}, {policy: stay}]
+redraw: false
 rescheduling:
   application: {manifests: shop/, entry: front, requests: {read: /, find: '/?item=1'}}
   pinned: {front: n1, cart: n1}

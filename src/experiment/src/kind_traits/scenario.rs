@@ -121,6 +121,19 @@ pub struct Trial<'a> {
     pub layout: RandomStreams,
 }
 
+impl Trial<'_> {
+    /// Returns the layout of a repetition with these `streams` that draws its own nodes.
+    pub(crate) fn own_layout(streams: RandomStreams) -> RandomStreams {
+        streams.below("layout", 0)
+    }
+
+    /// Returns `false` if all repetitions share their layout, as with `redraw: false`.
+    #[doc(hidden)]
+    pub fn has_own_layout(&self) -> bool {
+        self.layout == Self::own_layout(self.streams)
+    }
+}
+
 /// The programs and files that a plan's commands refer to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommandDependencies {

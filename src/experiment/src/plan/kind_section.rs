@@ -10,7 +10,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use super::document::{FIELDS, REQUIRED, TIMELINE};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
 use super::file_reader::PlanFileReader;
-use super::node_draws::NodeDraw;
+use super::node_draws::{DrawDefault, NodeDraw};
 use super::topology::{Simulator, Topology};
 use crate::folder_listing;
 use longhaul_core::sanitize::excerpt;
@@ -33,6 +33,7 @@ pub struct ScenarioInput<'a> {
     /// False for the runs of 0.4.0 and earlier, whose seeds keep their faults.
     #[doc(hidden)]
     pub mixes_faults: bool,
+    pub(crate) draw_default: DrawDefault,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
@@ -44,6 +45,17 @@ impl ScenarioInput<'_> {
     #[doc(hidden)]
     pub fn draws(&self, what: NodeDraw) {
         self.drawn.borrow_mut().insert(what);
+    }
+
+    /// Declares that trials depend on the order of services and nodes. Returns `false` for a stored
+    /// run that must keep the listed order.
+    #[doc(hidden)]
+    pub fn draws_order(&self) -> bool {
+        let may_draw = self.draw_default.includes_order();
+        if may_draw {
+            self.draws(NodeDraw::Order);
+        }
+        may_draw
     }
 
     /// Deserializes the fields of `T` from the plan and ignores the others. Reports all errors in

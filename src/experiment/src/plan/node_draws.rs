@@ -2,7 +2,7 @@
 //!
 //! Versions up to 0.4.0 drew them once per topology, so that the seed alone could change a verdict.
 //! Their runs keep those draws when they are resumed or repeated. Runs up to 0.5.0 likewise keep
-//! drawing loss for whole segments.
+//! drawing loss for whole segments, and the listed order of services and nodes.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 pub enum DrawDefault {
     #[default]
     EachRepetition,
-    /// Nodes for each repetition, but loss for whole segments, as in 0.5.0.
+    /// Nodes for each repetition, but schedulers get services and nodes in the listed order.
+    ListedOrder,
+    /// Like [`Self::ListedOrder`], with loss for whole segments, as in 0.5.0.
     WholeSegments,
     /// Nodes once per topology and loss for whole segments, as up to 0.4.0.
     Once,
@@ -24,12 +26,17 @@ impl DrawDefault {
     pub(crate) fn from_draws(draws: Option<&NodeDraws>) -> Self {
         match draws {
             None => Self::Once,
-            Some(draws) if draws.per_packet => Self::EachRepetition,
+            Some(draws) if draws.order => Self::EachRepetition,
+            Some(draws) if draws.per_packet => Self::ListedOrder,
             Some(_) => Self::WholeSegments,
         }
     }
 
     pub(crate) fn is_per_packet(self) -> bool {
+        matches!(self, Self::EachRepetition | Self::ListedOrder)
+    }
+
+    pub(crate) fn includes_order(self) -> bool {
         self == Self::EachRepetition
     }
 }
@@ -44,6 +51,9 @@ pub enum NodeDraw {
     /// The nodes of `between: random`.
     Links,
     Failures,
+    /// The order of services and nodes. Runs record it in a field of its own, because earlier
+    /// versions reject unknown variants.
+    Order,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,9 +68,22 @@ pub struct NodeDraws {
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub(crate) per_packet: bool,
+    /// True if trials depend on the order of services and nodes, which `redraw` then draws.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) order: bool,
 }
 
 impl NodeDraws {
+    /// Returns `true` if `redraw` has no effect.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.drawn.is_empty() && !self.order
+    }
+
+    /// Returns `true` if each repetition has its own order of services and nodes.
+    pub(crate) fn vary_order(&self) -> bool {
+        self.redraw && self.order
+    }
+
     /// Returns `true` if the trials differ from those with a single draw.
     pub(crate) fn vary(&self) -> bool {
         self.redraw && !self.drawn.is_empty()

@@ -156,11 +156,14 @@ fn replays(
 /// have different random numbers.
 fn discount_draws(runs: &[RunResults; 2], rows: &mut [MetricComparison]) -> Option<String> {
     let [old, new] = runs.each_ref().map(|run| run.description);
-    let is_fixed = [old, new].map(RunDescription::has_fixed_draws);
+    let is_fixed = [old, new].map(RunDescription::has_fixed_nodes);
     let has_other_seed = old.seed != new.seed;
     let varies = |run: &RunDescription| run.draws.as_ref().is_some_and(NodeDraws::vary);
     let has_other_draw = is_fixed.contains(&true) && (has_other_seed || varies(old) || varies(new));
-    if !has_other_draw || old.points[0].topologies.len() >= MIN_TOPOLOGIES {
+    let is_shuffled = [old, new].map(|run| run.draws.as_ref().is_some_and(NodeDraws::vary_order));
+    // More topologies do not average over the order of services.
+    let has_other_order = is_shuffled[0] != is_shuffled[1];
+    if !has_other_order && (!has_other_draw || old.points[0].topologies.len() >= MIN_TOPOLOGIES) {
         let text = "the runs used different seeds; with the same seed, smaller changes would show";
         return has_other_seed.then(|| text.to_owned());
     }
@@ -170,6 +173,11 @@ fn discount_draws(runs: &[RunResults; 2], rows: &mut [MetricComparison]) -> Opti
     {
         row.change = ChangeVerdict::Unclear;
         row.assumes = None;
+    }
+    if has_other_order {
+        let text = "no verdicts: only one run drew the order of services and nodes; \
+                    repeat that run with `--set redraw=false`";
+        return Some(text.to_owned());
     }
     Some(
         "no verdicts: a run drew its random nodes only once, and the other drew different ones; \

@@ -84,7 +84,7 @@ impl RunDescription {
     }
 
     /// Returns `true` if nodes are drawn at random, but only once for all repetitions.
-    pub(crate) fn has_fixed_draws(&self) -> bool {
+    pub(crate) fn has_fixed_nodes(&self) -> bool {
         /// The phrases in which versions up to 0.4.0 described such a draw.
         const RELEASED: [&str; 3] = [
             "from a random node",
@@ -96,6 +96,15 @@ impl RunDescription {
         }
         let mut settings = self.points.iter().flat_map(|point| &point.setting);
         settings.any(|(_, text)| RELEASED.iter().any(|phrase| text.contains(phrase)))
+    }
+
+    /// Returns `true` if all repetitions share their random nodes or their order of services.
+    pub(crate) fn has_fixed_draws(&self) -> bool {
+        self.has_fixed_nodes()
+            || self
+                .draws
+                .as_ref()
+                .is_some_and(|draws| draws.order && !draws.redraw)
     }
 
     /// Returns the number of planned trials.
@@ -148,7 +157,7 @@ impl RunDescription {
         for (own, kept) in own.claims.iter_mut().zip(&kept.claims) {
             own.margin = kept.margin;
         }
-        if (own.draws.iter().chain(&kept.draws)).all(|draws| draws.drawn.is_empty()) {
+        if (own.draws.iter().chain(&kept.draws)).all(NodeDraws::is_empty) {
             own.draws.clone_from(&kept.draws);
         }
         let version = kept.version.clone();

@@ -84,7 +84,7 @@ pub(super) fn plan(
         return Err((YamlLocation::File, PlanErrorKind::Incomplete).into());
     };
     let (points, options) = std::iter::once(written).chain(varied).unzip();
-    let drawn = text.drawn.take();
+    let mut drawn = text.drawn.take();
     let redraw = document.redraws();
     let mut point_texts = Vec::new();
     if redraw && drawn.contains(&NodeDraw::Links) {
@@ -99,6 +99,7 @@ pub(super) fn plan(
         trial: document.trial.as_ref().map(|at| at.value.clone()),
         redraws: redraw,
         draws: (!document.has_released_draws()).then_some(NodeDraws {
+            order: drawn.remove(&NodeDraw::Order),
             drawn,
             redraw,
             per_packet: document.draws.is_per_packet(),
@@ -373,6 +374,7 @@ impl<'a> ParsedPlan<'a> {
             seed: self.document.seed(),
             redraws: self.document.redraws(),
             mixes_faults: !self.document.has_released_draws(),
+            draw_default: self.document.draws,
             drawn: &self.drawn,
             warnings: &self.warnings,
             simulator: self.simulator(),

@@ -94,6 +94,9 @@ impl CampaignMetadata {
         {
             tree.insert("redraw", "nodes".into());
         }
+        if plan.draws.as_ref().is_some_and(NodeDraws::vary_order) {
+            tree.insert("redraw", "nodes and order".into());
+        }
         if let DocumentTree::Fields(fields) = &mut tree {
             fields.retain(|(name, _)| !IRRELEVANT.contains(&name.as_str()));
             fields.sort_by(|(a, _), (b, _)| a.cmp(b));

@@ -40,7 +40,7 @@ pub(crate) fn trials(
             let fixed = root.below("topology", index as u64);
             let streams = fixed.below("repetition", u64::from(repetition));
             let layout = if redraws {
-                streams.below("layout", 0)
+                Trial::own_layout(streams)
             } else {
                 fixed
             };

@@ -67,6 +67,7 @@ impl ToEngine for Rescheduling {
             trigger: own.watch,
             changes: own.changes,
             layout: ServiceLayout::default(),
+            draws_order: false,
         }
     }
 }

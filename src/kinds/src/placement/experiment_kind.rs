@@ -9,8 +9,9 @@ use super::build_scenario::placing;
 use super::metrics::{PROCESSOR_TIME, validity};
 use super::plan_schema::PlacementDocument;
 use super::scenario_description::words;
-use super::solve::solve_with;
-use super::{ALIKE_METRICS, METRICS, PlacementScenario, ServiceSource, compare, figures, solve};
+use super::solve::{solve_in_order, solve_with};
+use super::{ALIKE_METRICS, METRICS, PlacementScenario, ServiceSource, compare, figures};
+use crate::drawn_order::TrialOrder;
 use longhaul_core::yaml::Located;
 use longhaul_experiment::kind_traits::{
     ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
@@ -69,7 +70,11 @@ impl ExperimentKind for PlacementKind {
     fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
         let own: PlanSections = input.parse()?;
         input.undisturbed()?;
-        Ok(Arc::new(placing(&own.placement.value, input)?))
+        let scenario = placing(&own.placement.value, input)?;
+        if input.draws_order() {
+            return Ok(Arc::new(ShuffledScenario(scenario)));
+        }
+        Ok(Arc::new(scenario))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
@@ -118,11 +123,7 @@ impl Scenario for PlacementScenario {
     }
 
     fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
-        let policy = trial.strategy.policy.name;
-        let policy = placement::find(policy)
-            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
-        let outcome = solve(self, policy, trial, clock).map_err(|error| error.to_string())?;
-        Ok(SimulationResult { outcome, events: 0 })
+        self.solve_by_policy(trial, TrialOrder::Listed, clock)
     }
 
     fn simulate_program(
@@ -131,7 +132,7 @@ impl Scenario for PlacementScenario {
         clock: TrialClock,
         connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(self.solve_by_program(trial, clock, connection))
+        Some(self.solve_by_program(trial, TrialOrder::Listed, clock, connection))
     }
 
     fn is_timed(&self, _: &Strategy) -> bool {
@@ -139,18 +140,71 @@ impl Scenario for PlacementScenario {
     }
 }
 
+/// A scenario whose repetitions may draw the order of services and nodes. [`PlacementScenario`] is
+/// a released type, so it cannot have a field for that.
+#[derive(Debug)]
+struct ShuffledScenario(PlacementScenario);
+
+impl Scenario for ShuffledScenario {
+    fn metrics(&self) -> &[MetricSpec] {
+        self.0.metrics()
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        self.0.words()
+    }
+
+    fn facts(&self) -> ReportParameters {
+        self.0.facts()
+    }
+
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
+        self.0
+            .solve_by_policy(trial, TrialOrder::new(true, trial), clock)
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        clock: TrialClock,
+        connection: &mut dyn PolicyConnection,
+    ) -> Option<Result<SimulationResult, TrialError>> {
+        let order = TrialOrder::new(true, trial);
+        Some(self.0.solve_by_program(trial, order, clock, connection))
+    }
+
+    fn is_timed(&self, strategy: &Strategy) -> bool {
+        self.0.is_timed(strategy)
+    }
+}
+
 impl PlacementScenario {
+    fn solve_by_policy(
+        &self,
+        trial: &Trial,
+        order: TrialOrder,
+        clock: TrialClock,
+    ) -> Result<SimulationResult, String> {
+        let policy = trial.strategy.policy.name;
+        let policy = placement::find(policy)
+            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
+        let outcome =
+            solve_in_order(self, policy, trial, order, clock).map_err(|error| error.to_string())?;
+        Ok(SimulationResult { outcome, events: 0 })
+    }
+
     /// Runs a trial in which an external program places the services. Overloaded nodes are counted
     /// in the same way as for built-in policies.
     fn solve_by_program(
         &self,
         trial: &Trial,
+        order: TrialOrder,
         clock: TrialClock,
         connection: &mut dyn PolicyConnection,
     ) -> Result<SimulationResult, TrialError> {
         let parameters = parameters(&trial.strategy.free);
         let mut placer = ProgramPlacer::start(connection, &parameters, program_seed(trial), false)?;
-        let mut outcome = solve_with(self, trial, clock, &mut placer)?;
+        let mut outcome = solve_with(self, trial, order, clock, &mut placer)?;
         // The clock counts only longhaul's own process.
         outcome
             .clocked

@@ -12,11 +12,10 @@ use longhaul_experiment::trial_outcome::MetricUnit::{
     Count, Factor, KilobyteMilliseconds, Milliseconds, Share,
 };
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
-use longhaul_policies::placement::{
-    Evaluator, FALLBACK_NOTE, Loads, Placed, Placement, Problem, start,
-};
+use longhaul_policies::placement::{Evaluator, FALLBACK_NOTE, Loads, Placed, Placement, Problem};
 
 use super::PlacementScenario;
+use crate::drawn_order::OrderedProblem;
 
 /// Metrics of trials whose services have traffic.
 pub static METRICS: [MetricSpec; 10] = [
@@ -77,6 +76,7 @@ const MEMORY: usize = 1;
 pub(super) fn outcome(
     scenario: &PlacementScenario,
     problem: &Problem,
+    ordered: &OrderedProblem,
     placed: &Placed,
     took: TrialClockReading,
 ) -> TrialOutcome {
@@ -112,7 +112,7 @@ pub(super) fn outcome(
         ]);
         tables.push(ResultTable::from_rows(pairs));
     } else {
-        let begun = Evaluator::new(problem, start(problem));
+        let begun = Evaluator::new(problem, ordered.start());
         metrics.extend([
             ("cost", valuation.traffic.as_kb_ms()),
             ("startCost", begun.valuation().traffic.as_kb_ms()),

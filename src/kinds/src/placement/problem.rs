@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use crate::drawn_order::TrialOrder;
 use crate::node_capacities::{self, NodeCapacities, resources};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
@@ -19,6 +20,7 @@ use super::{
 pub(super) fn problem(
     scenario: &PlacementScenario,
     trial: &Trial,
+    order: TrialOrder,
 ) -> Result<Problem, ProblemError> {
     let matrix = &trial.topology.matrix;
     let graph = graph(&scenario.services, trial.id.topology, trial.streams);
@@ -35,7 +37,13 @@ pub(super) fn problem(
         .iter()
         .map(|name| capacities.host(name))
         .collect();
-    let initial = initial_placement(scenario.start, &graph.services, &hosts, trial.streams);
+    let initial = initial_placement(
+        scenario.start,
+        &graph.services,
+        &hosts,
+        trial.streams,
+        order,
+    );
     let services = graph
         .services
         .into_iter()
@@ -147,6 +155,7 @@ fn initial_placement(
     services: &[GraphService],
     hosts: &[Host],
     streams: RandomStreams,
+    order: TrialOrder,
 ) -> Vec<Option<NodeIndex>> {
     let mut rng = streams.stream("start", 0);
     let nodes = hosts.len();
@@ -154,7 +163,13 @@ fn initial_placement(
     let mut drawn = |nodes: usize| below(&mut rng, nodes as u64) as usize;
     let all = 0..services.len();
     match initial {
-        InitialPlacement::Spread => all.map(|service| Some(service % nodes)).collect(),
+        InitialPlacement::Spread => {
+            let turns = order.nodes(hosts.iter().map(|host| &host.name));
+            let positions =
+                order.service_positions(services.iter().map(|service| service.name.as_str()));
+            all.map(|service| Some(turns[positions[service] % nodes]))
+                .collect()
+        }
         InitialPlacement::Random => all.map(|_| Some(drawn(nodes))).collect(),
         InitialPlacement::Fitting => fitting(services, hosts, &mut drawn),
         InitialPlacement::Nowhere => vec![None; services.len()],

@@ -10,6 +10,7 @@ use super::PlacementScenario;
 use super::cost_history::CostHistory;
 use super::metrics;
 use super::problem::problem;
+use crate::drawn_order::TrialOrder;
 
 /// Runs a trial with its strategy's `policy`. Building the problem and evaluating are not timed.
 pub fn solve(
@@ -18,21 +19,33 @@ pub fn solve(
     trial: &Trial,
     clock: TrialClock,
 ) -> Result<TrialOutcome, ProblemError> {
+    solve_in_order(scenario, policy, trial, TrialOrder::Listed, clock)
+}
+
+pub(super) fn solve_in_order(
+    scenario: &PlacementScenario,
+    policy: &Policy,
+    trial: &Trial,
+    order: TrialOrder,
+    clock: TrialClock,
+) -> Result<TrialOutcome, ProblemError> {
     let setting = Setting {
         parameters: trial.strategy.parameters.clone(),
         stream: trial.streams.stream("policy", 0),
     };
-    solve_with(scenario, trial, clock, &mut *build(policy, setting))
+    solve_with(scenario, trial, order, clock, &mut *build(policy, setting))
 }
 
 /// Runs a placement trial with the given placement algorithm.
 pub(super) fn solve_with(
     scenario: &PlacementScenario,
     trial: &Trial,
+    order: TrialOrder,
     clock: TrialClock,
     placer: &mut dyn Placer,
 ) -> Result<TrialOutcome, ProblemError> {
-    let problem = problem(scenario, trial)?;
+    let problem = problem(scenario, trial, order)?;
+    let ordered = order.apply(&problem)?;
     let begun = clock();
     let elapsed = || clock().elapsed.saturating_sub(begun.elapsed);
     let time_up = || scenario.time.is_some_and(|time| elapsed() >= time);
@@ -47,17 +60,18 @@ pub(super) fn solve_with(
     // overload price, the traffic part of a cost is unknown.
     let tracks_progress =
         scenario.time.is_some() && scenario.overload_price.is_none() && !scenario.is_alike();
-    let found = if tracks_progress {
-        placer.place_telling(&problem, &time_up, &on_progress)
+    let mut found = if tracks_progress {
+        placer.place_telling(&ordered.problem, &time_up, &on_progress)
     } else {
-        placer.place(&problem, &time_up)
+        placer.place(&ordered.problem, &time_up)
     };
     let ended = clock();
+    found.placement = ordered.restore(&found.placement);
     let took = TrialClockReading {
         elapsed: ended.elapsed.saturating_sub(begun.elapsed),
         processor: ended.processor.saturating_sub(begun.processor),
     };
-    let mut outcome = metrics::outcome(scenario, &problem, &found, took);
+    let mut outcome = metrics::outcome(scenario, &problem, &ordered, &found, took);
     if tracks_progress {
         let mut series = series.into_inner().unwrap_or_default();
         let rank = Evaluator::new(&problem, found.placement).rank();

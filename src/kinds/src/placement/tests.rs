@@ -82,7 +82,7 @@ fn social_network_matches_golden_cost() {
         ("", 355_866.0 / 2.0),
     ] {
         let placement = format!(
-            "  services: {{graph: social.yaml}}\n  nodes: {{cpu: 4000, memory: 16384}}\n{more}"
+            "  services: {{graph: social.yaml}}\n  nodes: {{cpu: 4000, memory: 16384}}\n{more}redraw: false\n"
         );
         let outcome = first(&text("{matrix: trade.csv}", "{policy: stay}", &placement));
         check(&outcome, &[("cost", cost), ("startCost", cost)]);
@@ -98,7 +98,7 @@ fn social_network_matches_golden_cost() {
 #[test]
 fn pod_latencies_follow_node_delays() {
     let placement = "  services: {alike: {count: [5], cpu: 1000, memory: 1024}}\n\
-                     \x20 nodes: {cpu: 2000, memory: 2048}\n  start: nowhere\n  sameNode: 0.5ms\n";
+                     \x20 nodes: {cpu: 2000, memory: 2048}\n  start: nowhere\n  sameNode: 0.5ms\nredraw: false\n";
     let outcome = first(&text("{matrix: m.csv}", "{policy: kubernetes}", placement));
     // Two nodes have two pods and one node has one. That gives 2 + 2 ordered pairs within nodes,
     // and 8, 4 and 4 between nodes.

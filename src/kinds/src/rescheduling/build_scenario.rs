@@ -140,6 +140,7 @@ fn without_events(
     };
     Ok(ReschedulingScenario {
         layout: ServiceLayout::default(),
+        draws_order: input.draws_order(),
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),

@@ -3,10 +3,9 @@
 use longhaul_core::topology::NodeIndex;
 use longhaul_policies::placement::explain::{Shortage, overloads};
 use longhaul_policies::placement::problem::Draft;
-use longhaul_policies::placement::{Placement, Problem, ProblemError, start};
+use longhaul_policies::placement::{Placement, Problem, ProblemError};
 
 use super::rescheduler::{ServicesAndNodes, empty};
-use super::service_layout::Replica;
 use super::{InitialPlacement, ReschedulingScenario};
 use longhaul_experiment::kind_traits::Trial;
 
@@ -26,30 +25,29 @@ fn problem(services_and_nodes: &ServicesAndNodes) -> Result<Problem, ProblemErro
 /// Returns the initial node of each replica.
 pub(super) fn begin(plan: &ReschedulingScenario, trial: &Trial) -> Result<Placement, ProblemError> {
     let services_and_nodes = ServicesAndNodes::new(plan, trial);
+    let order = services_and_nodes.order;
     if plan.initial == InitialPlacement::Kubernetes {
-        return Ok(start(&problem(&services_and_nodes)?));
+        let listed = problem(&services_and_nodes)?;
+        return Ok(order.apply(&listed)?.start());
     }
-    let all: Vec<NodeIndex> = (0..services_and_nodes.nodes.len()).collect();
+    let names = services_and_nodes.nodes;
+    let services = services_and_nodes.services.iter();
+    let positions = order.service_positions(services.map(|service| service.name.as_str()));
+    let all: Vec<NodeIndex> = (0..names.len()).collect();
     let mut random = trial.streams.stream("start", 0);
-    let nodes = services_and_nodes.replicas.iter().map(
-        |Replica {
-             service,
-             number,
-             start,
-             allowed,
-         }| {
-            let choices = allowed.as_ref().unwrap_or(&all);
-            #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
-            let choice = match plan.initial {
-                InitialPlacement::Random => {
-                    (longhaul_sim::unit_interval(&mut random) * choices.len() as f64) as usize
-                }
-                _ => (service + number) % choices.len(),
-            };
-            start.unwrap_or(choices[choice])
-        },
-    );
-    Ok(Placement::new(nodes.collect()))
+    let mut nodes = Vec::new();
+    for replica in &services_and_nodes.replicas {
+        let choices = replica.allowed.as_ref().unwrap_or(&all);
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
+        let choice = if plan.initial == InitialPlacement::Random {
+            (longhaul_sim::unit_interval(&mut random) * choices.len() as f64) as usize
+        } else {
+            let turns = order.nodes(choices.iter().map(|node| &names[*node]));
+            turns[(positions[replica.service] + replica.number) % turns.len()]
+        };
+        nodes.push(replica.start.unwrap_or(choices[choice]));
+    }
+    Ok(Placement::new(nodes))
 }
 
 /// Returns a caveat if the services start on nodes that lack the capacity for them.

@@ -62,6 +62,8 @@ pub struct ReschedulingScenario {
     pub trigger: TriggerSettings,
     pub changes: Vec<(Moment, TimelineEvent)>,
     pub(crate) layout: ServiceLayout,
+    /// False for a stored run that keeps the listed order of services and nodes.
+    pub(crate) draws_order: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

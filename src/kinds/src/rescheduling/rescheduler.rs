@@ -15,6 +15,7 @@ use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem
 
 use super::service_layout::Replica;
 use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
+use crate::drawn_order::TrialOrder;
 use crate::node_capacities::resources;
 use longhaul_experiment::kind_traits::Trial;
 
@@ -47,6 +48,7 @@ pub(super) struct ServicesAndNodes<'a> {
     pub nodes: &'a [NodeName],
     pub capacities: &'a NodeCapacities,
     pub replicas: Vec<Replica>,
+    pub order: TrialOrder,
 }
 
 impl<'a> ServicesAndNodes<'a> {
@@ -59,6 +61,7 @@ impl<'a> ServicesAndNodes<'a> {
             nodes,
             capacities: &plan.capacities,
             replicas: plan.layout.replicas(services.len(), nodes),
+            order: TrialOrder::new(plan.draws_order, trial),
         }
     }
 
@@ -94,18 +97,28 @@ impl<'a> ServicesAndNodes<'a> {
             .collect()
     }
 
+    /// Returns the calls between replicas, which are numbered as the policy sees them.
     pub(super) fn split_calls(
         &self,
         calls: &BTreeMap<(usize, usize), u64>,
     ) -> BTreeMap<(usize, usize), u64> {
+        let names: Vec<String> = self
+            .replicas
+            .iter()
+            .map(|replica| self.service(replica, None).name)
+            .collect();
+        let positions = self
+            .order
+            .service_positions(names.iter().map(String::as_str));
         let mut split = BTreeMap::new();
         for ((from, to), calls) in calls {
             let pairs = self.pairs(*from, *to);
-            split.extend(
-                pairs
-                    .iter()
-                    .map(|pair| (*pair, calls.div_ceil(pairs.len() as u64))),
-            );
+            split.extend(pairs.iter().map(|(from, to)| {
+                (
+                    (positions[*from], positions[*to]),
+                    calls.div_ceil(pairs.len() as u64),
+                )
+            }));
         }
         split
     }
@@ -277,11 +290,13 @@ impl Rescheduler {
         placer: &mut dyn Placer,
     ) -> Result<PlacementDecision, ProblemError> {
         let problem = problem(services_and_nodes, running, &self.traffic(), delays)?;
+        let ordered = services_and_nodes.order.apply(&problem)?;
         let rescheduling_decision::ReschedulingDecision {
             placement: found,
             before,
             after,
-        } = rescheduling_decision::decide(&problem, placer, NO_DEADLINE);
+        } = rescheduling_decision::decide(&ordered.problem, placer, NO_DEADLINE);
+        let found = ordered.restore(&found);
         let mut moves = Vec::new();
         if self.trigger_settings.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
             for (service, from) in running.iter() {
@@ -437,6 +452,7 @@ mod tests {
                 nodes: &nodes,
                 capacities: &capacities,
                 replicas: crate::rescheduling::ServiceLayout::default().replicas(2, &nodes),
+                order: TrialOrder::Listed,
             };
             let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
             let found =

@@ -131,7 +131,7 @@ fn idle_latency_matches_model() {
     let alone = PLAN
         .replace("20/s", "1/s, arrivals: fixed")
         .replace("  - {at: 20s, do: {matrix: heavy.csv}}\n", "  []\n");
-    let plan = load(&alone).unwrap();
+    let plan = load(&format!("{alone}redraw: false\n")).unwrap();
     let outcome = &run(&plan)[0];
     let trial = plan.trials().next().unwrap();
     let scenario: &dyn Any = &*trial.point.scenario;
@@ -162,7 +162,7 @@ fn idle_latency_matches_model() {
 
 #[test]
 fn migrations_restore_target_without_losing_requests() {
-    let plan = load(PLAN).unwrap();
+    let plan = load(&format!("{PLAN}redraw: false\n")).unwrap();
     let [stay, search] = &run(&plan)[..] else {
         panic!("two strategies")
     };

@@ -60,7 +60,7 @@ impl DistributionAssumption {
             Self::ModerateSkew => "there is no rare, extreme outcome that the trials missed",
             Self::NoRareOutcome => "all trials agree, but up to 5 % of further ones could differ",
             Self::TypicalDraw => {
-                "random nodes were drawn once for all trials, so another seed may give another verdict"
+                "all trials share their random nodes or their order of services, so another draw may give another verdict"
             }
         }
     }

@@ -29,6 +29,7 @@ use super::plan_schema::{
 };
 use super::service_layout::{ServiceLayout, node};
 use super::{InitialPlacement, NodeCapacities, ReschedulingScenario, TimelineEvent, TrafficUnit};
+use crate::drawn_order::TrialOrder;
 use crate::shared_plan_fields::{delays_only, event_matrix};
 use crate::timeline::timeline;
 use longhaul_experiment::kind_traits::{
@@ -261,15 +262,17 @@ impl ClusterScenario {
                 start.as_ref().map(|name| node(name, input)).transpose()?,
             );
         }
+        let initial = start(document.start.as_ref())?;
         let plan = ReschedulingScenario {
             layout: ServiceLayout::default(),
+            draws_order: initial == InitialPlacement::Spread && input.draws_order(),
             duration,
             warm_up,
             file: names.join(", "),
             text: String::new(),
             capacities: NodeCapacities::default(),
             pinned: Vec::new(),
-            initial: start(document.start.as_ref())?,
+            initial,
             load: load(&document.load, duration, &graph, input)?,
             application: graph,
             time: ServiceTime::Fixed(Span::ZERO),
@@ -313,7 +316,10 @@ impl ClusterScenario {
         let names = trial.topology.matrix.names();
         let mut random = trial.streams.stream("start", 0);
         let mut start = BTreeMap::new();
-        for (index, (name, replicas)) in deployments.iter().enumerate() {
+        let order = TrialOrder::new(self.plan.draws_order, trial);
+        let positions = order.service_positions(deployments.iter().map(|(name, _)| name.as_str()));
+        let ordered_nodes = order.nodes(names.iter());
+        for (index, (name, replicas)) in positions.into_iter().zip(deployments) {
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
             let first = match self.plan.initial {
                 InitialPlacement::Kubernetes => None,
@@ -326,7 +332,7 @@ impl ClusterScenario {
             let nodes = match (names.iter().position(|node| Some(node) == pinned), first) {
                 (Some(node), _) => vec![node],
                 (None, Some(first)) => (first..first + replicas)
-                    .map(|node| node % names.len())
+                    .map(|position| ordered_nodes[position % names.len()])
                     .collect(),
                 (None, None) => continue,
             };
