@@ -15,7 +15,7 @@ use crate::plural::counted;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::PerRequestMetrics;
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::page::Block;
+use longhaul_report::page::{Block, SectionFigure};
 use longhaul_report::plot::{Line, LinePoint};
 use longhaul_report::statistics::TrialValues;
 
@@ -113,6 +113,11 @@ pub trait KindReportSections: Debug + Send + Sync {
 
     /// Returns this kind's figures for the plan as written, ignoring any sweep.
     fn figures(&self, input: &FigureInput) -> Vec<Block>;
+
+    /// Returns a picture of the plan as written that is not a chart.
+    fn diagram(&self, _point: &PointDescription, _trials: &[TrialTables]) -> Option<SectionFigure> {
+        None
+    }
 
     /// Returns a phrase for what the strategies of one topology and repetition have in common, such
     /// as "solve the same problem".

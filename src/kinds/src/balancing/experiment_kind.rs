@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::build_scenario::balancing;
 use super::measured_times::MeasuredScenario;
-use super::metrics::METRICS;
+use super::metrics::{METRICS, metrics};
 use super::simulate::{simulate, simulate_program};
 use super::{BalancingScenario, TimelineEvent};
 use longhaul_core::units::{Moment, Span};
@@ -95,7 +95,7 @@ impl BalancingScenario {
 
 impl Scenario for BalancingScenario {
     fn metrics(&self) -> &'static [MetricSpec] {
-        &METRICS
+        metrics(!self.events.is_empty())
     }
 
     fn words(&self) -> Vec<(String, String)> {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::experiment_kind::BalancingReportParameters;
+use super::satisfaction_figure::satisfied_clients;
 use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
 use crate::strategy_curves::{StrategyCurves, seconds};
 use longhaul_core::topology::NodeName;
@@ -35,15 +36,16 @@ impl KindReportSections for BalancingReportParameters {
             .topologies
             .first()
             .map_or("", |topology| topology.name.as_str());
-        let mut blocks = vec![
-            Block::Heading("All topologies".to_owned()),
+        let mut blocks = vec![Block::Heading("All topologies".to_owned())];
+        blocks.extend(satisfied_clients(self, input));
+        blocks.extend([
             rolling(self, input),
             latency(self, input),
             Block::Heading(format!("One topology: {first}")),
             clients(self, input),
             rates(self, input),
             processing(input),
-        ];
+        ]);
         blocks.extend(routing(input));
         blocks
     }

@@ -1,7 +1,8 @@
 //! Request counters and the metrics and tables derived from them, shared by simulation and lab.
 
+use super::BalancingScenario;
 use super::detail_metrics::{self, RequestCounts};
-use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
+use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow, WindowRow};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::metric_validity::{MetricValidity, Requirement};
@@ -12,7 +13,7 @@ use longhaul_experiment::trial_outcome::MetricUnit::{
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome, percentile};
 use longhaul_policies::balance::Qos;
 
-pub(super) static METRICS: [MetricSpec; 17] = [
+pub(super) static METRICS: [MetricSpec; 19] = [
     Share.more("clientsOk", "share of clients that meet the QoS target"),
     Share.more("requestsOk", "requests answered in time"),
     Share.more(
@@ -51,7 +52,17 @@ pub(super) static METRICS: [MetricSpec; 17] = [
         "instancesUsed",
         "instances that get at least 5 % of a node's requests",
     ),
+    Share.more(
+        "clientsOkBefore",
+        "satisfied clients before the first event",
+    ),
+    Share.more("clientsOkAfter", "satisfied clients at the end"),
 ];
+
+/// Returns the metrics of a scenario. The last two of [`METRICS`] need events.
+pub(super) fn metrics(has_events: bool) -> &'static [MetricSpec] {
+    &METRICS[..METRICS.len() - if has_events { 0 } else { 2 }]
+}
 
 pub(super) fn validity(metric: &str) -> MetricValidity {
     match metric {
@@ -175,7 +186,30 @@ impl RequestStats {
     }
 
     /// Computes the trial's outcome; `names` are the node names.
-    pub(super) fn outcome(mut self, names: &[NodeName]) -> TrialOutcome {
+    pub(super) fn outcome(self, plan: &BalancingScenario, names: &[NodeName]) -> TrialOutcome {
+        let Some(event) = plan.events.iter().map(|(at, _)| *at).min() else {
+            return self.totals(names);
+        };
+        let mut windows = self.window_rows();
+        windows.retain(|row| (row.end_s - self.window()) as f64 >= self.warm_up.as_secs_f64());
+        let before = windows
+            .iter()
+            .rfind(|row| row.end_s as f64 <= event.as_secs_f64());
+        let mut outcome = self.totals(names);
+        for (name, window) in [
+            ("clientsOkBefore", before),
+            ("clientsOkAfter", windows.last()),
+        ] {
+            if let Some(window) = window.filter(|row| row.clients > 0) {
+                outcome.metrics.insert(name.to_owned(), window.share());
+            }
+        }
+        outcome.tables.push(ResultTable::from_rows(windows));
+        outcome
+    }
+
+    /// Computes the metrics and tables that every trial has, with or without events.
+    fn totals(mut self, names: &[NodeName]) -> TrialOutcome {
         let latencies = ascending_ms(std::mem::take(&mut self.latencies));
         let routed = self.per_instance();
         let (instances, processing) = self.instance_table(names, &routed);
@@ -301,19 +335,31 @@ impl RequestStats {
     /// Returns the fraction of all clients' sliding windows that meet the quality-of-service
     /// target, with one window per second (equation 6 of the QEdgeProxy paper).
     fn windows(&self) -> f64 {
+        let rows = self.window_rows();
+        let seen: f64 = rows.iter().map(|row| f64::from(row.clients)).sum();
+        let kept: f64 = rows.iter().map(|row| f64::from(row.satisfied)).sum();
+        kept / seen
+    }
+
+    /// Counts the active and the satisfied clients in each sliding window.
+    fn window_rows(&self) -> Vec<WindowRow> {
         let length = self.window();
-        let mut seen = 0u64;
-        let mut kept = 0u64;
+        let mut rows: Vec<WindowRow> = (length..=self.seconds)
+            .map(|end_s| WindowRow {
+                end_s,
+                ..WindowRow::default()
+            })
+            .collect();
         for client in 0..self.clients.len() {
-            for window in self.row(client).windows(length) {
+            for (row, window) in rows.iter_mut().zip(self.row(client).windows(length)) {
                 let count = sum(window);
                 if count.0 > 0 {
-                    seen += 1;
-                    kept += u64::from(share(count) >= self.qos.at_least);
+                    row.clients += 1;
+                    row.satisfied += u32::from(share(count) >= self.qos.at_least);
                 }
             }
         }
-        kept as f64 / seen as f64
+        rows
     }
 
     /// Returns the request count of every instance, including unused ones.
@@ -412,7 +458,7 @@ mod tests {
                 processing,
             });
         }
-        let outcome = stats.outcome(&["a".parse().expect("a name")]);
+        let outcome = stats.totals(&["a".parse().expect("a name")]);
         for (name, value) in [
             ("clientsOk", 0.0),
             ("requestsOk", 0.5),

@@ -15,6 +15,7 @@ mod node_assignment;
 mod plan_schema;
 mod regret;
 mod request_generator;
+mod satisfaction_figure;
 mod scenario_description;
 mod simulate;
 mod steps;

@@ -81,7 +81,7 @@ fn simulated(
     let events = world.queue.taken();
     let names = trial.topology.matrix.names();
     SimulationResult {
-        outcome: with_regret(world.stats.outcome(names), balancing, trial),
+        outcome: with_regret(world.stats.outcome(balancing, names), balancing, trial),
         events,
     }
 }

@@ -80,3 +80,23 @@ pub(super) struct RequestRow {
 impl TableRow for RequestRow {
     const TABLE: &'static str = "requests";
 }
+
+/// The clients that sent requests in the window that ends at `end_s`, and those of them that met
+/// the quality-of-service target.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct WindowRow {
+    pub(super) end_s: usize,
+    pub(super) clients: u32,
+    pub(super) satisfied: u32,
+}
+
+impl WindowRow {
+    /// Returns the share of satisfied clients, or NaN if there are no clients.
+    pub(super) fn share(&self) -> f64 {
+        f64::from(self.satisfied) / f64::from(self.clients)
+    }
+}
+
+impl TableRow for WindowRow {
+    const TABLE: &'static str = "windows";
+}

@@ -386,3 +386,13 @@ fn measured_service_times_keep_their_shape() {
         );
     }
 }
+
+#[test]
+fn satisfied_clients_are_counted_before_and_after_events() {
+    let events = timeline("  - {at: 10s, do: {fail: i1}}\n  - {at: 10s, do: {fail: i2}}\n");
+    let metrics = run(&plan(STEADY, &events)).outcome.metrics;
+    assert!(metrics["clientsOkBefore"] > 0.99, "{metrics:?}");
+    assert!(metrics["clientsOkAfter"] < 0.01, "{metrics:?}");
+    let steady = run(&plan(STEADY, "")).outcome.metrics;
+    assert!(!steady.contains_key("clientsOkAfter"));
+}

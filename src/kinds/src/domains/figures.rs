@@ -3,12 +3,15 @@
 use super::decision_order::DecisionPairRow;
 use super::experiment_kind::DomainsReportParameters;
 use super::metrics::{CrossDomainAffinityRow, LogRow, validity};
+use super::placement_figure;
 use super::scenario_description::RESTARTS;
 use crate::strategy_curves::StrategyCurves;
-use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
+use longhaul_experiment::kind_traits::{
+    FigureInput, KindReportSections, PointDescription, TrialTables,
+};
 use longhaul_experiment::metric_validity::MetricValidity;
 use longhaul_experiment::report::{figure, picture, table, tops};
-use longhaul_report::page::{Block, Cell};
+use longhaul_report::page::{Block, Cell, SectionFigure};
 use longhaul_report::plot::Axis;
 
 const POINTS: u32 = 240;
@@ -28,6 +31,10 @@ impl KindReportSections for DomainsReportParameters {
             }
         }
         blocks
+    }
+
+    fn diagram(&self, point: &PointDescription, trials: &[TrialTables]) -> Option<SectionFigure> {
+        placement_figure::figure(point, trials)
     }
 
     fn validity(&self, metric: &str) -> MetricValidity {

@@ -10,14 +10,16 @@ use longhaul_core::units::{Moment, Rtt, Span};
 
 use super::DomainsScenario;
 use super::decision_order::decisions;
+use super::interruptions::interruptions;
 use super::manager_group::{LogEntry, LogEvent, domains};
+use super::placement_figure::placement_table;
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::metric_validity::{MetricValidity, Requirement};
 use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
 use longhaul_experiment::trial_outcome::MetricUnit::{Count, Factor, Milliseconds, Share};
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 
-pub(super) static METRICS: [MetricSpec; 13] = [
+pub(super) static METRICS: [MetricSpec; 14] = [
     Count.less("cut", "total cross-domain affinity at the end of the run"),
     Count.more(
         "least",
@@ -50,6 +52,7 @@ pub(super) static METRICS: [MetricSpec; 13] = [
         "registration",
         "time until all peers detect that a manager is back",
     ),
+    Count.less("interruptions", "leaders lost between two migrations"),
     Count.less(
         "most",
         "number of services in the largest domain at the end",
@@ -125,6 +128,7 @@ pub(super) fn outcome(
         ("least", smallest(&domains, &locations)),
         ("migrations", migrations.len() as f64),
         ("lost", lost as f64),
+        ("interruptions", interruptions(log, &migrations) as f64),
         ("rejected", rejected.count() as f64),
         ("voteTime", mean(times.clone())),
         ("voteSpread", spread(times)),
@@ -148,6 +152,7 @@ pub(super) fn outcome(
         ResultTable::from_rows(cuts),
         ResultTable::from_rows(decisions(&domains, log, &migrations)),
         ResultTable::from_rows(log_rows),
+        placement_table(&domains, &locations),
     ];
     let limits = plan.limits(trial);
     let mut current = domains.homes.clone();
@@ -230,7 +235,11 @@ pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> TrialOutcome {
     ];
     // Keep only the initial and final values, because all services move at once.
     let ends = cuts.first().into_iter().chain(cuts.last()).copied();
-    let outcome = TrialOutcome::new(metrics, vec![ResultTable::from_rows(ends)]);
+    let tables = vec![
+        ResultTable::from_rows(ends),
+        placement_table(&domains, &locations),
+    ];
+    let outcome = TrialOutcome::new(metrics, tables);
     let limits = plan.limits(trial);
     with_limits(
         outcome,

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::metrics::{CrossDomainAffinityRow, LogRow};
+use super::placement_figure::PlacementRow;
 use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trial_outcome::TrialOutcome;
@@ -289,4 +290,43 @@ fn wait_that_the_end_cuts_short_has_no_value() {
     let outcome = run(&plan).remove(0);
     assert!(!outcome.metrics.contains_key("leaderless"));
     assert!(outcome.caveats[0].contains("ended too soon"));
+}
+
+#[test]
+fn only_a_leader_lost_between_migrations_interrupts() {
+    for (event, expected) in [
+        ("{at: 4s, do: {fail: leader}}", 1.0),
+        ("{at: 4s, do: {fail: europe-west3}}", 0.0),
+        ("{at: 2s, do: {fail: leader}}", 0.0),
+        ("{at: 30s, do: {fail: leader}}", 0.0),
+    ] {
+        let plan = load(&accurate(3, ""), "file: ten.yaml", event).unwrap();
+        let count = run(&plan)[0].metrics["interruptions"];
+        assert!((count - expected).abs() < 0.5, "{event}: {count}");
+    }
+}
+
+#[test]
+fn placement_table_has_the_published_migrations() {
+    let plan = load("{policy: dreams}", "file: ten.yaml", "").unwrap();
+    let rows: Vec<PlacementRow> = run(&plan)[0].rows();
+    let moved: Vec<_> = rows
+        .iter()
+        .filter(|row| row.before != row.after)
+        .map(|row| (row.service.as_str(), row.after.as_str()))
+        .collect();
+    assert_eq!(moved, [("ms3", "us-east4"), ("ms10", "asia-southeast1")]);
+}
+
+#[test]
+fn example_loses_its_leader_during_optimisation() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../experiments/dreams-example");
+    let plan = Plan::load(&folder.join("plan.yaml"), longhaul_formats::read_bytes).unwrap();
+    for outcome in run(&plan) {
+        assert!(
+            outcome.metrics["interruptions"] > 0.5,
+            "{:?}",
+            outcome.metrics
+        );
+    }
 }

@@ -75,7 +75,7 @@ pub(super) fn outcome(
         });
     }
     let names = trial.topology.matrix.names();
-    let mut outcome = with_regret(stats.outcome(names), plan, trial);
+    let mut outcome = with_regret(stats.outcome(plan, names), plan, trial);
     let rows = requests.iter().map(|request| {
         let record = &request.record;
         let instance = request.instance.map(|number| format!("i{}", number + 1));

@@ -1,0 +1,67 @@
+# QEdgeProxy (arXiv 2512.18915), section VII-D1, figure 10, with real proxies, services and clients.
+#
+# Size is halved: 15 nodes, 5 instances and 30 + 16 clients, for the paper's 30, 10 and 60 + 30.
+# Time is shortened: a trial takes 16 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
+# timers shrink by the same factor. A client's rate and the latency limit are the paper's.
+apiVersion: longhaul/v1
+name: qedgeproxy-example
+question: Which load balancer keeps its clients satisfied when half as many again join?
+mainFigure: satisfied-clients
+testbed: lab
+seed: 1
+repetitions: 4                     # each draws the nodes of the instances and of the new clients
+
+topologies:
+  - {name: europe, cities: cities.csv, noise: 2ms, seed: 1}
+
+strategies:
+  - {name: proxy-mity 1.0, policy: proximity, parameters: {alpha: 1.0}}
+  - {name: proxy-mity 0.9, policy: proximity, parameters: {alpha: 0.9}}
+  - {name: Dec-SARSA, policy: dec-sarsa}
+  - {name: QEdgeProxy, policy: qedgeproxy, parameters: {interval: 1s, cooldown: 1s}}
+
+balancing:
+  duration: 16s
+  warmUp: 2s
+  # The paper gives no service time, but says that the surge overloads proxy-mity's instances. With
+  # 7.2 ms, the cores are two thirds busy after the surge. The comparisons depend on this: with
+  # 5.5 ms, proxy-mity copes in half of the draws, and Dec-SARSA in all.
+  service: {time: {logNormal: {mean: 7.2ms, cv: 0.35}}, cores: 1, discipline: fifo}
+  instances: {kCenter: {count: 5, first: random}}
+  clients: {each: 2, rate: 10/s, arrivals: fixed}
+  qos: {within: 80ms, atLeast: 90%, window: 2s}
+  timeout: 1s
+  localRtt: 0.1ms
+  connections: opened
+
+timeline:
+  - {at: 7s, do: {join: {nodes: 8, each: 2}}}
+
+# Four repetitions decide the first claim. The others vary with the draws, and may need more.
+claims:
+  - id: Q11
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
+    says: "after a surge QEdgeProxy answers at least the paper's 90 % of the requests in time"
+    deviation: "half the size, and 9 s after the surge"
+    metric: finalOk
+    of: QEdgeProxy
+    atLeast: 90%
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
+    assume: normal
+  - id: Q11
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
+    says: "before a surge proxy-mity 1.0 satisfies nearly all clients"
+    deviation: "half the size; the bound of 90 % is ours"
+    metric: clientsOkBefore
+    of: proxy-mity 1.0
+    atLeast: 90%
+    assume: normal
+  - id: Q11
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
+    says: "after a surge QEdgeProxy satisfies more clients than proxy-mity 1.0"
+    deviation: "half the size, and 9 s after the surge"
+    metric: clientsOkAfter
+    of: QEdgeProxy
+    above: proxy-mity 1.0
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
+    assume: normal
