@@ -328,14 +328,22 @@ fn locked_run_directory_is_refused() {
 }
 
 #[test]
-fn figure_by_topology_names_its_sample() {
+fn figures_show_each_named_topology() {
     let second = "seed: 1}, {name: even, uniform: {nodes: 3, delay: 5ms}}]";
     let plan = PLAN.replace("seed: 1}]", second);
     let (plan, _) = plan.split_once("sweep:").unwrap();
-    let directory = with_plan(&format!("{plan}figures: [{{x: topology, y: p50}}]\n"));
+    let directory = with_plan(&format!(
+        "{plan}figures: [{{x: topology, y: p50}}, {{x: strategy, y: p99}}]\n"
+    ));
     expect_exit(directory.path(), "run plan.yaml --output run", 0);
     let figure = read(directory.path(), "run/figures/p50.svg");
     assert_has(&figure, "mean over 2 repetitions");
+    for name in ["p99", "metric-p90", "latency"] {
+        assert_has(
+            &read(directory.path(), &format!("run/figures/{name}.svg")),
+            "even<",
+        );
+    }
 }
 
 #[test]

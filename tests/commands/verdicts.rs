@@ -117,7 +117,10 @@ claims:
     );
     assert_eq!(verdicts["claims"][2]["assumes"], json!(["moderateSkew"]));
     let figure = run.read("run/figures/p99.svg");
-    assert_has(&figure, &["60 % unanswered"]);
+    assert_has(
+        &figure,
+        &["60 % unanswered", ">invalid mean<", "class=\"invalid\""],
+    );
     assert!(
         !figure
             .lines()
@@ -304,24 +307,26 @@ fn latency_without_its_unanswered_requests_wins_nothing() {
 }
 
 #[test]
-fn table_has_the_interval_of_the_verdict() {
-    for assume in ["", ", assume: normal"] {
-        let run = Run::new(&format!(
-            "claims: [{{says: fast, metric: p99, of: a, atMost: 1s{assume}}}]\n"
-        ));
-        run.set(0, 0, "p99", &[40.0, 43.0, 44.0, 47.0]);
-        let printed = run.longhaul("report run", 0);
-        let observed = printed
-            .lines()
-            .find_map(|line| line.strip_prefix("  observed:   "))
-            .unwrap();
-        let interval = observed.replace(" ms", "").replace(" (n = 4)", "");
-        let row = printed
-            .lines()
-            .find(|line| line.starts_with(" 99th percentile"))
-            .unwrap();
-        assert_has(row, &[&interval]);
-        assert_eq!(interval.contains('±'), !assume.is_empty(), "{interval}");
+fn tables_and_figures_show_the_trials_and_verdicts_an_interval() {
+    let run = Run::new(
+        "claims: [{says: fast, metric: p99, of: a, atMost: 1s, assume: normal}]
+figures: [{x: strategy, y: p99}, {name: asked, x: strategy, y: p99, intervals: true}]
+",
+    );
+    run.set(0, 0, "p99", &[40.0, 43.0, 44.0, 47.0]);
+    assert_has(
+        &run.longhaul("report run", 0),
+        &["43.5 (40.0–47.0)", "43.5 ± 4.6 ms"],
+    );
+    for (name, dots, text) in [
+        ("p99", 8, "maximum"),
+        ("claim-1", 4, "(40.0–47.0)"),
+        ("asked", 0, "95 % interval"),
+    ] {
+        let figure = run.read(&format!("run/figures/{name}.svg"));
+        assert_eq!(figure.matches("class=\"dot\"").count(), dots, "{name}");
+        assert_has(&figure, &[text]);
+        assert!(!figure.contains("invalid"), "{name}");
     }
 }
 

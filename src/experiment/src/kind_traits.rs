@@ -5,7 +5,7 @@ mod report_sections;
 mod scenario;
 mod trial_results;
 
-pub(crate) use report_sections::IntervalSelector;
+pub(crate) use report_sections::FlawLookup;
 pub use report_sections::{
     FigureInput, KindReportSections, PointDescription, ReportParameters, StrategyDescription,
     TopologyDescription,

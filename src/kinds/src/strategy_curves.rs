@@ -1,18 +1,16 @@
 //! [`StrategyCurves`]: plot lines that show each strategy's mean over its trials.
 
 use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
-use longhaul_experiment::report::{extent, mean_point};
-use longhaul_report::plot::{Line, LinePoint};
+use longhaul_experiment::report::{fits_one_chart, mean_point};
+use longhaul_report::plot::{Line, mixed_category};
 use longhaul_report::statistics::TrialValues;
-
-/// Minimum number of trials for a confidence interval. With fewer, the interval is several times as
-/// wide as the range of the values and would fill the plot.
-const MIN_INTERVAL_TRIALS: usize = 5;
 
 /// One value per trial, keyed by topology and repetition and grouped by strategy.
 pub(crate) struct StrategyCurves<'a, T> {
     input: &'a FigureInput<'a>,
     trials: Vec<Vec<((usize, u32), T)>>,
+    /// The topologies that get their own lines; `None` stands for all together.
+    topologies: Vec<Option<usize>>,
     /// Text that describes which trials are averaged.
     sample: String,
 }
@@ -29,20 +27,31 @@ impl<'a, T> StrategyCurves<'a, T> {
                 })
                 .collect()
         });
+        let mut topologies = input.point.shown_topologies();
+        if !fits_one_chart(input.point.strategies.len(), topologies.len()) {
+            topologies = vec![None];
+        }
+        let sample = if topologies.len() > 1 {
+            "the repetitions"
+        } else {
+            input.over
+        };
         Self {
             input,
             trials: trials.collect(),
-            sample: input.over.to_owned(),
+            topologies,
+            sample: sample.to_owned(),
         }
     }
 
-    /// Keeps only the first topology if the topologies differ in size. Otherwise, the confidence
-    /// band of a value that grows with the number of nodes would fill the plot.
+    /// Keeps only the first topology if pooled topologies differ in size. Otherwise, the band of a
+    /// value that grows with the number of nodes would fill the plot.
     pub(crate) fn of_one_size(mut self) -> Self {
         let topologies = &self.input.point.topologies;
-        if topologies
-            .iter()
-            .any(|topology| topology.nodes != topologies[0].nodes)
+        if self.topologies.len() == 1
+            && topologies
+                .iter()
+                .any(|topology| topology.nodes != topologies[0].nodes)
         {
             for trials in &mut self.trials {
                 trials.retain(|((topology, _), _)| *topology == 0);
@@ -59,55 +68,45 @@ impl<'a, T> StrategyCurves<'a, T> {
         self.trials.iter().flatten().map(|(_, data)| data)
     }
 
-    /// Returns one line per strategy, showing the mean of `value` at each x. The 95 % confidence
-    /// intervals are clamped to `0..=max`.
+    /// Returns one line per strategy and named topology, with the mean and range of `value` at each
+    /// x. If `metric` is invalid for a line, its name gives the reason.
     pub(crate) fn lines(
         &self,
         xs: &[f64],
-        max: f64,
+        metric: &str,
         value: impl Fn(&T, usize) -> f64,
     ) -> Vec<Line> {
         let mut lines = Vec::new();
-        for ((category, name), trials) in self.input.strategies().zip(&self.trials) {
-            lines.push(Line {
-                name: name.to_owned(),
-                category,
-                points: xs
-                    .iter()
-                    .enumerate()
-                    .map(|(index, x)| {
-                        let values = trials.iter().map(|(key, data)| (*key, value(data, index)));
-                        let values = TrialValues::new(values);
-                        let mean = mean_point(*x, &values, (0.0, max));
-                        // In an outage, only some trials may have a value.
-                        if values.trials() > 0
-                            && (self.has_few_trials() || values.trials() < MIN_INTERVAL_TRIALS)
-                        {
-                            LinePoint::upright(*x, mean.at.1, extent(values.values()))
-                        } else {
-                            mean
-                        }
-                    })
-                    .collect(),
-            });
+        for ((strategy, name), trials) in self.input.strategies().zip(&self.trials) {
+            for &topology in &self.topologies {
+                let points = xs.iter().enumerate().map(|(index, x)| {
+                    let values = trials
+                        .iter()
+                        .filter(|(key, _)| topology.is_none_or(|shown| key.0 == shown))
+                        .map(|(key, data)| (*key, value(data, index)));
+                    mean_point(*x, &TrialValues::new(values))
+                });
+                let on = topology.map_or_else(String::new, |index| {
+                    format!(" on {}", self.input.point.topologies[index].name)
+                });
+                let flaw = self.input.flaw(strategy, metric, topology);
+                let note = flaw.map_or_else(String::new, |flaw| format!(" ({flaw})"));
+                lines.push(Line {
+                    name: format!("{name}{on}{note}"),
+                    category: topology.map_or(strategy, |index| mixed_category(strategy, index)),
+                    points: points.collect(),
+                });
+            }
         }
         lines
     }
 
-    fn has_few_trials(&self) -> bool {
-        self.trials
-            .iter()
-            .all(|trials| trials.len() < MIN_INTERVAL_TRIALS)
-    }
-
-    /// Returns the subtitle that explains the plot's lines and confidence bands.
+    /// Returns the subtitle that explains the plot's lines and bands.
     pub(crate) fn subtitle(&self) -> [String; 2] {
-        let band = if self.has_few_trials() {
-            "band: minimum to maximum of the trials"
-        } else {
-            "band: 95 % interval of the mean"
-        };
-        [format!("line: mean over {}", self.sample), band.to_owned()]
+        [
+            format!("line: mean over {}", self.sample),
+            "band: minimum to maximum of the trials".to_owned(),
+        ]
     }
 }
 

@@ -26,16 +26,20 @@ pub struct FigureInput<'a> {
     pub trials: &'a [TrialTables],
     /// The delay matrix of the plan's first topology.
     pub matrix: &'a DelayMatrix,
-    /// The sample behind the confidence intervals, as in `3 topologies × 5 repetitions`.
+    /// The sample behind the means, as in `3 topologies × 5 repetitions`.
     pub over: &'a str,
-    /// The run, whose claims select the intervals of means.
-    pub(crate) results: Option<&'a dyn IntervalSelector>,
+    /// The run, which knows the invalid means.
+    pub(crate) results: Option<&'a dyn FlawLookup>,
 }
 
-/// Selects the confidence intervals of figures, so that they agree with the verdicts.
-pub(crate) trait IntervalSelector: Debug + Sync {
-    /// Gives a strategy's values in the plan as written the interval that verdicts use.
-    fn with_interval(&self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues;
+/// Finds the invalid means of the plan as written, so that figures mark what tables mark.
+pub(crate) trait FlawLookup: Debug + Sync {
+    fn written_flaw(
+        &self,
+        strategy: usize,
+        metric: &str,
+        topology: Option<usize>,
+    ) -> Option<String>;
 }
 
 impl<'a> FigureInput<'a> {
@@ -77,16 +81,12 @@ impl<'a> FigureInput<'a> {
 
     /// Returns a metric's values in all trials of a strategy.
     pub fn cells(self, strategy: usize, metric: &str) -> TrialValues {
-        let values = cells(self.trials_for(strategy).map(|trial| &trial.record), metric);
-        self.with_method(values, strategy, metric)
+        cells(self.trials_for(strategy).map(|trial| &trial.record), metric)
     }
 
-    /// Gives the values of a metric the interval that verdicts use.
-    pub fn with_method(self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues {
-        match self.results {
-            Some(results) => results.with_interval(values, strategy, metric),
-            None => values,
-        }
+    /// Returns the reason why a strategy's mean of a metric is invalid on a topology, or on any.
+    pub fn flaw(self, strategy: usize, metric: &str, topology: Option<usize>) -> Option<String> {
+        self.results?.written_flaw(strategy, metric, topology)
     }
 
     pub fn subtitle(self) -> Vec<String> {
@@ -220,6 +220,21 @@ impl PointDescription {
         self.strategies
             .iter()
             .position(|strategy| strategy.name == name)
+    }
+
+    /// Returns the topologies that reports show separately: each of them if the plan names any,
+    /// and otherwise `None` for all together.
+    #[doc(hidden)]
+    pub fn shown_topologies(&self) -> Vec<Option<usize>> {
+        let mut topologies = self.topologies.iter().enumerate();
+        // Stored runs hold only the resulting names.
+        let is_named =
+            topologies.any(|(index, topology)| topology.name != format!("topology-{}", index + 1));
+        if is_named && self.topologies.len() > 1 {
+            (0..self.topologies.len()).map(Some).collect()
+        } else {
+            vec![None]
+        }
     }
 
     /// Returns the index of the topology called `name`.

@@ -37,6 +37,9 @@ pub(crate) struct CustomFigure {
     /// The limits of the y axis, in the metric's unit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) y_range: Option<(f64, f64)>,
+    /// True if 95 % intervals of the means are drawn instead of the trials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) intervals: bool,
     pub(crate) x_label: Option<String>,
     pub(crate) y_label: Option<String>,
     pub(crate) title: Option<String>,
@@ -78,6 +81,7 @@ impl FigureDocument {
             x_scale: self.x_scale,
             y_scale: self.y_scale,
             y_range: None,
+            intervals: self.intervals,
             x_label: self.x_label.clone(),
             y_label: self.y_label.clone(),
             title: self.title.clone(),

@@ -457,6 +457,8 @@ pub(crate) struct FigureDocument {
     pub(super) x_scale: Option<AxisScaleDocument>,
     pub(super) y_scale: Option<AxisScaleDocument>,
     pub(super) y_range: Option<Located<RawBounds>>,
+    #[serde(default)]
+    pub(super) intervals: bool,
     pub(super) x_label: Option<String>,
     pub(super) y_label: Option<String>,
     pub(super) title: Option<String>,

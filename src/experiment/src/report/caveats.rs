@@ -53,7 +53,7 @@ pub(super) fn caveats(results: &RunResults) -> Vec<String> {
         }
     }
     points.push(format!(
-        "Metrics have 95 % confidence intervals over {}, treated as independent \
+        "Verdicts use 95 % confidence intervals over {}, treated as independent \
          samples. The intervals do not cover factors that all trials share, such as the kind of \
          topology or the distribution of service times.",
         results.interval_words()

@@ -6,10 +6,10 @@ use longhaul_report::number;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, Picture, ThresholdLine};
 
-use super::page_blocks::{bar, capital, figure, heights, marks};
+use super::page_blocks::{capital, figure, heights, marks};
 use super::results::RunResults;
 use super::sweep;
-use super::verdict::method;
+use super::trial_plots::BAR_MARKS;
 
 /// Returns a figure for each testable claim: a bar chart of the means, or curves over the sweep if
 /// the claim compares sweep points.
@@ -48,9 +48,11 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
     };
     match &claim.expectation {
         ExpectedResult::NotTestable(_) => None,
-        ExpectedResult::Between { of, bounds, .. } => means(&[(of, topology)], *bounds),
+        ExpectedResult::Between { of, bounds, .. } => {
+            means(&on_each_topology(results, &[of], topology), *bounds)
+        }
         ExpectedResult::Above { of, than, .. } | ExpectedResult::Below { of, than, .. } => {
-            means(&[(of, topology), (than, topology)], open)
+            means(&on_each_topology(results, &[of, than], topology), open)
         }
         ExpectedResult::Ratio {
             of, over, bounds, ..
@@ -67,7 +69,7 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
         ExpectedResult::Rise { of, from, .. } => {
             let (label, _) = from.first()?;
             let curve = (label.as_str(), values(claim));
-            Some(sweep::curves(results, metric, curve, &[of])?.into())
+            Some(sweep::curves(results, metric, curve, &[of], topology)?.into())
         }
         ExpectedResult::Crossing {
             of,
@@ -77,10 +79,31 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
             ..
         } => {
             let curves = (over.as_str(), values(claim));
-            let lines = sweep::curves(results, metric, curves, &[of, with])?;
+            let lines = sweep::curves(results, metric, curves, &[of, with], topology)?;
             Some(with_claimed(lines, *bounds).into())
         }
     }
+}
+
+/// Pairs each strategy with the claim's topology, or else with each named one.
+fn on_each_topology<'a>(
+    results: &'a RunResults,
+    strategies: &[&'a str],
+    claimed: Option<&'a str>,
+) -> Vec<(&'a str, Option<&'a str>)> {
+    let point = results.written();
+    let topologies: Vec<Option<&str>> = if claimed.is_some() {
+        vec![claimed]
+    } else {
+        let shown = point.shown_topologies().into_iter();
+        shown
+            .map(|index| Some(point.topologies[index?].name.as_str()))
+            .collect()
+    };
+    topologies
+        .into_iter()
+        .flat_map(|topology| strategies.iter().map(move |name| (*name, topology)))
+        .collect()
 }
 
 fn level(metric: &MetricDescription, value: f64, word: &str) -> Option<ThresholdLine> {
@@ -156,17 +179,11 @@ fn side(
         })?;
     let number = point.strategy(strategy)?;
     let key = claim.metric_key(&metric.name);
-    let cells = results.cells(index, number, &key);
-    let topology = topology.and_then(|name| point.topology(name));
-    let values = topology.map_or_else(|| cells.clone(), |topology| cells.on(topology));
-    let mut bar = bar(metric, number, &values);
-    let interval = method(claim, metric, results).mean(&values);
-    bar.interval = interval.map(|interval| interval.ends);
-    bar.text = results
-        .omitted(index, number, &key, topology)
-        .or_else(|| Some(metric.with_ends(bar.value?, bar.interval)))
-        .unwrap_or_default();
-    Some(bar)
+    let topology = match topology {
+        Some(name) => Some(point.topology(name)?),
+        None => None,
+    };
+    Some(results.bar(index, number, metric, &key, topology))
 }
 
 fn bars(
@@ -204,13 +221,13 @@ fn bars(
     } else {
         results.interval_words()
     };
-    let interval = format!("line: 95 % interval over {sample}");
+    let mean = format!("bar: mean over {sample}");
     BarChart {
         title: capital(&metric.what),
         subtitle: std::iter::once(claim.says.trim().to_owned())
             .chain(request)
             .chain(at)
-            .chain([interval, "dot: one trial".to_owned()])
+            .chain([mean, BAR_MARKS.to_owned()])
             .collect(),
         y: Axis::from_zero(&metric.heading(), reached, metric.is_percent()),
         x: String::new(),

@@ -1,21 +1,22 @@
 //! Draws a metric over one dimension of a run, with the others as series or panels.
 //!
 //! The dimensions are the strategy, the topology, the kind of request and each swept value.
-//! Topologies and requests are pooled unless the figure names them.
+//! Requests and unnamed topologies are pooled unless the figure lists their dimension.
 
 use std::collections::BTreeMap;
 
-use super::omitted_data_marks::{IncompleteChartPoints, separate};
-use super::page_blocks::{capital, figure, heights, is_wide, mean_point, picture, share_axis};
+use super::figure_axes::{x_axis, y_axis};
+use super::omitted_data_marks::IncompleteChartPoints;
+use super::page_blocks::{capital, figure, picture};
 use super::results::{MissingValues, RunResults};
 use super::sweep_values::NumericSweepValues;
 use super::trial_counts::TrialCounts;
-use crate::plan::{AxisScaleDocument, CustomFigure, REQUEST, STRATEGY, TOPOLOGY};
+use super::trial_plots::{TrialCurve, fits_one_chart, trial_marks};
+use crate::plan::{CustomFigure, REQUEST, STRATEGY, TOPOLOGY};
 use crate::plural::counted;
 use crate::run::{MetricDescription, RunDescription};
-use crate::trial_outcome::limits;
 use longhaul_report::page::Block;
-use longhaul_report::plot::{Axis, AxisScale, Line, LineChart, LinePoint, mixed_category};
+use longhaul_report::plot::{Axis, AxisScale, Line, LineChart, mixed_category};
 use longhaul_report::statistics::TrialValues;
 
 /// The trials of one strategy at one sweep point, on one topology or on all.
@@ -56,8 +57,25 @@ pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Vec<LineChart>)>
         .collect()
 }
 
-/// Returns a page block for each panel of a figure.
+/// Returns a page block for each panel of a figure. If the named topologies do not fit into it, a
+/// figure for each follows.
 pub(super) fn blocks(results: &RunResults, wanted: &CustomFigure) -> Vec<Block> {
+    let mut blocks = panel_blocks(results, wanted);
+    let Some(split) = by_topology(results, wanted).filter(|split| !fits(results, split)) else {
+        return blocks;
+    };
+    let mut inner = Vec::new();
+    for (number, name) in (1..).zip(values(&samples(results, &split), TOPOLOGY)) {
+        let mut single = wanted.clone();
+        single.name = format!("topology-{number}-{}", wanted.name);
+        single.at.push((TOPOLOGY.to_owned(), vec![name.to_owned()]));
+        inner.extend(panel_blocks(results, &single));
+    }
+    blocks.push(Block::Fold("Each topology".to_owned(), inner));
+    blocks
+}
+
+fn panel_blocks(results: &RunResults, wanted: &CustomFigure) -> Vec<Block> {
     let charts = charts(results, wanted);
     let has_panels = charts.len() > 1;
     (1..)
@@ -68,16 +86,37 @@ pub(super) fn blocks(results: &RunResults, wanted: &CustomFigure) -> Vec<Block> 
             } else {
                 wanted.name.clone()
             };
-            figure(
-                &name,
-                format!(
-                    "{}; bars are 95 % intervals of the mean.",
-                    chart.title.replace('\n', ", ")
-                ),
-                chart,
-            )
+            let title = chart.title.replace('\n', ", ");
+            let caption = format!("{title} ({}).", chart.subtitle.join(" · "));
+            figure(&name, caption, chart)
         })
         .collect()
+}
+
+/// Returns `figure` with the topology as a further dimension, if it would pool named topologies.
+fn by_topology(results: &RunResults, figure: &CustomFigure) -> Option<CustomFigure> {
+    let points = &results.description.points;
+    let mut swept = points.iter().flat_map(|point| &point.varied);
+    if figure.names(TOPOLOGY)
+        || results.written().shown_topologies().len() == 1
+        || swept.any(|(label, _)| label == TOPOLOGY)
+    {
+        return None;
+    }
+    let topologies = points.iter().flat_map(|point| &point.topologies);
+    let names = topologies.map(|topology| topology.name.clone());
+    let mut split = figure.clone();
+    split.at.push((TOPOLOGY.to_owned(), names.collect()));
+    Some(split)
+}
+
+/// Returns `true` if the lines of a figure can be told apart.
+fn fits(results: &RunResults, figure: &CustomFigure) -> bool {
+    let groups = samples(results, figure);
+    let series = series(figure, &groups);
+    let mut counts = series.iter().map(|(_, values)| values.len());
+    let colours = counts.next().unwrap_or(1);
+    fits_one_chart(colours, counts.product())
 }
 
 /// Returns a chart for each panel. All have the same axes.
@@ -85,8 +124,11 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
     let Some(metric) = results.metric(&figure.y) else {
         return Vec::new();
     };
+    let split = by_topology(results, figure).filter(|split| fits(results, split));
+    let figure = split.as_ref().unwrap_or(figure);
     let groups = samples(results, figure);
     let (x, positions) = x_axis(figure, values(&groups, &figure.x));
+    let has_categories = matches!(x.spacing, AxisScale::Steps(_));
     let series = series(figure, &groups);
     let panel = figure.panels.as_deref().unwrap_or_default();
     let title = figure
@@ -94,100 +136,159 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
         .clone()
         .unwrap_or_else(|| format!("{} versus {}", capital(&metric.what), figure.x))
         .replace('\n', " ");
-    let mut subtitle: Vec<String> = figure
-        .at
-        .iter()
-        .filter(|(name, _)| values(&groups, name).len() == 1)
-        .map(|(name, at)| label(name, &at[0]))
-        .collect();
-    let sample = if figure.names(TOPOLOGY) {
-        results.interval_words_for(1)
-    } else {
-        results.interval_words()
-    };
-    subtitle.extend([
-        format!("mean over {sample}"),
-        "bar: 95 % interval".to_owned(),
-    ]);
+    let subtitle = subtitle(results, figure, &groups);
 
     let mut charts = Vec::new();
+    let mut means = Vec::new();
     for value in values(&groups, panel) {
-        let mut lines: BTreeMap<Vec<usize>, Line> = BTreeMap::new();
-        let mut gaps: BTreeMap<Vec<usize>, (f64, String)> = BTreeMap::new();
-        let mut omissions = IncompleteChartPoints::default();
-        for group in groups.iter().filter(|sample| sample.get(panel) == value) {
-            let key: Vec<usize> = series
-                .iter()
-                .map(|(name, values)| {
-                    values
-                        .iter()
-                        .position(|value| *value == group.get(name))
-                        .unwrap_or(0)
-                })
-                .collect();
-            let line = lines
-                .entry(key.clone())
-                .or_insert_with(|| line(group, &series, &key));
-            let x = positions[group.get(&figure.x)];
-            omissions.add(x, &line.name, group.counts);
-            line.points.push(mean_point(
-                x,
-                &group.values,
-                limits(&metric.name, metric.unit),
-            ));
-            if let Some(missing_values) = group.missing_values
-                && gaps.get(&key).is_none_or(|(first, _)| x < *first)
-            {
-                gaps.insert(key, (x, format!("{}: {}", line.name, missing_values.label)));
-            }
+        let mut members: BTreeMap<Vec<usize>, Vec<(f64, &TrialGroup)>> = BTreeMap::new();
+        for group in groups.iter().filter(|group| group.get(panel) == value) {
+            let points = members.entry(series_key(group, &series)).or_default();
+            points.push((positions[group.get(&figure.x)], group));
         }
-        let mut lines: Vec<Line> = lines.into_values().collect();
-        for line in &mut lines {
-            line.points.sort_by(|a, b| a.at.0.total_cmp(&b.at.0));
-        }
-        if matches!(x.spacing, AxisScale::Steps(_)) {
-            separate(&mut lines);
-        }
-        shorten_legend(&mut lines, &series);
         let mut chart = picture(
             &title,
             subtitle.clone(),
             (x.clone(), Axis::percent("")),
-            lines,
+            Vec::new(),
         );
+        let mut omissions = IncompleteChartPoints::default();
+        let mut lines = Vec::new();
+        let mut curves = Vec::new();
+        let count = members.len();
+        for (index, (key, mut points)) in members.into_iter().enumerate() {
+            points.sort_by(|a, b| a.0.total_cmp(&b.0));
+            let line = line(points[0].1, &series, &key);
+            for (at, group) in &points {
+                omissions.add(*at, &line.name, group.counts);
+            }
+            chart.events.extend(points.iter().find_map(|(at, group)| {
+                Some((
+                    *at,
+                    format!("{}: {}", line.name, group.missing_values?.label),
+                ))
+            }));
+            let offset = has_categories.then(|| category_offset(index, count));
+            curves.push(curve(figure, metric, &points, offset));
+            lines.push(line);
+        }
+        shorten_legend(&mut lines, &series);
+        let legend_keys = lines.split_off(count);
+        for (line, curve) in lines.iter().zip(curves) {
+            means.extend_from_slice(curve.means());
+            chart
+                .lines
+                .extend(curve.into_lines(&line.name, line.category));
+        }
+        chart.lines.extend(legend_keys);
         if !panel.is_empty() {
             chart.title = format!("{title}\n{}", label(panel, value));
         }
-        chart.events = gaps.into_values().chain(omissions.events()).collect();
+        chart.events.extend(omissions.events());
         chart.signs = true;
         charts.push(chart);
     }
-    let points: Vec<LinePoint> = charts
-        .iter()
-        .flat_map(|chart| &chart.lines)
-        .flat_map(|line| line.points.clone())
-        .collect();
-    let mut y = y_axis(figure, metric, &points);
+    let mut y = y_axis(figure, metric, &means);
     if let Some(range) = figure.y_range {
         y.ends = range;
         if range.0 <= 0.0 && y.spacing == AxisScale::Log {
             y.spacing = AxisScale::Even;
         }
     }
-    for chart in &mut charts {
+    for (chart, value) in charts.iter_mut().zip(values(&groups, panel)) {
         chart.y = y.clone();
-        mark_cut_off(chart);
+        let shown = groups.iter().filter(|group| group.get(panel) == value);
+        mark_cut_off(&mut chart.y, figure, shown.map(|group| &group.values));
     }
     charts
 }
 
-/// Says how many means lie beyond the y axis, as they are drawn at its ends.
-fn mark_cut_off(chart: &mut LineChart) {
-    let (low, high) = chart.y.ends;
-    let means = heights(&chart.lines).into_iter();
-    let count = means.filter(|mean| *mean < low || *mean > high).count();
+/// Names the fixed dimensions and explains the marks.
+fn subtitle(results: &RunResults, figure: &CustomFigure, groups: &[TrialGroup]) -> Vec<String> {
+    let mut parts = Vec::new();
+    for (name, _) in &figure.at {
+        if let [value] = values(groups, name)[..] {
+            parts.push(label(name, value));
+        }
+    }
+    let sample = if figure.names(TOPOLOGY) {
+        results.interval_words_for(1)
+    } else {
+        results.interval_words()
+    };
+    parts.push(format!("marker: mean over {sample}"));
+    parts.push(if figure.intervals {
+        "bar: 95 % interval".to_owned()
+    } else {
+        let trials = groups.iter().map(|group| group.values.trials());
+        trial_marks(trials.max().unwrap_or(0))
+    });
+    parts
+}
+
+/// Returns the index of a group's value in each dimension of `series`.
+fn series_key(group: &TrialGroup, series: &[(&str, Vec<&str>)]) -> Vec<usize> {
+    let indices = series.iter().map(|(name, values)| {
+        values
+            .iter()
+            .position(|value| *value == group.get(name))
+            .unwrap_or(0)
+    });
+    indices.collect()
+}
+
+/// Returns the shift that puts the points of `count` lines side by side within a category.
+fn category_offset(index: usize, count: usize) -> f64 {
+    let count = count as f64;
+    (0.6 / count).min(0.12) * (index as f64 - (count - 1.0) / 2.0)
+}
+
+/// Returns the curve through `points`. With an `offset`, they are categories and stay unconnected.
+fn curve(
+    figure: &CustomFigure,
+    metric: &MetricDescription,
+    points: &[(f64, &TrialGroup)],
+    offset: Option<f64>,
+) -> TrialCurve {
+    let mut curve = TrialCurve::default();
+    for (x, group) in points {
+        let x = x + offset.unwrap_or(0.0);
+        let is_valid = group.counts.flaw.is_none();
+        if figure.intervals {
+            curve.push_interval(x, metric, &group.values, is_valid);
+        } else {
+            curve.push(x, &group.values, is_valid);
+        }
+        if offset.is_some() {
+            curve.push_gap(x);
+        }
+    }
+    curve
+}
+
+/// Says how many of the drawn values lie beyond the y axis, as they are drawn at its ends.
+fn mark_cut_off<'a>(
+    y: &mut Axis,
+    figure: &CustomFigure,
+    groups: impl Iterator<Item = &'a TrialValues>,
+) {
+    let (noun, drawn): (&str, Vec<f64>) = if figure.intervals {
+        (
+            "mean",
+            groups
+                .filter_map(|values| Some(values.estimate()?.mean))
+                .collect(),
+        )
+    } else {
+        ("trial", groups.flat_map(TrialValues::values).collect())
+    };
+    let visible = y.ends.0..=y.ends.1;
+    let count = drawn
+        .iter()
+        .filter(|value| !visible.contains(*value))
+        .count();
     if count > 0 {
-        chart.y.title = format!("{}; {} cut off", chart.y.title, counted(count, "point"));
+        y.title = format!("{}; {} cut off", y.title, counted(count, noun));
     }
 }
 
@@ -377,90 +478,4 @@ fn label(dimension: &str, value: &str) -> String {
         STRATEGY | TOPOLOGY => value.to_owned(),
         _ => format!("{dimension} {value}"),
     }
-}
-
-/// Returns the x axis, and the position on it of each value in `texts`.
-fn x_axis<'a>(figure: &CustomFigure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, f64>) {
-    let name = &figure.x;
-    let Some(NumericSweepValues { values, unit }) = NumericSweepValues::parse(&texts) else {
-        let axis = Axis::steps(
-            figure.x_label.as_ref().unwrap_or(name),
-            texts.iter().map(|text| (*text).to_owned()).collect(),
-        );
-        return (axis, texts.into_iter().zip((0..).map(f64::from)).collect());
-    };
-    let title = figure
-        .x_label
-        .clone()
-        .unwrap_or_else(|| match unit.as_str() {
-            "" => name.clone(),
-            "1/s" if name.contains("per second") => name.clone(),
-            unit => format!("{name} ({unit})"),
-        });
-    // A logarithmic axis cannot show zero.
-    let is_log = values.iter().all(|value| *value > 0.0)
-        && figure
-            .x_scale
-            .map_or(is_wide(&values), |scale| scale == AxisScaleDocument::Log);
-    let axis = if is_log {
-        Axis::log(&title, values.clone())
-    } else {
-        padded(Axis::over(&title, values.clone()))
-    };
-    (axis, texts.into_iter().zip(values).collect())
-}
-
-fn y_axis(figure: &CustomFigure, metric: &MetricDescription, points: &[LinePoint]) -> Axis {
-    /// Minimum relative spread of the values for an axis that starts at zero. With less, the lines
-    /// would look flat.
-    const FLAT: f64 = 0.5;
-    let title = figure.y_label.clone().unwrap_or_else(|| metric.heading());
-    let points: Vec<&LinePoint> = points
-        .iter()
-        .filter(|point| point.at.1.is_finite())
-        .collect();
-    let means: Vec<f64> = points.iter().map(|point| point.at.1).collect();
-    let tops = points.iter().map(|point| point.edges.1.1);
-    let is_log = figure
-        .y_scale
-        .map_or(!metric.is_percent() && is_wide(&means), |scale| {
-            scale == AxisScaleDocument::Log
-        });
-    if is_log && !metric.is_percent() && means.iter().all(|mean| *mean > 0.0) {
-        // An interval may reach down to zero.
-        return Axis::log(
-            &title,
-            points
-                .iter()
-                .map(|point| point.edges.0.1.max(point.at.1 / 2.0))
-                .chain(tops),
-        );
-    }
-    let mut tight = padded(Axis::over(
-        &title,
-        points
-            .iter()
-            .map(|point| point.edges.0.1)
-            .chain(tops.clone()),
-    ));
-    let (low, high) = tight.ends;
-    if metric.is_percent() {
-        tight.spacing = AxisScale::Percent;
-    }
-    if means.iter().any(|mean| *mean < 0.0) || !metric.is_percent() && high - low < FLAT * high {
-        return tight;
-    }
-    if metric.is_percent() && means.iter().all(|mean| *mean <= 1.0) {
-        let lows = points.iter().map(|point| point.edges.0.1);
-        return share_axis(&title, lows);
-    }
-    Axis::from_zero(&title, tops, metric.is_percent())
-}
-
-/// Extends an axis at both ends to leave room for the point markers.
-pub(super) fn padded(mut axis: Axis) -> Axis {
-    let (low, high) = axis.ends;
-    let margin = 0.03 * (high - low);
-    axis.ends = (low - margin, high + margin);
-    axis
 }

@@ -17,6 +17,7 @@ mod claim_pictures;
 mod claims;
 mod delay_heat_maps;
 mod failed_trials;
+mod figure_axes;
 mod figures;
 mod idle_axes;
 mod metrics_csv;
@@ -36,12 +37,13 @@ pub mod terminal_summary;
 mod testbed_health;
 mod top_strategies;
 mod trial_counts;
+mod trial_plots;
 mod value_format;
 mod verdict;
 
 pub use failed_trials::{failure_picture, history_picture};
 pub use page_blocks::{
-    capital, extent, figure, heights, mean_point, picture, share_axis, table, tops, wide_axis,
+    capital, extent, figure, heights, picture, share_axis, table, tops, wide_axis,
 };
 pub use results::RunMetadata;
 pub use results::RunResults;
@@ -50,6 +52,7 @@ pub use top_strategies::MAX_PICTURED;
 #[allow(deprecated)]
 pub use top_strategies::MOST_PICTURED;
 pub use trial_counts::TrialCounts;
+pub use trial_plots::{BAR_MARKS, TrialCurve, fits_one_chart, mean_point, trial_bar, trial_marks};
 pub(crate) use verdict::explain_assumptions;
 pub use verdict::judgement::{JudgedPoint, Verdict};
 pub use verdict::{JudgedClaim, verdicts};

@@ -1,8 +1,7 @@
-//! Keeps line charts from misleading: marks what a mean leaves out, and separates categories.
+//! Keeps line charts from misleading: marks what a mean leaves out.
 
 use super::trial_counts::TrialCounts;
 use crate::plural::counted;
-use longhaul_report::plot::{Line, LinePoint};
 
 /// The points of a chart whose means leave out trials or are invalid.
 #[derive(Default)]
@@ -51,25 +50,5 @@ fn label(points: &[IncompleteChartPoint]) -> String {
     match points {
         [point] if !point.line.is_empty() => format!("{}: {}", point.line, parts.join(", ")),
         _ => parts.join(", "),
-    }
-}
-
-/// Puts the points of each category side by side, without lines between categories.
-pub(super) fn separate(lines: &mut [Line]) {
-    let count = lines.len() as f64;
-    let step = (0.6 / count).min(0.12);
-    for (index, line) in lines.iter_mut().enumerate() {
-        let offset = step * (index as f64 - (count - 1.0) / 2.0);
-        line.points = line
-            .points
-            .iter()
-            .flat_map(|point| {
-                let x = point.at.0 + offset;
-                [
-                    LinePoint::upright(x, point.at.1, (point.edges.0.1, point.edges.1.1)),
-                    LinePoint::upright(x, f64::NAN, (f64::NAN, f64::NAN)),
-                ]
-            })
-            .collect();
     }
 }

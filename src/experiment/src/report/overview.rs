@@ -10,9 +10,10 @@ use longhaul_report::page::{Block, Cell, CellStyle, PageTable};
 use longhaul_report::plot::{Axis, BarChart, BarGroup, BoxPlot, BoxSeries};
 use longhaul_report::statistics::TrialValues;
 
-use super::page_blocks::{self, bar, capital, is_wide, marks};
+use super::page_blocks::{self, capital, is_wide, marks};
 use super::results::RunResults;
 use super::top_strategies::MAX_PICTURED;
+use super::trial_plots::BAR_MARKS;
 
 /// Builds the table of metrics by strategy, with the best mean marked.
 pub(super) fn table(results: &RunResults, point: &PointDescription) -> PageTable {
@@ -173,7 +174,7 @@ pub(super) fn figure(
         .collect();
     let values: Vec<f64> = trial_values.iter().flat_map(TrialValues::values).collect();
     let caption = format!(
-        "{}, by strategy, over all topologies, with the plan's unswept values.",
+        "{}: the trials of each strategy and their mean, with the plan's unswept values.",
         capital(&metric.what)
     );
     let name = format!("metric-{}", metric.name);
@@ -186,40 +187,47 @@ pub(super) fn figure(
     }
     // A logarithmic axis cannot show zero.
     if !metric.is_percent() && is_wide(&values) && !values.contains(&0.0) {
-        let picture = wide(results, point, metric, &trial_values, &values);
+        let picture = wide(results, point, metric, &values);
         return page_blocks::figure(&name, caption, picture);
     }
-    let groups: Vec<BarGroup> = trial_values
+    let names: Vec<String> = point
+        .strategies
         .iter()
-        .enumerate()
-        .map(|(number, values)| {
-            let mut bar = bar(metric, number, values);
-            if let Some(omitted) = results.omitted(0, number, &metric.name, None) {
-                bar.text = omitted;
-            }
-            BarGroup {
-                name: point.strategies[number].name.clone(),
-                bars: vec![bar],
-            }
-        })
+        .map(|strategy| strategy.name.clone())
         .collect();
-    let reached = groups.iter().flat_map(|group| &group.bars).flat_map(marks);
-    let trials = trial_values
-        .iter()
-        .map(TrialValues::trials)
-        .max()
-        .unwrap_or(0);
+    let topologies = point.shown_topologies();
+    let mut groups = Vec::new();
+    for topology in &topologies {
+        let bars =
+            (0..names.len()).map(|number| results.bar(0, number, metric, &metric.name, *topology));
+        match topology {
+            Some(index) => groups.push(BarGroup {
+                name: point.topologies[*index].name.clone(),
+                bars: bars.collect(),
+            }),
+            None => groups.extend(names.iter().zip(bars).map(|(name, bar)| BarGroup {
+                name: name.clone(),
+                bars: vec![bar],
+            })),
+        }
+    }
+    let bars = groups.iter().flat_map(|group| &group.bars);
+    let trials = bars.clone().map(|bar| bar.dots.len()).max().unwrap_or(0);
+    let y = Axis::from_zero(&metric.heading(), bars.flat_map(marks), metric.is_percent());
     let picture = BarChart {
         title: capital(&metric.what),
         subtitle: vec![
             format!("bar: mean of n = {}", counted(trials, "trial")),
-            format!("line: 95 % interval over {}", results.interval_words()),
-            "dot: one trial".to_owned(),
+            BAR_MARKS.to_owned(),
         ],
-        y: Axis::from_zero(&metric.heading(), reached, metric.is_percent()),
+        y,
         x: String::new(),
         groups,
-        categories: Vec::new(),
+        categories: if topologies.len() > 1 {
+            names
+        } else {
+            Vec::new()
+        },
         bounds: Vec::new(),
     };
     page_blocks::figure(&name, caption, picture)
@@ -236,9 +244,32 @@ fn wide(
     results: &RunResults,
     point: &PointDescription,
     metric: &MetricDescription,
-    trial_values: &[TrialValues],
     values: &[f64],
 ) -> BoxPlot {
+    /// Maximum number of boxes that fit side by side.
+    const MAX_BOXES: usize = 16;
+    let mut topologies = point.shown_topologies();
+    if topologies.len() * point.strategies.len() > MAX_BOXES {
+        topologies = vec![None];
+    }
+    let mut boxes = Vec::new();
+    for topology in topologies {
+        let on = topology.map_or_else(String::new, |index| {
+            format!(" on {}", point.topologies[index].name)
+        });
+        for (category, strategy) in point.strategies.iter().enumerate() {
+            let bar = results.bar(0, category, metric, &metric.name, topology);
+            boxes.push(BoxSeries {
+                name: format!("{}{on}", strategy.name),
+                note: results
+                    .omitted(0, category, &metric.name, topology)
+                    .or_else(|| Some(metric.value(bar.value?)))
+                    .unwrap_or_default(),
+                category,
+                values: bar.dots,
+            });
+        }
+    }
     BoxPlot {
         title: capital(&metric.what),
         subtitle: vec![
@@ -248,19 +279,7 @@ fn wide(
             "number below each name: mean".to_owned(),
         ],
         y: Axis::log(&metric.heading(), values.iter().copied()),
-        boxes: trial_values
-            .iter()
-            .enumerate()
-            .map(|(category, values)| BoxSeries {
-                name: point.strategies[category].name.clone(),
-                note: results
-                    .omitted(0, category, &metric.name, None)
-                    .or_else(|| Some(metric.value(values.estimate()?.mean)))
-                    .unwrap_or_default(),
-                category,
-                values: values.values(),
-            })
-            .collect(),
+        boxes,
         bounds: Vec::new(),
     }
 }

@@ -1,9 +1,7 @@
 //! Shared building blocks for report pages and plots.
 
-use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, PageFigure, PageTable, Section};
-use longhaul_report::plot::{Axis, Bar, Line, LineChart, LinePoint, Picture};
-use longhaul_report::statistics::TrialValues;
+use longhaul_report::plot::{Axis, Bar, Line, LineChart, Picture};
 
 pub(super) fn section(title: &str, blocks: Vec<Block>) -> Section {
     Section {
@@ -57,7 +55,7 @@ pub fn heights(lines: &[Line]) -> Vec<f64> {
         .collect()
 }
 
-/// Returns the upper end of each point's interval.
+/// Returns the upper end of each point's range.
 pub fn tops(lines: &[Line]) -> Vec<f64> {
     lines
         .iter()
@@ -75,38 +73,6 @@ pub fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
         })
 }
 
-/// Returns the plot point at `x` for the mean of the trial values `values`, with its confidence
-/// interval clamped to `min..=max`. Without trials, the point is a gap in the line.
-pub fn mean_point(x: f64, values: &TrialValues, (min, max): (f64, f64)) -> LinePoint {
-    match values.estimate() {
-        Some(estimate) => {
-            let (low, high) = values.interval().unwrap_or((estimate.mean, estimate.mean));
-            // Axes are fitted to the interval, so it must contain the mean even if the mean is
-            // outside the limits.
-            let interval = (
-                low.max(min).min(estimate.mean),
-                high.min(max).max(estimate.mean),
-            );
-            LinePoint::upright(x, estimate.mean, interval)
-        }
-        None => LinePoint::upright(x, f64::NAN, (f64::NAN, f64::NAN)),
-    }
-}
-
-/// Returns a bar for the mean of the trial values `values`, with its confidence interval and one
-/// dot per trial.
-pub(super) fn bar(metric: &MetricDescription, category: usize, values: &TrialValues) -> Bar {
-    let mean = values.estimate().map(|estimate| estimate.mean);
-    let interval = values.interval().map(|ends| metric.possible(ends));
-    Bar {
-        category,
-        value: mean,
-        interval,
-        dots: values.values(),
-        text: mean.map_or_else(String::new, |mean| metric.with_ends(mean, interval)),
-    }
-}
-
 /// Returns an axis that ends at 100 %. It starts near the lowest of `shares` if all are high, as
 /// their lines would otherwise merge at the top.
 pub fn share_axis(title: &str, shares: impl IntoIterator<Item = f64>) -> Axis {
@@ -120,7 +86,7 @@ pub fn share_axis(title: &str, shares: impl IntoIterator<Item = f64>) -> Axis {
 }
 
 /// Returns the y values that a bar's axis must cover: its per-trial dots and the top of its
-/// confidence interval.
+/// error bar.
 pub(super) fn marks(bar: &Bar) -> Vec<f64> {
     let interval = bar.interval.map(|(_, high)| high);
     bar.dots.iter().copied().chain(interval).collect()
@@ -155,24 +121,4 @@ pub fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> Axis {
 pub(super) fn is_wide(values: &[f64]) -> bool {
     let positive = values.iter().copied().filter(|value| *value > 0.0);
     positive.clone().fold(0.0, f64::max) > WIDE * positive.fold(f64::INFINITY, f64::min)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::trial_outcome::{MetricUnit, limits};
-
-    #[test]
-    fn means_above_100_percent_keep_their_interval() {
-        let values = TrialValues::new(
-            [1.1, 1.2, 1.3]
-                .into_iter()
-                .zip(0..)
-                .map(|(value, trial)| ((0, trial), value)),
-        );
-        let missed = mean_point(0.0, &values, limits("missed", MetricUnit::Share));
-        assert!(missed.edges.1.1 > 1.4, "{missed:?}");
-        let capped = mean_point(0.0, &values, (0.0, 1.0));
-        assert!(capped.edges.1.1 >= capped.at.1, "{capped:?}");
-    }
 }

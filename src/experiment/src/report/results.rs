@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::kind_traits::{IntervalSelector, PointDescription, TrialRecord, cells};
+use crate::kind_traits::{FlawLookup, PointDescription, TrialRecord, cells};
 use crate::lab::TcpRecord;
 use crate::plan::{ExpectedResult, TestbedKind, TrialId};
 use crate::plural::counted;
@@ -122,9 +122,14 @@ impl fmt::Display for MissingValues {
     }
 }
 
-impl IntervalSelector for RunResults<'_> {
-    fn with_interval(&self, values: TrialValues, strategy: usize, metric: &str) -> TrialValues {
-        self.with_method(values, 0, strategy, metric)
+impl FlawLookup for RunResults<'_> {
+    fn written_flaw(
+        &self,
+        strategy: usize,
+        metric: &str,
+        topology: Option<usize>,
+    ) -> Option<String> {
+        Some(self.flaw(0, strategy, metric, topology)?.to_string())
     }
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kind_traits::PointDescription;
-use crate::plan::{CustomFigure, STRATEGY};
+use crate::plan::{CustomFigure, STRATEGY, TOPOLOGY};
 use crate::run::MetricDescription;
 use longhaul_report::page::{Block, Cell, PageTable};
 use longhaul_report::plot::{Axis, GridCell, GridChart, LineChart};
@@ -172,6 +172,7 @@ pub(super) fn curves(
     metric: &MetricDescription,
     (over, values): (&str, &[(String, String)]),
     strategies: &[&str],
+    topology: Option<&str>,
 ) -> Option<LineChart> {
     let first = results.description.points[1..].iter().find(|point| {
         values
@@ -188,6 +189,7 @@ pub(super) fn curves(
         STRATEGY.to_owned(),
         strategies.iter().map(|name| (*name).to_owned()).collect(),
     ));
+    at.extend(topology.map(|name| (TOPOLOGY.to_owned(), vec![name.to_owned()])));
     let figure = CustomFigure {
         x: over.to_owned(),
         y: metric.name.clone(),
@@ -332,7 +334,11 @@ pub(super) fn table(results: &RunResults) -> PageTable {
     }
     let names = strategies.iter().map(|strategy| strategy.name.as_str());
     let head: Vec<&str> = ["metric", "point"].into_iter().chain(names).collect();
-    page_blocks::table("Means at every point, with 95 % intervals", &head, rows)
+    page_blocks::table(
+        "Mean (minimum–maximum of the trials) at every point",
+        &head,
+        rows,
+    )
 }
 
 #[cfg(test)]

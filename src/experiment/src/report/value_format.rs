@@ -130,19 +130,34 @@ impl MetricDescription {
         number(value * self.factor(), self.decimals(None), false)
     }
 
-    /// Formats the mean of `values` with its interval, without the unit.
+    /// Formats the mean of `values` with the range of the trials, without the unit.
     pub(crate) fn bare(&self, values: &TrialValues) -> Option<String> {
-        Some(self.format_mean(values.estimate()?.mean, values.interval(), ""))
+        self.format_trials(values, "")
     }
 
-    pub(super) fn with_ends(&self, mean: f64, interval: Option<(f64, f64)>) -> String {
-        self.format_mean(mean, interval, self.unit_word())
+    /// Formats the mean of `values` with its unit and the range of the trials.
+    pub(super) fn with_range(&self, values: &TrialValues) -> Option<String> {
+        self.format_trials(values, self.unit_word())
     }
 
-    fn format_mean(&self, mean: f64, interval: Option<(f64, f64)>, unit: &str) -> String {
-        let half = interval.map(|(low, high)| (high - low) / 2.0);
+    fn format_trials(&self, values: &TrialValues, unit: &str) -> Option<String> {
+        let mean = values.estimate()?.mean;
+        let (low, high) = values.range().unwrap_or((mean, mean));
+        // Show two digits of the range, and of a small mean.
+        let decimals = self.decimals(Some(high - low)).max(self.decimals(None));
+        let small = (mean.abs() < 1.0).then_some(mean.abs());
         let format = EstimateFormat {
             unit,
+            decimals: decimals.max(self.decimals(small)),
+            ..self.printed(None)
+        };
+        Some(format.with_range(mean, (low, high)))
+    }
+
+    /// Formats a mean with the interval of a verdict.
+    pub(super) fn with_ends(&self, mean: f64, interval: Option<(f64, f64)>) -> String {
+        let half = interval.map(|(low, high)| (high - low) / 2.0);
+        let format = EstimateFormat {
             // A wide interval must not hide the difference between two means.
             decimals: self.decimals(half).max(self.decimals(None)),
             ..self.printed(half)

@@ -19,7 +19,7 @@ use longhaul_report::plot::{
     Axis, Bar, BarChart, BarGroup, BoxPlot, BoxSeries, StackPanel, StackSegment, StackedBarChart,
     ThresholdLine,
 };
-use longhaul_report::statistics::{FiveNumberSummary, TrialValues};
+use longhaul_report::statistics::TrialValues;
 
 impl KindReportSections for BalancingReportParameters {
     fn headlines(&self) -> Vec<&str> {
@@ -86,7 +86,7 @@ fn rolling(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     let length = whole_seconds(facts.window).max(1);
     let skipped = whole_seconds(facts.warm_up);
     let curves = StrategyCurves::read(input, |trial| windows(&trial.rows(), length, skipped));
-    let strategies = curves.lines(&seconds(facts.duration), 1.0, |shares, second| {
+    let strategies = curves.lines(&seconds(facts.duration), "requestsOk", |shares, second| {
         shares.get(second).copied().unwrap_or(f64::NAN)
     });
     let mut points = strategies.iter().flat_map(|line| &line.points);
@@ -150,7 +150,7 @@ fn latency(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     subtitle.extend(curves.subtitle());
     let x = Axis::log("request latency (ms)", [low, high]);
     let y = Axis::percent("cumulative share of requests");
-    let strategies = curves.lines(&xs, 1.0, |curve, at| share_within(curve, xs[at]));
+    let strategies = curves.lines(&xs, "p50", |curve, at| share_within(curve, xs[at]));
     let mut picture = picture("Latency distribution", subtitle, (x, y), strategies);
     let in_time = format!("latency limit: {}", facts.within);
     picture.bounds.push(ThresholdLine::Upright(within, in_time));
@@ -236,13 +236,10 @@ fn instance_bars(
                 Some(((0, *repetition), read(rows.get(instance)?)))
             });
             let values = TrialValues::new(values);
-            // With only two or three repetitions, the confidence interval would exceed the axis.
-            let five =
-                FiveNumberSummary::from_samples(&values.values()).filter(|_| values.trials() > 1);
             groups[instance].bars.push(Bar {
                 category,
                 value: values.estimate().map(|estimate| estimate.mean),
-                interval: five.map(|five| (five.low, five.high)),
+                interval: values.range(),
                 dots: Vec::new(),
                 text: String::new(),
             });

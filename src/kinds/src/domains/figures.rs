@@ -65,7 +65,7 @@ fn cut_over_time(facts: &DomainsReportParameters, input: &FigureInput) -> Block 
         .collect();
     let curves =
         StrategyCurves::read(input, TrialTables::rows::<CrossDomainAffinityRow>).of_one_size();
-    let strategies = curves.lines(&moments, f64::INFINITY, |steps, index| {
+    let strategies = curves.lines(&moments, "cut", |steps, index| {
         steps
             .iter()
             .take_while(|step| step.at_s <= moments[index])

@@ -6,9 +6,11 @@ use super::anytime::anytime;
 use super::metrics::{PairLatencyRow, TIME, UsedNodeRow};
 use super::region_figures::regions;
 use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
-use longhaul_experiment::report::{capital, figure, heights, mean_point, picture, tops, wide_axis};
+use longhaul_experiment::report::{
+    TrialCurve, capital, figure, heights, picture, tops, trial_marks, wide_axis,
+};
 use longhaul_report::page::Block;
-use longhaul_report::plot::{Axis, BoxPlot, BoxSeries, LineChart, LinePoint};
+use longhaul_report::plot::{Axis, BoxPlot, BoxSeries, LineChart};
 
 /// Maximum number of dots per box in a box plot. Larger samples are reduced to quantiles.
 const MAX_DOTS: usize = 200;
@@ -60,18 +62,19 @@ fn blocks_by_topology(
 
 /// Plots placement quality against computing time, with one marker per strategy.
 fn quality(input: &FigureInput) -> Block {
-    let mut strategies = input.lines(|strategy| {
-        let time = input.cells(strategy, &TIME.name).estimate();
+    let mut strategies = Vec::new();
+    let mut trials = 0;
+    for (strategy, name) in input.strategies() {
         let ratios = input.cells(strategy, "ratio");
-        time.zip(ratios.estimate())
-            .map(|(time, ratio)| {
-                let (low, high) = ratios.interval().unwrap_or((ratio.mean, ratio.mean));
-                LinePoint::upright(time.mean.max(1e-4), ratio.mean, (low.max(1.0), high))
-            })
-            .into_iter()
-            .collect()
-    });
-    strategies.retain(|line| !line.points.is_empty());
+        let time = input.cells(strategy, &TIME.name).estimate();
+        if let Some(time) = time.filter(|_| ratios.trials() > 0) {
+            let mut curve = TrialCurve::default();
+            let is_valid = input.flaw(strategy, "ratio", None).is_none();
+            curve.push(time.mean.max(1e-4), &ratios, is_valid);
+            strategies.extend(curve.into_lines(name, strategy));
+            trials = ratios.trials().max(trials);
+        }
+    }
     let points = strategies.iter().flat_map(|line| &line.points);
     // Pad the axis so that no marker lies on the frame.
     let times = points.flat_map(|point| [point.at.0 * 0.7, point.at.0 * 1.4]);
@@ -79,6 +82,7 @@ fn quality(input: &FigureInput) -> Block {
     let y = ratio_axis("cost as a multiple of the best known", tops(&strategies));
     let subtitle = vec![
         format!("marker: mean over {}", input.over),
+        trial_marks(trials),
         "1 = lowest cost that any strategy found".to_owned(),
     ];
     let picture = LineChart {
@@ -113,25 +117,26 @@ fn ratio_axis(title: &str, reached: Vec<f64>) -> Axis {
 
 /// Plots a metric over the topologies, in plan order.
 fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &str) -> Block {
-    let (what, limits) = match metric {
-        "time" => ("time to place all services (ms)", (0.0, f64::INFINITY)),
-        "latency" => (
-            "mean delay between services of the group (ms)",
-            (0.0, f64::INFINITY),
-        ),
-        "ratio" => ("cost as a multiple of the best known", (1.0, f64::INFINITY)),
-        _ => (
-            "share of possible cost savings missed",
-            (0.0, f64::INFINITY),
-        ),
+    let what = match metric {
+        "time" => "time to place all services (ms)",
+        "latency" => "mean delay between services of the group (ms)",
+        "ratio" => "cost as a multiple of the best known",
+        _ => "share of possible cost savings missed",
     };
     let topologies = &input.point.topologies;
-    let strategies = input.lines(|strategy| {
+    let mut strategies = Vec::new();
+    let mut trials = 0;
+    for (strategy, name) in input.strategies() {
         let all = input.cells(strategy, metric);
-        (0..topologies.len())
-            .map(|topology| mean_point(topology as f64, &all.on(topology), limits))
-            .collect()
-    });
+        let mut curve = TrialCurve::default();
+        for topology in 0..topologies.len() {
+            let values = all.on(topology);
+            let is_valid = input.flaw(strategy, metric, Some(topology)).is_none();
+            curve.push(topology as f64, &values, is_valid);
+            trials = values.trials().max(trials);
+        }
+        strategies.extend(curve.into_lines(name, strategy));
+    }
     let names = topologies.iter().enumerate().map(|(number, topology)| {
         let name = topology.name.clone();
         match facts.services.get(number) {
@@ -147,15 +152,16 @@ fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &
         wide_axis(what, reached)
     };
     let title = format!("{}, by topology", capital(what.trim_end_matches(" (ms)")));
-    let subtitle = ["line: mean of the repetitions", "bar: 95 % interval"]
-        .map(str::to_owned)
-        .to_vec();
+    let subtitle = vec![
+        "line: mean of the repetitions".to_owned(),
+        trial_marks(trials),
+    ];
     let picture = LineChart {
         signs: true,
         ..picture(&title, subtitle, (x, y), strategies)
     };
     let caption = format!(
-        "{} on each topology, with the 95 % interval over its repetitions.",
+        "{} on each topology: the repetitions and their mean.",
         capital(what)
     );
     figure(&format!("{metric}-by-topology"), caption, picture)

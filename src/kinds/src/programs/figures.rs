@@ -52,7 +52,7 @@ fn over_time(
         rows.map(|row| (row.second, row))
             .collect::<BTreeMap<_, _>>()
     });
-    let means = curves.lines(&moments, f64::INFINITY, |rows, second| {
+    let means = curves.lines(&moments, metric, |rows, second| {
         rows.get(&(second as u64)).map_or(f64::NAN, |row| row.value)
     });
     let caption = "The mean value in each second that has data, with the plan's events marked.";
@@ -62,7 +62,7 @@ fn over_time(
         .flat_map(BTreeMap::values)
         .any(|row| row.count > 1)
     {
-        let counts = curves.lines(&moments, f64::INFINITY, |rows, second| {
+        let counts = curves.lines(&moments, metric, |rows, second| {
             rows.get(&(second as u64))
                 .map_or(0.0, |row| row.count as f64)
         });

@@ -6,7 +6,7 @@ use super::service_times::ServiceTimeRow;
 use crate::strategy_curves::{StrategyCurves, seconds};
 use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
-use longhaul_experiment::report::{self, figure, table, tops};
+use longhaul_experiment::report::{self, BAR_MARKS, figure, table, tops, trial_bar};
 use longhaul_experiment::result_table::{ResultTable, TableRow};
 use longhaul_experiment::trial_outcome::PerRequestMetrics;
 use longhaul_report::page::{Block, Cell};
@@ -114,7 +114,7 @@ fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f6
 
 fn over_time(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
     let curves = StrategyCurves::read(input, |trial| rolling(facts, trial, None));
-    let strategies = curves.lines(&seconds(facts.duration), f64::INFINITY, |means, second| {
+    let strategies = curves.lines(&seconds(facts.duration), "meanTime", |means, second| {
         means[second]
     });
     let mut subtitle = vec![format!("rolling window of {}", facts.window)];
@@ -157,19 +157,12 @@ fn kind_bar(input: &FigureInput, strategy: usize, kind: &str) -> Bar {
         let row = rows.iter().find(|row| row.request == kind)?;
         Some((trial.record.place(), row.mean_ms))
     });
-    let values = input.with_method(
-        TrialValues::new(cells),
-        strategy,
-        &format!("meanTime of {kind}"),
-    );
-    let estimate = values.estimate();
-    Bar {
-        category: strategy,
-        value: estimate.map(|estimate| estimate.mean),
-        interval: values.interval().map(|(low, high)| (low.max(0.0), high)),
-        dots: Vec::new(),
-        text: estimate.map_or_else(String::new, |estimate| format!("{:.0}", estimate.mean)),
-    }
+    let is_valid = input.flaw(strategy, "meanTime", None).is_none();
+    let mut bar = trial_bar(strategy, &TrialValues::new(cells), is_valid);
+    bar.text = bar
+        .value
+        .map_or_else(String::new, |mean| format!("{mean:.0}"));
+    bar
 }
 
 /// Plots the distribution of the services' execution times (TraDE paper, figure 11d). Only
@@ -220,7 +213,7 @@ fn kinds(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
         title: "Response time by request type".to_owned(),
         subtitle: vec![
             format!("bar: mean over {}", input.over),
-            "line: 95 % interval".to_owned(),
+            BAR_MARKS.to_owned(),
         ],
         y: Axis::from_zero("mean response time (ms)", ends, false),
         x: "request type".to_owned(),

@@ -1,11 +1,12 @@
-//! Bar charts as SVG, optionally grouped, with confidence intervals and individual values as dots.
+//! Bar charts as SVG, optionally grouped, with error bars and individual values as dots.
 
 use super::axes::{Axis, PlotArea};
 use super::category_labels::CategoryLabels;
 use super::chart_frame::{ChartFrame, sides};
-use super::legend::areas;
+use super::legend::{LegendSymbol, areas};
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{cut, width, words_fit, wrap};
+use super::trial_marks::MarkStyle;
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -43,7 +44,7 @@ pub struct Bar {
     pub category: usize,
     /// The bar's height; `None` if there is no value.
     pub value: Option<f64>,
-    /// The bounds of the confidence interval.
+    /// The ends of the error bar.
     pub interval: Option<(f64, f64)>,
     pub dots: Vec<f64>,
     /// The bar's label. It is omitted if the bar is narrower than the text height.
@@ -62,13 +63,22 @@ impl BarChart {
             self.groups.iter().map(|group| (group.name.as_str(), "")),
             sides(&self.y, height, format),
         );
+        let mut bars = self.groups.iter().flat_map(|group| &group.bars);
+        let invalid_key = bars
+            .any(|bar| MarkStyle::split(bar.category).0 == MarkStyle::Invalid)
+            .then(|| {
+                (
+                    LegendSymbol::Area("none".to_owned()),
+                    "invalid mean".to_owned(),
+                )
+            });
         let (mut svg, area) = ChartFrame {
             format,
             title: &self.title,
             subtitle: &self.subtitle,
             x: &self.y,
             y: &self.y,
-            symbols: areas(&self.categories).collect(),
+            symbols: areas(&self.categories).chain(invalid_key).collect(),
             thresholds: &self.bounds,
             gap: 26.0,
             height,
@@ -146,13 +156,15 @@ fn draw_bar(svg: &mut SvgWriter, area: &PlotArea, bar: &Bar, (x, bar_width): Poi
     };
     let top = area.y(value);
     let gap = (bar_width * 0.06).min(2.0);
-    let colour = category(bar.category);
+    let (style, number) = MarkStyle::split(bar.category);
+    let colour = category(number);
+    let paint = if style == MarkStyle::Invalid {
+        format!("fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\"")
+    } else {
+        format!("fill=\"{colour}\"")
+    };
     let size = (bar_width - 2.0 * gap, area.bottom - top);
-    svg.rect(
-        (x + gap, top),
-        size,
-        format_args!("class=\"bar\" fill=\"{colour}\""),
-    );
+    svg.rect((x + gap, top), size, format_args!("class=\"bar\" {paint}"));
     // Dots are ordered by trial and shrink as their number grows.
     let step = bar_width * 0.7 / bar.dots.len() as f64;
     let radius = SvgNumber((step * 0.45).clamp(1.0, 2.4));

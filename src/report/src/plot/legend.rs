@@ -3,6 +3,7 @@
 use super::axes::Axis;
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{cut, width, wrap};
+use super::trial_marks::MarkStyle;
 use crate::palette::{CATEGORY_COUNT, category, sequential};
 
 /// The height of a row.
@@ -22,6 +23,8 @@ pub(super) enum LegendSymbol {
     Line(usize, bool),
     /// An area with this fill.
     Area(String),
+    /// The hollow marker of an invalid mean.
+    Invalid,
     /// A threshold line.
     Bound,
     /// The cross that marks a lost probe.
@@ -96,6 +99,13 @@ fn draw_key(svg: &mut SvgWriter, symbol: &LegendSymbol, (x, y): Point) {
         LegendSymbol::Area(fill) => {
             let extra = format_args!("fill=\"{fill}\" stroke=\"{GREY}\" stroke-width=\"0.6\"");
             svg.rect((x + 4.0, y - 6.0), (16.0, 12.0), extra);
+        }
+        LegendSymbol::Invalid => {
+            let extra = format!("fill=\"#ffffff\" stroke=\"{GREY}\" stroke-width=\"1.3\"");
+            let [x, y] = [x + 12.0, y].map(SvgNumber);
+            svg.raw(format_args!(
+                "<circle cx=\"{x}\" cy=\"{y}\" r=\"3.6\" {extra}/>"
+            ));
         }
         LegendSymbol::Bound => svg.line((x, y), (x + 24.0, y), GREY, BOUND),
         LegendSymbol::Lost => draw_lost(svg, &lost((x + 12.0, y))),
@@ -181,9 +191,13 @@ pub(super) fn draw_marker(svg: &mut SvgWriter, number: usize, (x, y): Point) {
     ];
     let x = SvgNumber(x);
     let y = SvgNumber(y);
+    let (style, number) = MarkStyle::split(number);
     let marker = MARKERS[style_index(number)];
     let colour = category(number);
-    svg.raw(format_args!(
-        "<path d=\"M{x} {y}{marker}\" fill=\"{colour}\"/>"
-    ));
+    let paint = if style == MarkStyle::Invalid {
+        format!("fill=\"#ffffff\" stroke=\"{colour}\" stroke-width=\"1.3\"")
+    } else {
+        format!("fill=\"{colour}\"")
+    };
+    svg.raw(format_args!("<path d=\"M{x} {y}{marker}\" {paint}/>"));
 }

@@ -1,10 +1,11 @@
-//! Line charts as SVG, with confidence bands, event markers and threshold lines.
+//! Line charts as SVG, with bands or error bars, event markers and threshold lines.
 
 use super::axes::{Axis, PlotArea};
 use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, dash, draw_marker};
 use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE, path};
 use super::text_layout::{cut, width};
+use super::trial_marks::{MarkStyle, draw_trials};
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -47,8 +48,7 @@ pub struct Line {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LinePoint {
     pub at: Point,
-    /// The two ends of the point's confidence interval; both equal the point if there is no
-    /// interval.
+    /// The two ends of the point's range or interval; both equal the point if it has none.
     pub edges: (Point, Point),
 }
 
@@ -81,6 +81,18 @@ impl LineChart {
         self.title.split_once('\n').unwrap_or((&self.title, ""))
     }
 
+    /// Returns the lines of one style, with their plain categories.
+    fn lines_in(&self, wanted: MarkStyle) -> Vec<Line> {
+        let lines = self.lines.iter().filter_map(|line| {
+            let (style, category) = MarkStyle::split(line.category);
+            (style == wanted).then(|| Line {
+                category,
+                ..line.clone()
+            })
+        });
+        lines.collect()
+    }
+
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let height = format.height(PLOT_HEIGHT);
         let draws_events = self.events.len() <= MAX_EVENTS;
@@ -96,14 +108,17 @@ impl LineChart {
         let rows = names.iter().flatten().map(|(_, row, _)| row + 1).max();
         let (title, panel) = self.titles();
         let events_height = rows.unwrap_or(0) as f64 * EVENT_ROW;
+        let plain = self.lines_in(MarkStyle::Plain);
+        let invalid = self.lines_in(MarkStyle::Invalid);
+        let invalid_key =
+            (!invalid.is_empty()).then(|| (LegendSymbol::Invalid, "invalid mean".to_owned()));
         let (mut svg, area) = ChartFrame {
             format,
             title,
             subtitle: &subtitle,
             x: &self.x,
             y: &self.y,
-            symbols: self
-                .lines
+            symbols: plain
                 .iter()
                 .filter(|line| !line.name.is_empty())
                 .map(|line| {
@@ -112,6 +127,7 @@ impl LineChart {
                         line.name.clone(),
                     )
                 })
+                .chain(invalid_key)
                 .collect(),
             thresholds: &self.bounds,
             gap: 8.0 + events_height + if panel.is_empty() { 0.0 } else { EVENT_ROW },
@@ -131,14 +147,20 @@ impl LineChart {
             );
         }
         draw_events(&mut svg, &area, events, &names);
-        for line in &self.lines {
+        for line in &self.lines_in(MarkStyle::Trials) {
+            draw_trials(&mut svg, &area, line);
+        }
+        for line in invalid.iter().chain(&plain) {
             if self.signs {
                 draw_error_bars(&mut svg, &area, line);
             } else {
                 draw_band(&mut svg, &area, line);
             }
         }
-        for line in &self.lines {
+        for line in &invalid {
+            draw_invalid_line(&mut svg, &area, line);
+        }
+        for line in &plain {
             draw_line(&mut svg, &area, line, self.signs);
         }
         area.draw_ticks(&mut svg);
@@ -232,6 +254,23 @@ fn draw_error_bars(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
         let caps = ends.map(|(x, y)| path([(x - across, y - along), (x + across, y + along)]));
         let data = path(ends) + &caps.concat();
         svg.raw(format_args!("<path class=\"interval\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.2\"/>"));
+    }
+}
+
+fn draw_invalid_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
+    let colour = category(line.category);
+    for run in runs(line) {
+        let points = run
+            .iter()
+            .map(|point| (area.x(point.at.0), area.y(point.at.1)));
+        let data = path(points.clone());
+        svg.raw(format_args!(
+            "<path class=\"invalid\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" \
+             stroke-opacity=\"0.35\"/>"
+        ));
+        for at in points {
+            draw_marker(svg, MarkStyle::Invalid.category(line.category), at);
+        }
     }
 }
 

@@ -36,6 +36,7 @@ mod svg;
 mod text_layout;
 mod time_series;
 mod topology;
+mod trial_marks;
 
 #[doc(hidden)]
 pub use arcs::{ArcDiagram, ArcRow, TrafficArc, arcs};
@@ -66,6 +67,8 @@ pub use stacks::{StackPanel, StackSegment, StackedBarChart, stacks};
 pub(super) use svg::EscapedXml;
 pub use time_series::{DelayTimeSeries, PathSeries, ProbePoint, course};
 pub use topology::{PlacementDiagram, TopologyLink, TopologyNode, topology};
+#[doc(hidden)]
+pub use trial_marks::{MAX_TRIAL_DOTS, MarkStyle};
 
 /// The default width of a picture.
 const PAGE_WIDTH: f64 = page_format::PAGE.width;

@@ -49,6 +49,18 @@ impl EstimateFormat<'_> {
         }
     }
 
+    /// Formats a mean with the range of its values, unless all of them print alike.
+    #[doc(hidden)]
+    pub fn with_range(&self, mean: f64, (low, high): (f64, f64)) -> String {
+        let to = if low < 0.0 { " to " } else { "–" };
+        let [mean, low, high] = [mean, low, high].map(|value| self.format(value, self.signed));
+        if low == high {
+            format!("{mean}{}", self.unit)
+        } else {
+            format!("{mean}{} ({low}{to}{high})", self.unit)
+        }
+    }
+
     fn range(&self, mean: f64, (low, high): (f64, f64)) -> String {
         let unit = self.unit;
         let [mean, low, high] = [mean, low, high].map(|value| self.format(value, self.signed));

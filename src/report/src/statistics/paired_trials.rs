@@ -67,6 +67,14 @@ impl TrialValues {
         }
     }
 
+    /// Returns the minimum and maximum of the trials, if there are at least two.
+    #[doc(hidden)]
+    pub fn range(&self) -> Option<(f64, f64)> {
+        let low = self.values.values().copied().reduce(f64::min)?;
+        let high = self.values.values().copied().reduce(f64::max)?;
+        (self.trials() > 1).then_some((low, high))
+    }
+
     pub fn trials(&self) -> usize {
         self.values.len()
     }

@@ -1,7 +1,7 @@
 //! Draws a comparison, with one panel for each metric.
 
 use super::outcome::{ChangeVerdict, MetricComparison, RunComparison};
-use crate::report::figures::padded;
+use crate::report::figure_axes::padded;
 use crate::trial_outcome::MetricUnit;
 use longhaul_report::plot::{Axis, ForestPanel, ForestRow, forest};
 
