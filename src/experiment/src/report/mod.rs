@@ -107,10 +107,12 @@ pub struct Report {
     /// Multi-panel figures with their file names. The page shows their panels separately.
     panels: Vec<(String, Vec<LineChart>)>,
     /// Pictures of the links' use, with their file names.
-    maps: Vec<(String, LinkMap)>,
-    /// Pictures of failed trials.
+    maps: Vec<NamedLinkMap>,
+    /// Pictures of failed trials, and the kind's diagram.
     figures: Vec<SectionFigure>,
 }
+
+type NamedLinkMap = (String, LinkMap);
 
 /// Judges a run's claims without building the whole report.
 pub fn judged(
@@ -185,16 +187,18 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let record = conditions(directory)?;
     let results = results(directory, description, record.as_ref())?;
     let judged = verdicts(&results);
-    let (mut page, maps) = document(directory, &results, &judged, record.as_ref())?;
+    let (mut page, maps, diagram) = document(directory, &results, &judged, record.as_ref())?;
     let mut summary = terminal_summary::summary(&results, &judged);
     let failures = FailureSummary::read(directory, &results);
     if failures.matter(&results) {
         page.sections.insert(1, failures.section());
         summary.add_failures(&failures.lines());
     }
+    let mut pictures = failures.pictures(directory, |id| nodes(directory, description, id));
+    pictures.extend(diagram);
     Ok(Report {
         summary,
-        figures: failures.pictures(directory, |id| nodes(directory, description, id)),
+        figures: pictures,
         metrics: metrics_csv::table(&results),
         panels: figures::with_panels(&results),
         tables: vec![
@@ -342,7 +346,7 @@ fn document(
     results: &RunResults,
     judged: &[JudgedClaim],
     record: Option<&serde_json::Value>,
-) -> Result<(Page, Vec<(String, LinkMap)>), ReportError> {
+) -> Result<(Page, Vec<NamedLinkMap>, Option<SectionFigure>), ReportError> {
     let mut trials = Vec::new();
     for record in results.records.iter().filter(|record| record.point == 0) {
         let mut tables = BTreeMap::new();
@@ -360,7 +364,9 @@ fn document(
         plan: &optional(directory, "plan.yaml")?.unwrap_or_default(),
         record,
     });
-    Ok((page, shared_links_section::maps(&trials, results.written())))
+    let point = results.written();
+    let diagram = point.facts.report().diagram(point, &trials);
+    Ok((page, shared_links_section::maps(&trials, point), diagram))
 }
 
 /// Reads the intended delays of the plan as written, and any measured delays from
