@@ -4,7 +4,6 @@ use anyhow::ensure;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
 use super::unused_inputs;
-use longhaul_core::units::Delay;
 use longhaul_network::intended::{
     AccessProfile, DelayChange, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone,
     RuleChange, RuleField,
@@ -124,12 +123,7 @@ impl PathOptions {
     }
 
     fn one_way(&self) -> Option<DelayChange> {
-        let half = |rtt: Delay| Delay::from_nanos(rtt.as_nanos() / 2);
-        self.rtt.map(|rtt| match rtt {
-            DelayChange::To(rtt) => DelayChange::To(half(rtt)),
-            DelayChange::Plus(more) => DelayChange::Plus(half(more)),
-            DelayChange::Minus(less) => DelayChange::Minus(half(less)),
-        })
+        self.rtt.map(DelayChange::halved)
     }
 
     /// Sets the fields of `rule`, and its queue only if that `is_for_paths`.

@@ -413,7 +413,7 @@ fn rejects_bad_sweeps() {
     let many = format!("sweep:\n{}", "  - {vary: name, over: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]}\n".repeat(9));
     assert_refused(check, PLAN, &[
         ("clients.each", "clients.speed",
-         "plan.yaml:17:16: cannot vary `balancing.clients.speed`: the plan has no `speed`"),
+         "plan.yaml:17:47: with balancing.clients.speed 2: unknown field `speed`"),
         ("balancing.clients.each", "topologies.1.matrix",
          "plan.yaml:17:16: cannot vary `topologies.1.matrix`: the plan has no `1`"),
         ("balancing.clients.each, over: [2, 3]", "topologies.0.matrix, over: [nowhere.csv]",
@@ -493,7 +493,7 @@ fn reports_all_errors_in_order() {
     };
     let meaning = [
         ("name: good", "name: no good"), ("m.csv", "nowhere.csv"), ("round-robin", "guess"), ("20s", "0s"),
-        ("{fixed: 5ms}", "{fixed: 5ms}, cores: 0"), ("i1", "i0"), ("jain, of: turn", "joy, of: twist"), ("clients.each,", "speed,"),
+        ("{fixed: 5ms}", "{fixed: 5ms}, cores: 0"), ("i1", "i0"), ("jain, of: turn", "joy, of: twist"), ("balancing.clients.each,", "speed,"),
     ];
     assert_errors(&errors_for(&meaning), &[
         "plan.yaml:2:7: `no good` … not a valid folder name … letters, digits",
@@ -504,7 +504,7 @@ fn reports_all_errors_in_order() {
         "plan.yaml:15:18: there is no instance `i0`; the instances are i1 to i2",
         "plan.yaml:16:32: … no metric `joy` … clientsOk, requestsOk",
         "plan.yaml:16:41: there is no strategy `twist`; expected one of turn",
-        "plan.yaml:17:16: cannot vary `balancing.speed`: the plan has no `speed`",
+        "plan.yaml:17:16: cannot vary `speed`: the plan has no `speed`",
     ]);
     let form = [
         ("seed: 1", "seed: -1\ncolour: red"), ("20s", "long"), ("90%", "190%"), ("at: 5s", "at: soon"), ("testbed: simulation\n", ""),
@@ -530,7 +530,7 @@ fn validates_overridden_values() {
     for (settings, message) in [
         (
             "--set balancing.speed.most=3",
-            "plan.yaml: cannot set `balancing.speed.most`: the plan has no `speed`",
+            "plan.yaml: with balancing.speed.most 3: unknown field `speed`",
         ),
         (
             "--set balancing.speed=3",

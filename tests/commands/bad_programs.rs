@@ -112,7 +112,7 @@ fn rejects_bad_metrics_and_events() {
         ("{start: db, on: a}", "{start: db, user: a}", "plan.yaml:18:18: `shell`, `env` and `user` apply only to events with `run`"),
         ("{start: db, on: a}", "{link: {between: [a, b]}, on: a}",
          "plan.yaml:18:18: a link event names its nodes in `from`, `to` or `between`; remove `on`"),
-        ("{start: db, on: a}", "{}", "plan.yaml:18:18: an event needs exactly one of link, partition, kill, stop, continue, start, powerLoss, skew or run"),
+        ("{start: db, on: a}", "{}", "plan.yaml:18:18: an event needs exactly one of link, partition, kill, pause, resume, restart, start, powerLoss, skew or run"),
         ("{start: db, on: a}", "{run: \"x {y}\"}",
          "plan.yaml:8:3: event-2: {y} has no value for the strategy one … repetition, start … {{"),
     ]);

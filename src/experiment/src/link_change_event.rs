@@ -165,8 +165,8 @@ impl LinkChangeEvent {
 /// Effect of an event on the paths of a topology.
 pub enum EventPathEffect<'a> {
     Nothing,
-    /// Replaces the delays of all paths.
-    Delays(&'a DelayMatrix),
+    /// Replaces the delays of all paths, with one matrix for each topology or one for all.
+    Delays(&'a [DelayMatrix]),
     Link(&'a mut LinkChangeEvent),
 }
 

@@ -16,6 +16,7 @@ use longhaul_dataplane::workload::{
 use longhaul_experiment::plan::{
     LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, out_of_range,
 };
+use longhaul_experiment::time_scale::TimeScale;
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
 
@@ -258,7 +259,16 @@ pub(crate) fn event_matrix(
         .unwrap_or(path.as_os_str())
         .to_string_lossy()
         .into_owned();
-    Ok(ReplacementMatrix { file, matrix })
+    let mut by_topology = input.event_delays(&matrix)?;
+    let matrix = by_topology.first().cloned().unwrap_or(matrix);
+    if by_topology.iter().all(|own| *own == matrix) {
+        by_topology.clear();
+    }
+    Ok(ReplacementMatrix {
+        file,
+        matrix,
+        by_topology,
+    })
 }
 
 /// Delays that replace those of the topology.
@@ -266,16 +276,48 @@ pub(crate) fn event_matrix(
 pub struct ReplacementMatrix {
     /// Name of the file that the delays were read from.
     pub file: String,
+    /// The delays in the first topology.
     pub matrix: DelayMatrix,
+    /// Empty unless the topologies scale the delays differently.
+    by_topology: Vec<DelayMatrix>,
 }
 
 impl ReplacementMatrix {
+    pub(crate) fn in_topology(&self, index: usize) -> &DelayMatrix {
+        self.by_topology.get(index).unwrap_or(&self.matrix)
+    }
+
+    /// Returns one matrix for each topology, or one for all.
+    pub(crate) fn matrices(&self) -> &[DelayMatrix] {
+        if self.by_topology.is_empty() {
+            std::slice::from_ref(&self.matrix)
+        } else {
+            &self.by_topology
+        }
+    }
+
+    /// Fails if a testbed cannot emulate the delays at this time scale.
+    pub(crate) fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
+        self.matrices()
+            .iter()
+            .try_for_each(|matrix| scale.check(matrix))
+    }
+
+    /// Returns the name of [`Self::matrix`] in a report.
+    pub(crate) fn label(&self) -> String {
+        if self.by_topology.is_empty() {
+            self.file.clone()
+        } else {
+            format!("{} in the first topology", self.file)
+        }
+    }
+
     pub(crate) fn words(&self) -> String {
         format!("the delays of {}", self.file)
     }
 }
 
-/// Fails if any topology has jitter or loss.
+/// Fails if a topology has more than delays, which a deployed application does not support.
 pub(crate) fn delays_only(input: &ScenarioInput) -> Result<(), PlanBuildError> {
     if input
         .topologies
@@ -285,8 +327,8 @@ pub(crate) fn delays_only(input: &ScenarioInput) -> Result<(), PlanBuildError> {
         return Ok(());
     }
     let problem = PlanErrorKind::Belongs {
-        field: "jitter or loss",
-        to: "balancing",
+        field: "a topology with more than delays",
+        to: "synthetic applications, and not to one that is deployed in a cluster",
     };
     Err((input.spot("topologies"), problem).into())
 }

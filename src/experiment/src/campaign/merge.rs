@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::run_history;
 use crate::kind_traits::TrialRecord;
-use crate::plan::TrialId;
+use crate::plan::{DrawDefault, TestbedKind, TrialId};
 use crate::run::{
     DirectoryError, GuestKernel, InputDigests, PlanFileCopies, Provenance, ProvenanceMismatch,
     RunDescription, RunDirectory, missing_trials,
@@ -22,6 +22,8 @@ pub enum MergeError {
     OtherPlan(PathBuf, PathBuf),
     #[error("{} ran with {} than {}; leave one of them out", shown_path(.0), .2, shown_path(.1))]
     OtherProvenance(PathBuf, PathBuf, Box<ProvenanceMismatch>),
+    #[error("{} and {} were begun by versions of longhaul that run this plan differently (`draws` in plan.json); leave one of them out, and complete the other with --resume", shown_path(.0), shown_path(.1))]
+    OtherDraws(PathBuf, PathBuf),
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]
@@ -121,6 +123,12 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
                 .ok_or_else(|| MergeError::OtherPlan(run.path(), whole.path()))
         })
         .collect::<Result<Vec<_>, _>>()?;
+    if let Some(run) = runs
+        .iter()
+        .find(|run| draws_differ(&run.description, &whole.description))
+    {
+        return Err(MergeError::OtherDraws(run.path(), whole.path()));
+    }
     check_provenance(&runs)?;
     let notes = check_trials(&runs, &points)?;
 
@@ -154,6 +162,18 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
         .filter_map(|run| run_history::read(&run.directory));
     run_history::add(&target, records.collect(), missing.len())?;
     Ok(MergeSummary { missing, notes })
+}
+
+/// Returns `true` if two runs of a plan have different defaults, which may affect its trials.
+fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
+    let draws = [one, other].map(|run| run.draws.as_ref());
+    let [first, second] = draws.map(DrawDefault::from_draws);
+    let drawn = draws.map(|draws| draws.map(|draws| draws.drawn.clone()).unwrap_or_default());
+    let has_packets = !TestbedKind::named(&one.testbed).is_some_and(TestbedKind::is_simulated);
+    let has_matrix_events = one.points.iter().any(|point| !point.later.is_empty());
+    // The digests already tell apart the draws of versions up to 0.5.0.
+    let is_recent = first.is_per_packet() || second.is_per_packet();
+    first != second && is_recent && (has_packets || has_matrix_events || drawn[0] != drawn[1])
 }
 
 /// Checks the digests of all trials. Returns a note if copies of the same trial differ.
@@ -199,4 +219,31 @@ fn check_provenance(runs: &[SourceRun]) -> Result<(), MergeError> {
         earlier.push((run, own));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::NodeDraws;
+
+    fn run(testbed: &str, per_packet: bool) -> RunDescription {
+        RunDescription {
+            testbed: testbed.to_owned(),
+            draws: Some(NodeDraws {
+                per_packet,
+                ..NodeDraws::default()
+            }),
+            ..RunDescription::default()
+        }
+    }
+
+    #[test]
+    fn loss_of_packets_and_of_segments_is_not_mixed() {
+        assert!(draws_differ(&run("lab", true), &run("lab", false)));
+        assert!(!draws_differ(&run("lab", false), &run("lab", false)));
+        assert!(!draws_differ(
+            &run("simulation", true),
+            &run("simulation", false)
+        ));
+    }
 }

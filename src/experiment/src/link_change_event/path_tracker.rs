@@ -89,8 +89,8 @@ impl<'a> PathTracker<'a> {
     ) -> Result<(), PlanBuildError> {
         match event {
             EventPathEffect::Nothing => Ok(()),
-            EventPathEffect::Delays(matrix) => {
-                for state in &mut self.states {
+            EventPathEffect::Delays(matrices) => {
+                for (state, matrix) in self.states.iter_mut().zip(matrices.iter().cycle()) {
                     state
                         .set_delays(matrix, location)
                         .map_err(|problem| (location, problem.into()))?;
@@ -129,11 +129,16 @@ impl<'a> PathTracker<'a> {
                     (input.read)(path)
                 })
                 .map_err(|error| in_topology(&topology.name, error))?;
-            if !matches!(link.lasts, ChangeLifetime::Until(_))
-                && state.now.is_burst_length_unused(&rule, &paths)
-            {
-                let warning = "`burstLength` of an event has no effect without `loss`";
-                input.warnings.borrow_mut().insert(warning.to_owned());
+            if !matches!(link.lasts, ChangeLifetime::Until(_)) {
+                if state.now.is_burst_length_unused(&rule, &paths) {
+                    input.warn("`burstLength` of an event has no effect without `loss`");
+                }
+                for note in state.now.notes_on_rule(&rule, &paths) {
+                    input.warn(&format!(
+                        "topology {}: after a `link` event, {note}",
+                        topology.name
+                    ));
+                }
             }
             if let Some(simulator) = input.simulator {
                 can_be_simulated(simulator, &state.now, &paths)

@@ -190,6 +190,8 @@ pub(crate) struct TopologyDocument {
     pub(super) per_packet: Option<Located<serde_json::Value>>,
     pub(super) rate: Option<Located<serde_json::Value>>,
     pub(super) queue: Option<Located<serde_json::Value>>,
+    /// The access profile of all nodes, or a map from nodes to their profiles.
+    pub(super) profile: Option<Located<serde_json::Value>>,
     /// TCP settings, which override those of the plan.
     pub(crate) tcp: Option<Located<TcpSettings>>,
     /// Overrides for values in the impairment file, keyed by their path in that file.
@@ -217,7 +219,8 @@ pub(super) struct RegionsMatrixDocument {
 #[serde(deny_unknown_fields)]
 pub(super) struct UniformMatrixDocument {
     pub(super) nodes: usize,
-    pub(super) delay: FromStrValue<Delay>,
+    pub(super) delay: Option<FromStrValue<Delay>>,
+    pub(super) rtt: Option<FromStrValue<Rtt>>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use super::document::{FIELDS, REQUIRED, TIMELINE};
+use super::delay_adjustments::adjusted;
+use super::document::{FIELDS, PlanDocument, REQUIRED, TIMELINE};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
 use super::file_reader::PlanFileReader;
 use super::node_draws::{DrawDefault, NodeDraw};
@@ -16,6 +17,7 @@ use crate::folder_listing;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
+use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::PathRule;
 
 /// The input from which an experiment kind builds its scenario.
@@ -23,6 +25,7 @@ use longhaul_network::intended::PathRule;
 pub struct ScenarioInput<'a> {
     pub(crate) bytes: &'a [u8],
     pub(crate) fields: &'a TopLevelFields,
+    pub(crate) document: &'a PlanDocument,
     pub topologies: &'a [Topology],
     /// The changes of a topology that follows a trace, with their times.
     pub recorded: &'a [Located<(Span, PathRule)>],
@@ -58,6 +61,37 @@ impl ScenarioInput<'_> {
         may_draw
     }
 
+    /// Warns of a field that does not have the effect that it suggests.
+    #[doc(hidden)]
+    pub fn warn(&self, warning: &str) {
+        self.warnings.borrow_mut().insert(warning.to_owned());
+    }
+
+    /// Returns `true` if trials are simulated, possibly in addition to a testbed.
+    #[doc(hidden)]
+    pub fn is_simulated(&self) -> bool {
+        self.simulator.is_some()
+    }
+
+    /// Returns the delays that the `matrix` of an event leads to in each topology.
+    #[doc(hidden)]
+    pub fn event_delays(&self, matrix: &DelayMatrix) -> Result<Vec<DelayMatrix>, PlanBuildError> {
+        let mut all = Vec::new();
+        for topology in self.document.topologies.iter().flat_map(|at| &at.value) {
+            all.push(adjusted(topology, matrix.clone())?);
+        }
+        if !self.document.draws.scales_events()
+            && all.iter().any(|own| own.delays() != matrix.delays())
+        {
+            self.warn(
+                "`scale` and `add` end at the first `matrix` event, as in the version that began \
+                 this run; run the original plan to apply them throughout",
+            );
+            all.fill(matrix.clone());
+        }
+        Ok(all)
+    }
+
     /// Deserializes the fields of `T` from the plan and ignores the others. Reports all errors in
     /// these fields.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, PlanBuildError> {
@@ -79,7 +113,7 @@ impl ScenarioInput<'_> {
             None if impaired => (self.spot("topologies"), "jitter or loss"),
             None => return Ok(()),
         };
-        let to = "balancing";
+        let to = "experiments that send traffic";
         Err((location, PlanErrorKind::Belongs { field, to }).into())
     }
 

@@ -32,6 +32,11 @@ impl DrawDefault {
         }
     }
 
+    /// Returns `false` for runs up to 0.5.0, whose `matrix` events ignore `scale` and `add`.
+    pub(crate) fn scales_events(self) -> bool {
+        !matches!(self, Self::Once | Self::WholeSegments)
+    }
+
     pub(crate) fn is_per_packet(self) -> bool {
         matches!(self, Self::EachRepetition | Self::ListedOrder)
     }

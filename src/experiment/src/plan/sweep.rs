@@ -1,14 +1,13 @@
 //! Sweeps, which vary any values of a plan. Each combination becomes a whole plan and is validated
 //! as such.
 
-use serde_json::Value;
-
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::YamlLocation;
 
 use super::document::SweepAxisDocument;
 use super::document_tree::DocumentTree;
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
+use super::field_path::{EVERY_ENTRY, set};
 use super::limits::MAX_POINTS;
 
 /// One combination of swept values: its `(label, value)` pairs and the resulting plan text.
@@ -83,8 +82,10 @@ pub(crate) fn warning(axis: &SweepAxisDocument) -> Option<String> {
     let parts: Vec<&str> = path.split('.').collect();
     let is_description = matches!(
         parts[..],
-        ["apiVersion" | "name" | "question" | "figures", ..]
-            | ["strategies" | "topologies", _, "name"]
+        [
+            "apiVersion" | "name" | "question" | "figures" | "mainFigure",
+            ..
+        ] | ["strategies" | "topologies", _, "name"]
     );
     is_description.then(|| format!("the sweep of `{}` has no effect on trials", excerpt(path)))
 }
@@ -108,11 +109,8 @@ fn check_effect(
     later: &[SweepAxisDocument],
 ) -> Result<(), LocatedPlanError> {
     let path = &axis.vary.value;
-    let replaces = |other: &&SweepAxisDocument| {
-        let rest = path.strip_prefix(&other.vary.value);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-    };
-    let missing = match (shared_by_all_points(path), later.iter().find(replaces)) {
+    let replacing = later.iter().find(|other| covers(&other.vary.value, path));
+    let missing = match (shared_by_all_points(path), replacing) {
         (Some(advice), _) => format!("all points of a sweep share it; {advice}"),
         (None, Some(other)) => format!(
             "the sweep of `{}` replaces its values; remove one of them, or swap them",
@@ -127,7 +125,7 @@ fn check_effect(
     ))
 }
 
-/// Checks that an axis has values and that its path exists.
+/// Checks that an axis has values and that its path can be set.
 fn check(plan: &DocumentTree, axis: &SweepAxisDocument) -> Result<(), LocatedPlanError> {
     let Some((_, value)) = axis.over.value.0.first() else {
         return Err((axis.over.spot, PlanErrorKind::NoneOf("value in `over`")));
@@ -145,61 +143,40 @@ fn check(plan: &DocumentTree, axis: &SweepAxisDocument) -> Result<(), LocatedPla
     })
 }
 
-/// Splits `topologies.INDEX.impairments.PATH` into the index and the path within the file.
-pub(crate) fn in_impairment_file(path: &str) -> Option<(&str, &str)> {
-    let (index, rest) = path.strip_prefix("topologies.")?.split_once('.')?;
-    Some((index, rest.strip_prefix("impairments.")?))
+/// Returns `true` if setting `outer` replaces all values at `inner`.
+fn covers(outer: &str, inner: &str) -> bool {
+    let mut inner = inner.split('.');
+    outer.split('.').all(|part| {
+        inner
+            .next()
+            .is_some_and(|other| part == other || part == EVERY_ENTRY)
+    })
 }
 
-/// A component of a path that does not exist in the plan.
-#[derive(Debug, thiserror::Error)]
-#[error("the plan has no `{}`; {remedy}", excerpt(.part))]
-pub(super) struct MissingField {
-    part: String,
-    remedy: String,
-}
-
-impl MissingField {
-    /// Suggests the shortest path of the plan that ends in the same field as `path`.
-    fn new(tree: &DocumentTree, path: &str, part: &str) -> Self {
-        let field = path.rsplit('.').next().map(str::to_lowercase);
-        let similar = (tree.paths().into_iter())
-            .filter(|other| other.rsplit('.').next().map(str::to_lowercase) == field)
-            .min_by_key(String::len);
-        let other = "correct the path, or add the field to the file with a default value";
-        Self {
-            part: part.to_owned(),
-            remedy: similar.map_or_else(
-                || other.to_owned(),
-                |similar| format!("did you mean `{similar}`? Otherwise, {other}"),
-            ),
-        }
-    }
-}
-
-/// Sets the value at `path`. The path must exist, so that a typo is not silently ignored.
-pub(super) fn set(tree: &mut DocumentTree, path: &str, value: &Value) -> Result<(), MissingField> {
-    if let Some((index, inner)) = in_impairment_file(path)
-        && let Some(topology) = tree
-            .part_mut("topologies")
-            .and_then(|list| list.part_mut(index))
-        && topology.part_mut("impairments").is_some()
-    {
-        if topology.part_mut("set").is_none() {
-            topology.insert("set", Value::Object(serde_json::Map::new()));
-        }
-        let Some(values) = topology.part_mut("set") else {
-            return Err(MissingField::new(tree, path, "set"));
-        };
-        values.insert(inner, value.clone());
-        return Ok(());
-    }
-    match path
-        .split('.')
-        .try_fold(&mut *tree, |node, part| node.part_mut(part).ok_or(part))
-    {
-        Ok(node) => *node = value.clone().into(),
-        Err(part) => return Err(MissingField::new(tree, path, part)),
-    }
-    Ok(())
+/// Returns a note if the axes vary some of a plan's topologies, whose names are `names`, but not all.
+pub(crate) fn unswept_note(axes: &[SweepAxisDocument], names: &[String]) -> Option<String> {
+    let swept: Vec<&str> = axes
+        .iter()
+        .filter_map(|axis| {
+            axis.vary
+                .value
+                .strip_prefix("topologies.")?
+                .split('.')
+                .next()
+        })
+        .filter(|index| *index != EVERY_ENTRY)
+        .collect();
+    let first = swept.first()?;
+    let unswept: Vec<&str> = names
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| !swept.contains(&index.to_string().as_str()))
+        .map(|(_, name)| name.as_str())
+        .collect();
+    (!unswept.is_empty()).then(|| {
+        format!(
+            "the sweep of `topologies.{first}` does not vary {}; write `topologies.*` to vary all",
+            unswept.join(", ")
+        )
+    })
 }

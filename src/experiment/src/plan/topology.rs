@@ -15,7 +15,8 @@ use longhaul_shaping::{CorrelatedProbability, Impairment, ImpairmentField, Jitte
 use longhaul_sim::{JitterAndLoss, PathRates};
 use serde_json::{Map, Value};
 
-use super::document::TopologyDocument;
+use super::delay_adjustments::{scaled, with_profiles};
+use super::document::{TopologyDocument, UniformMatrixDocument};
 use super::document_tree::DocumentTree;
 use super::error::{LocatedPlanError, PlanError, PlanErrorKind, out_of_range};
 use super::file_reader::PlanFileReader;
@@ -79,8 +80,11 @@ pub(crate) fn topology(
             Some(file.spot),
         ),
         None => (
-            disturbed(document, scaled(document, source(document, read)?)?)?,
-            location(&document.rate),
+            with_profiles(
+                document,
+                disturbed(document, scaled(document, source(document, read)?)?)?,
+            )?,
+            location(&document.profile).or(location(&document.rate)),
         ),
     };
     if let Some((location, simulator)) = location.zip(simulator) {
@@ -160,6 +164,39 @@ impl TopologyDocument {
             .filter_map(|(name, value)| Some((name, value.as_ref()?)))
     }
 
+    /// Returns a warning for each field that only refines one that is missing.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let has_loss = self.loss.is_some();
+        let has_jitter = self.jitter.is_some();
+        [
+            (
+                "burstLength",
+                "loss",
+                self.burst_length.is_some() && !has_loss,
+            ),
+            (
+                "lossCorrelation",
+                "loss",
+                self.loss_correlation.is_some() && !has_loss,
+            ),
+            (
+                "distribution",
+                "jitter",
+                self.distribution.is_some() && !has_jitter,
+            ),
+            (
+                "jitterCorrelation",
+                "jitter",
+                self.jitter_correlation.is_some() && !has_jitter,
+            ),
+        ]
+        .into_iter()
+        .filter(|(.., is_unused)| *is_unused)
+        .map(|(field, needed, _)| {
+            format!("`{field}` of a topology has no effect without `{needed}`")
+        })
+    }
+
     /// Returns the topology's name, or a default derived from its index.
     pub(crate) fn name(&self, number: usize) -> String {
         self.name.as_ref().map_or_else(
@@ -229,6 +266,7 @@ fn check_source(
     let of_delays = [
         ("scale", location(&document.scale)),
         ("add", location(&document.add)),
+        ("profile", location(&document.profile)),
         ("jitter", location(&document.jitter)),
         ("distribution", location(&document.distribution)),
         ("jitterCorrelation", location(&document.jitter_correlation)),
@@ -286,7 +324,7 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
         };
         (random.generate(), spot)
     } else if let Some(Located { value, spot }) = &document.uniform {
-        return Ok(uniform_matrix(value.nodes, value.delay.0, *spot)?);
+        return Ok(uniform_matrix(value, *spot)?);
     } else if let Some(Located { value, spot }) = &document.regions {
         let regions = Regions::with_default_delays(value.regions, value.nodes);
         (regions.generate(), spot)
@@ -298,10 +336,18 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
 
 /// Builds a matrix with the same delay between all nodes.
 fn uniform_matrix(
-    nodes: usize,
-    delay: Delay,
+    document: &UniformMatrixDocument,
     location: YamlLocation,
 ) -> Result<DelayMatrix, LocatedPlanError> {
+    let nodes = document.nodes;
+    let delay = match (&document.delay, &document.rtt) {
+        (Some(delay), None) => delay.0,
+        (None, Some(rtt)) => rtt.0.split_evenly().1,
+        _ => {
+            let message = "`uniform` needs exactly one of `delay` (one way) and `rtt`";
+            return Err((location, PlanErrorKind::Form(message.to_owned())));
+        }
+    };
     if !(1..=1_000).contains(&nodes) {
         return Err(out_of_range(location, "nodes", &nodes, "from 1 to 1000"));
     }
@@ -447,30 +493,4 @@ pub(crate) fn can_be_simulated(
         })
     });
     problem.map_or(Ok(()), Err)
-}
-
-fn scaled(
-    document: &TopologyDocument,
-    matrix: DelayMatrix,
-) -> Result<DelayMatrix, LocatedPlanError> {
-    let Some(location) = location(&document.scale).or(location(&document.add)) else {
-        return Ok(matrix);
-    };
-    let scale = document.scale.as_ref().map_or(1.0, |at| at.value);
-    if !(0.0..=1_000.0).contains(&scale) {
-        return Err(out_of_range(location, "scale", &scale, "from 0 to 1000"));
-    }
-    let add = document.add.as_ref().map_or(Delay::ZERO, |at| at.value.0);
-    let nodes = matrix.len();
-    let delays = matrix.delays().iter().enumerate().map(|(index, delay)| {
-        if index / nodes == index % nodes {
-            return *delay;
-        }
-        let ms = delay.as_millis_f64() * scale + add.as_millis_f64();
-        Delay::from_millis_f64(ms).unwrap_or(Delay::from_nanos(u64::MAX))
-    });
-    let mut changed = DelayMatrix::new(matrix.names().to_vec(), delays.collect())
-        .map_err(|error| (location, error.into()))?;
-    changed.keep_origin_of(&matrix);
-    Ok(changed)
 }

@@ -8,28 +8,10 @@ use serde_json::Value;
 use super::document::PlanValueOverrides;
 use super::document_tree::DocumentTree;
 use super::error::PlanErrorKind;
-use super::sweep;
 use super::value_conversion::plain_text;
+use super::{field_path, skipped_sweep};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml;
-
-/// Top-level fields that can be set even if the plan omits them.
-const OPTIONAL: [&str; 14] = [
-    "trial",
-    "redraw",
-    "faults",
-    "tcp",
-    "backend",
-    "virtual",
-    "seed",
-    "repetitions",
-    "timeScale",
-    "timeline",
-    "sweep",
-    "crossCheck",
-    "claims",
-    "figures",
-];
 
 /// An override of a plan value by its path, such as `balancing.duration=60s`.
 #[derive(Debug, Clone, PartialEq)]
@@ -77,27 +59,7 @@ impl PlanOverride {
     }
 
     fn apply(&self, tree: &mut DocumentTree) -> Result<(), PlanErrorKind> {
-        if matches!(tree, DocumentTree::Fields(_)) && OPTIONAL.contains(&self.path.as_str()) {
-            tree.insert(&self.path, self.value.clone());
-            return Ok(());
-        }
-        if matches!(self.path.split_once('.'), Some(("tcp" | "virtual", _)))
-            && tree.put(&self.path, self.value.clone()).is_some()
-        {
-            return Ok(());
-        }
-        // Omitted fields are added and validated with the plan. Parameter names are not validated,
-        // so a typo there would go unnoticed.
-        if let Some((parent, field)) = self.path.rsplit_once('.')
-            && !self.path.contains("parameters")
-            && let Some(fields @ DocumentTree::Fields(_)) = parent
-                .split('.')
-                .try_fold(&mut *tree, DocumentTree::part_mut)
-        {
-            fields.insert(field, self.value.clone());
-            return Ok(());
-        }
-        sweep::set(tree, &self.path, &self.value).map_err(|missing| {
+        field_path::set(tree, &self.path, &self.value).map_err(|missing| {
             let path = self.path.clone();
             PlanErrorKind::NothingToSet {
                 path,
@@ -150,6 +112,14 @@ pub(crate) fn applied(
     plan: &DocumentTree,
     overrides: &[PlanOverride],
 ) -> Result<String, PlanErrorKind> {
+    applied_with_note(plan, overrides).map(|(text, _)| text)
+}
+
+/// Like [`applied`], with a note if claims or figures had to follow the removal of the sweep.
+pub(crate) fn applied_with_note(
+    plan: &DocumentTree,
+    overrides: &[PlanOverride],
+) -> Result<(String, Option<&'static str>), PlanErrorKind> {
     let mut tree = plan.clone();
     for (number, plan_override) in overrides.iter().enumerate() {
         if overrides[..number]
@@ -160,7 +130,13 @@ pub(crate) fn applied(
         }
         plan_override.apply(&mut tree)?;
     }
-    Ok(tree.to_string())
+    let skips_sweep = overrides.contains(&PlanOverride::new("sweep", Value::Array(Vec::new())));
+    let note = if skips_sweep {
+        skipped_sweep::remove_references(plan, &mut tree)
+    } else {
+        None
+    };
+    Ok((tree.to_string(), note))
 }
 
 #[cfg(test)]

@@ -296,6 +296,7 @@ impl<'a> ParsedPlan<'a> {
             .iter()
             .enumerate()
             .map(|(number, entry)| {
+                self.warnings.borrow_mut().extend(entry.warnings());
                 let built = topology(entry, number, simulator, self.document.tcp.as_ref(), read);
                 errors.take_near(entry.location().unwrap_or(*spot), built)
             })
@@ -369,6 +370,7 @@ impl<'a> ParsedPlan<'a> {
             recorded: &recorded,
             bytes: self.bytes,
             fields: &self.fields,
+            document: &self.document,
             topologies: &complete,
             read,
             seed: self.document.seed(),

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::resolved_plan::Plan;
 use crate::plan::document::{PlanDocument, SweepAxisDocument};
+use crate::plan::field_path::{EVERY_ENTRY, in_impairment_file};
 use crate::plan::kind_section::parse;
 use crate::plan::value_override::applied;
 use crate::plan::{
@@ -236,7 +237,7 @@ fn written_value(
     plan: &Plan,
 ) -> Option<(String, String)> {
     let path = &axis.vary.value;
-    let value = match sweep::in_impairment_file(path) {
+    let value = match in_impairment_file(path) {
         None => lookup(plan_tree, path)?.clone(),
         Some((index, inner)) => {
             let topology = lookup(&plan_tree["topologies"], index)?;
@@ -262,9 +263,21 @@ fn written_value(
     Some((axis.label.as_ref().unwrap_or(path).clone(), name))
 }
 
+/// Returns the value at `path`. With `*`, all entries must have the same one.
 fn lookup<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
-    path.split('.').try_fold(value, |value, part| match value {
-        Value::Array(entries) => entries.get(part.parse::<usize>().ok()?),
-        _ => value.get(part),
-    })
+    if path.is_empty() {
+        return Some(value);
+    }
+    let (part, rest) = path.split_once('.').unwrap_or((path, ""));
+    match value {
+        Value::Array(entries) if part == EVERY_ENTRY => {
+            let first = lookup(entries.first()?, rest)?;
+            entries
+                .iter()
+                .all(|entry| lookup(entry, rest) == Some(first))
+                .then_some(first)
+        }
+        Value::Array(entries) => lookup(entries.get(part.parse::<usize>().ok()?)?, rest),
+        _ => lookup(value.get(part)?, rest),
+    }
 }

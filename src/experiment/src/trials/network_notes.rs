@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use super::resolved_plan::Plan;
-use crate::plan::Topology;
+use crate::plan::document::{PlanDocument, TopologyDocument};
+use crate::plan::kind_section::parse;
+use crate::plan::value_override::applied_with_note;
+use crate::plan::{PlanOverride, Topology, sweep};
 
 impl Plan {
     /// Returns the distinct notes on the topologies and scenarios of all sweep points.
     #[doc(hidden)]
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
+        let mut notes = self.notes_on_text().unwrap_or_default();
         for point in &self.points {
             for topology in &point.topologies {
                 let own = self.topology_notes(topology).into_iter();
@@ -32,6 +35,27 @@ impl Plan {
         let mut seen = BTreeSet::new();
         notes.retain(|note| seen.insert(note.clone()));
         notes
+    }
+
+    /// Returns the notes on how the plan is written, or `None` if it was not loaded from a text.
+    fn notes_on_text(&self) -> Option<Vec<String>> {
+        let overrides: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
+        let (text, skipped) =
+            applied_with_note(&parse(self.text.as_bytes()).ok()?, &overrides).ok()?;
+        let document: PlanDocument = parse(text.as_bytes()).ok()?;
+        let topologies = &document.topologies.as_ref()?.value;
+        let names: Vec<String> = topologies
+            .iter()
+            .enumerate()
+            .map(|(index, topology)| topology.name(index))
+            .collect();
+        let mut notes: Vec<String> = topologies
+            .iter()
+            .filter_map(TopologyDocument::profile_note)
+            .collect();
+        notes.extend(sweep::unswept_note(&document.sweep, &names));
+        notes.extend(skipped.map(str::to_owned));
+        Some(notes)
     }
 
     fn topology_notes(&self, topology: &Topology) -> Vec<String> {

@@ -123,7 +123,7 @@ impl Scenario for BalancingScenario {
             .iter()
             .filter_map(|(at, change)| match change {
                 TimelineEvent::Matrix(new) => {
-                    Some((format!("{}, from {at} on", new.file), &new.matrix))
+                    Some((format!("{}, from {at} on", new.label()), &new.matrix))
                 }
                 _ => None,
             })

@@ -161,7 +161,7 @@ impl PlanEvent for TimelineEvent {
 
     fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Matrix(new) => EventPathEffect::Delays(&new.matrix),
+            Self::Matrix(new) => EventPathEffect::Delays(new.matrices()),
             Self::Link(link) => EventPathEffect::Link(link),
             _ => EventPathEffect::Nothing,
         }

@@ -121,7 +121,8 @@ impl<'a> PreparedTrial<'a> {
     }
 
     fn play(mut self) -> SimulationState<'a> {
-        let Ok(()) = play(self.world.plan, &self.steps, &mut self.world);
+        let topology = self.world.trial.id.topology;
+        let Ok(()) = play(self.world.plan, topology, &self.steps, &mut self.world);
         self.world
     }
 }

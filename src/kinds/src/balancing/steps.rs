@@ -109,6 +109,7 @@ pub(super) fn steps(
 /// Runs a trial from the start of its load until its last request is sent.
 pub(super) fn play<W: BalancingBackend>(
     plan: &BalancingScenario,
+    topology: usize,
     steps: &[BalancingStep],
     world: &mut W,
 ) -> Result<(), W::Error> {
@@ -123,7 +124,7 @@ pub(super) fn play<W: BalancingBackend>(
             StepAction::Load(event) => world.change_load(event)?,
             StepAction::Delays(event) => {
                 if let TimelineEvent::Matrix(new) = &plan.events[event].1 {
-                    world.set_delays(&new.matrix)?;
+                    world.set_delays(new.in_topology(topology))?;
                 }
             }
             StepAction::Link(event) => {

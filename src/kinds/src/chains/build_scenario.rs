@@ -38,6 +38,16 @@ pub const MOST_HOSTS: usize = MAX_HOSTS;
 pub(super) fn scenario(input: &ScenarioInput) -> Result<ChainsScenario, PlanBuildError> {
     let own: PlanSections = input.parse()?;
     let mut chains = without_events(&own.chains.value, input.topologies)?;
+    let has_solver = own
+        .strategies
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|strategy| strategy["parameters"]["solver"].as_str())
+        .any(|solver| solver != "assumed");
+    if own.chains.value.within.is_some() && !has_solver {
+        input.warn("`within` has no effect unless a strategy has `solver: labels` or `milp`");
+    }
     let mut draws = 0;
     let events = timeline(input, &own.timeline, chains.duration, |event, location| {
         Ok(match event {

@@ -12,6 +12,9 @@ use longhaul_network::intended::PathRule;
 #[derive(Deserialize)]
 pub(super) struct PlanSections {
     pub(super) chains: Located<ChainsDocument>,
+    /// The engine validates these.
+    #[serde(default)]
+    pub(super) strategies: serde_json::Value,
     #[serde(default)]
     pub(super) timeline: Vec<Located<TimelineEntryDocument<EventDocument>>>,
 }

@@ -9,12 +9,11 @@ use longhaul_core::yaml::{Located, YamlLocation};
 
 use super::plan_schema::{ApplicationDocument, DomainsDocument, EventDocument, PlanSections};
 use super::{ApplicationSource, DomainsScenario, ManagerSelector, TimelineEvent};
-use crate::shared_plan_fields::{MAX_DURATION, bounded, delays_only, unknown};
+use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
 use crate::timeline::timeline;
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
-    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, both, check_all,
-    failure_of, out_of_range,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, both, out_of_range,
 };
 use longhaul_sim::RandomStreams;
 
@@ -53,10 +52,12 @@ pub(super) fn managing(input: &ScenarioInput) -> Result<DomainsScenario, PlanBui
         Some(at) => Err(out_of_range(at.spot, "seeds", &0, "at least 1")),
         None => Ok(()),
     };
-    let independent = check_all([failure_of(delays_only(input)), failure_of(seeds)]);
+    if document.disk.is_some() && !input.is_simulated() {
+        input.warn("`disk` has no effect outside simulations, as real managers write real files");
+    }
     let ((application, duration), ((every, timeout), ())) = both(
         both(application, duration),
-        both(both(every, timeout), independent),
+        both(both(every, timeout), seeds),
     )?;
     for topology in input.topologies {
         if let Some(message) = too_far(topology, timeout) {

@@ -7,7 +7,7 @@ use longhaul_consensus::raft::{StartError, StateRecord};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Rtt};
 use longhaul_matrix::DelayMatrix;
-use longhaul_sim::{EventQueue, SendOutcome, SimulatedNetwork};
+use longhaul_sim::{EventQueue, JitterAndLoss, SendOutcome, SimulatedNetwork};
 
 use super::DomainsScenario;
 use super::manager_group::{LogEntry, LogEvent, ManagerGroup, leader, play, seed, settings};
@@ -55,7 +55,7 @@ pub(super) fn simulate(
     let mut group = SimulatedGroup {
         plan,
         trial,
-        network: SimulatedNetwork::new(&trial.topology.matrix, Rtt::ZERO),
+        network: network(trial),
         peers: settings
             .iter()
             .map(|_| SimulatedManager {
@@ -83,6 +83,19 @@ pub(super) fn simulate(
         outcome,
         events: group.queue.taken(),
     })
+}
+
+fn network(trial: &Trial) -> SimulatedNetwork {
+    let matrix = &trial.topology.matrix;
+    let network = SimulatedNetwork::new(matrix, Rtt::ZERO);
+    let Some(intended) = &trial.topology.impaired else {
+        return network;
+    };
+    network.disturbed(JitterAndLoss::new(
+        matrix.len(),
+        |from, to| intended.impairment(from, to),
+        trial.streams,
+    ))
 }
 
 struct SimulatedGroup<'a> {

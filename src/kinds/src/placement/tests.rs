@@ -221,12 +221,12 @@ fn errors_have_source_locations() {
         (
             "placement:",
             "timeline: [{at: 1s, do: {cut: n1}}]\nplacement:",
-            "plan.yaml:7:12: timeline applies only to balancing",
+            "plan.yaml:7:12: timeline applies only to experiments that send traffic",
         ),
         (
             "matrix: m.csv",
             "matrix: m.csv, loss: 1%",
-            "plan.yaml:5:13: jitter or loss applies only to balancing",
+            "plan.yaml:5:13: jitter or loss applies only to experiments that send traffic",
         ),
     ] {
         let error = error_after_replacing(&plan, from, to);

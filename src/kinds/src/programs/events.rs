@@ -21,7 +21,7 @@ pub(super) enum TimelineEvent {
 }
 
 impl PlanEvent for TimelineEvent {
-    const TEMPORARY: &str = "link, partition, kill, stop, powerLoss and skew";
+    const TEMPORARY: &str = "link, partition, kill, pause, powerLoss and skew";
 
     fn end(&mut self, number: usize) -> Option<Self> {
         let fault = match self {
@@ -62,7 +62,7 @@ impl ProgramEvent {
         let effect = match self.kind {
             ActionKind::Kill => FaultEffect::Kill(self.program),
             ActionKind::Stop => FaultEffect::Pause(self.program),
-            ActionKind::Continue | ActionKind::Start => return None,
+            ActionKind::Continue | ActionKind::Start | ActionKind::Restart => return None,
         };
         let victims = self.on.iter().flatten().cloned().map(FaultTarget::Node);
         Some(Fault {
@@ -78,6 +78,8 @@ pub(super) enum ActionKind {
     Stop,
     Continue,
     Start,
+    /// `Kill`, unless the program is killed already, and then `Start`.
+    Restart,
 }
 
 impl fmt::Display for ActionKind {
@@ -87,6 +89,7 @@ impl fmt::Display for ActionKind {
             Self::Stop => "stop",
             Self::Continue => "continue",
             Self::Start => "start",
+            Self::Restart => "restart",
         })
     }
 }
@@ -105,6 +108,14 @@ impl ActionKind {
             ),
             Self::Continue => (
                 &[ExpectedProgramState::Stopped],
+                ExpectedProgramState::Running,
+            ),
+            Self::Restart => (
+                &[
+                    ExpectedProgramState::Running,
+                    ExpectedProgramState::Stopped,
+                    ExpectedProgramState::Killed,
+                ],
                 ExpectedProgramState::Running,
             ),
             Self::Start => (

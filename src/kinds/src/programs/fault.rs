@@ -156,7 +156,7 @@ impl Fault {
                 event
             }
             FaultEffect::Kill(program) => json!({"kill": programs[*program].name, "on": on}),
-            FaultEffect::Pause(program) => json!({"stop": programs[*program].name, "on": on}),
+            FaultEffect::Pause(program) => json!({"pause": programs[*program].name, "on": on}),
             FaultEffect::PowerLoss => json!({ "powerLoss": on }),
             FaultEffect::Skew(skew) => json!({"skew": skew.to_string(), "on": on}),
         }

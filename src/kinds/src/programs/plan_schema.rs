@@ -239,10 +239,12 @@ pub(super) struct EventDocument {
     pub(super) power_loss: Option<Located<NodeNameList>>,
     pub(super) skew: Option<FromStrValue<ClockSkew>>,
     pub(super) kill: Option<Located<String>>,
-    #[serde(alias = "pause")]
+    pub(super) pause: Option<Located<String>>,
+    /// The same as `pause`, unlike `longhaul lab stop`.
     pub(super) stop: Option<Located<String>>,
-    #[serde(rename = "continue")]
+    #[serde(alias = "continue")]
     pub(super) resume: Option<Located<String>>,
+    pub(super) restart: Option<Located<String>>,
     pub(super) start: Option<Located<String>>,
     pub(super) run: Option<Located<String>>,
     pub(super) on: Option<Located<NodeNameList>>,

@@ -81,7 +81,7 @@ impl PlanEvent for TimelineEvent {
 
     fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Delays(new) => EventPathEffect::Delays(&new.matrix),
+            Self::Delays(new) => EventPathEffect::Delays(new.matrices()),
             Self::Link(link) => EventPathEffect::Link(link),
             Self::FailMove(_) => EventPathEffect::Nothing,
         }
@@ -105,7 +105,7 @@ pub(crate) fn later_delays(changes: &[(Moment, TimelineEvent)]) -> Vec<(String, 
         .iter()
         .filter_map(|(at, change)| match change {
             TimelineEvent::Delays(new) => {
-                Some((format!("{}, from {at} on", new.file), &new.matrix))
+                Some((format!("{}, from {at} on", new.label()), &new.matrix))
             }
             _ => None,
         })

@@ -115,6 +115,7 @@ impl<'a> PlacementDecider<'a> {
 /// migration is done, so a failed move leaves both as they were.
 pub(super) struct TrialDriver<'a, 'p> {
     plan: &'a ReschedulingScenario,
+    topology: usize,
     services_and_nodes: ServicesAndNodes<'a>,
     rescheduler: Rescheduler,
     decider: PlacementDecider<'p>,
@@ -141,6 +142,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
     ) -> Self {
         Self {
             plan,
+            topology: trial.id.topology,
             services_and_nodes: ServicesAndNodes::new(plan, trial),
             rescheduler: Rescheduler::new(plan.trigger),
             decider,
@@ -181,7 +183,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
             }
             match changes.next_if(|(at, _)| *at <= next) {
                 Some((at, TimelineEvent::Delays(new))) => {
-                    running.set_delays(&new.matrix)?;
+                    running.set_delays(new.in_topology(self.topology))?;
                     self.history.push(HistoryEntry {
                         at: *at,
                         what: HistoryEvent::Delays,

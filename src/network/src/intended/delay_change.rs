@@ -14,6 +14,19 @@ pub enum DelayChange {
 }
 
 impl DelayChange {
+    /// Returns the change of each direction, if this is the change of a round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn halved(self) -> Self {
+        let (Self::To(rtt) | Self::Plus(rtt) | Self::Minus(rtt)) = self;
+        let half = Delay::from_nanos(rtt.as_nanos() / 2);
+        match self {
+            Self::To(_) => Self::To(half),
+            Self::Plus(_) => Self::Plus(half),
+            Self::Minus(_) => Self::Minus(half),
+        }
+    }
+
     /// Applies the change to `delay`. If the result would be negative, returns the decrease as the
     /// error.
     pub(super) fn applied(self, delay: Delay) -> Result<Delay, Delay> {

@@ -23,6 +23,7 @@ mod impairment_resolver;
 mod long_queues;
 mod lookup_table;
 mod mtu;
+mod node_profiles;
 mod node_resolver;
 mod path_rule;
 mod provenance;

@@ -7,8 +7,8 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{self, DeserializeOwned};
+use serde::{Deserialize, Deserializer};
 
 use super::access_links::LinkChange;
 use super::burst_length::BurstLength;
@@ -54,7 +54,7 @@ macro_rules! rule_fields {
         pub const RULE_FIELDS: &[RuleField] = &[$(RuleField { name: stringify!($name), help: $help }),*];
 
         #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
-        #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+        #[serde(deny_unknown_fields, rename_all = "camelCase", default, remote = "Self")]
         pub(super) struct Rule {
             pub(super) from: Option<Located<NodeSelector>>,
             pub(super) to: Option<Located<NodeSelector>>,
@@ -65,6 +65,8 @@ macro_rules! rule_fields {
             /// The link that the rule changes, in place of paths.
             pub(super) name: Option<Located<String>>,
             pub(super) state: Option<Located<LinkState>>,
+            /// Always `None` after parsing, which converts it to `delay`.
+            pub(super) rtt: Option<Located<FromStrValue<DelayChange>>>,
             /// Change of the sender's uplink. Files set it under `nodes`.
             #[serde(skip)]
             pub(super) uplink: Option<LinkChange>,
@@ -156,6 +158,29 @@ rule_fields! {
          It may also be a queue discipline with options, such as `fq_codel` or `pie ecn limit \
          200`. Without TO, it applies to the links set by `--up` and `--down`, or else to both \
          access links of FROM.";
+}
+
+impl<'de> Deserialize<'de> for Rule {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // This is the inherent function that `remote = "Self"` derives.
+        let mut rule = Self::deserialize(deserializer)?;
+        let Some(mut rtt) = rule.rtt.take() else {
+            return Ok(rule);
+        };
+        if rule.delay.is_some() {
+            return Err(de::Error::custom(
+                "`rtt` and `delay` both set the delay; remove one",
+            ));
+        }
+        if rule.from.is_some() || rule.to.is_some() {
+            return Err(de::Error::custom(
+                "`rtt` sets both directions; name the nodes in `between`, or use `delay`",
+            ));
+        }
+        rtt.value.0 = rtt.value.0.halved();
+        rule.delay = Some(rtt);
+        Ok(rule)
+    }
 }
 
 /// A field value that can be parsed from and shown as plain text.

@@ -58,7 +58,7 @@ impl RealProcessScenario for BalancingScenario {
         }
         for (_, change) in &self.events {
             match change {
-                TimelineEvent::Matrix(new) => scale.check(&new.matrix)?,
+                TimelineEvent::Matrix(new) => new.check(scale)?,
                 TimelineEvent::Link(link) => link.check(scale)?,
                 _ => {}
             }
@@ -93,7 +93,7 @@ impl RealProcessScenario for BalancingScenario {
             begun: Moment::START,
         };
         world.start_load()?;
-        play(self, &schedule.steps, &mut world)?;
+        play(self, trial.id.topology, &schedule.steps, &mut world)?;
         world.wait_for_loads()?;
         let asked = world.asked()?;
         let requests = requests(&schedule, world.programs.records(&world.lab)?)?;

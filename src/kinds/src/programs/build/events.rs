@@ -21,7 +21,9 @@ pub(super) fn change(
     check_fields(event, location)?;
     let verbs = [
         (ActionKind::Kill, &event.kill),
+        (ActionKind::Stop, &event.pause),
         (ActionKind::Stop, &event.stop),
+        (ActionKind::Restart, &event.restart),
         (ActionKind::Continue, &event.resume),
         (ActionKind::Start, &event.start),
     ];
@@ -50,7 +52,7 @@ pub(super) fn change(
         changes.push(begin(FaultEffect::Skew(skew.0), event.on.as_ref(), scope)?);
     }
     changes.pop().filter(|_| changes.is_empty()).ok_or_else(|| {
-        let kinds = "link, partition, kill, stop, continue, start, powerLoss, skew or run";
+        let kinds = "link, partition, kill, pause, resume, restart, start, powerLoss, skew or run";
         invalid(location, format!("an event needs exactly one of {kinds}"))
     })
 }
@@ -91,7 +93,7 @@ fn action(
         _ if has_role => Err(invalid(
             name.spot,
             format!(
-                "`{kind}` cannot target a role; add a duration with `for` to the `kill` or `stop` event instead"
+                "`{kind}` cannot target a role; add a duration with `for` to the `kill` or `pause` event instead"
             ),
         )),
         _ => {

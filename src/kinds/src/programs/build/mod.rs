@@ -109,6 +109,10 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
         duration,
         load,
         events,
+        has_stop_event: own
+            .timeline
+            .iter()
+            .any(|entry| entry.value.event.value.stop.is_some()),
         faults: faults.transpose()?.flatten(),
         roles: scope.roles,
         checks,
@@ -218,6 +222,7 @@ pub(super) fn in_lab(
         load: Vec::new(),
         workload: None,
         events: Vec::new(),
+        has_stop_event: false,
         faults: None,
         roles: Vec::new(),
         checks: Vec::new(),

@@ -146,6 +146,18 @@ impl FaultInjector {
                     self.close(fault, now);
                 }
             }
+            TimelineEvent::Do(action) if action.kind == ActionKind::Restart => {
+                for kind in [ActionKind::Kill, ActionKind::Start] {
+                    self.act(
+                        processes,
+                        lab,
+                        &ProgramEvent {
+                            kind,
+                            ..action.clone()
+                        },
+                    )?;
+                }
+            }
             TimelineEvent::Do(action) => self.act(processes, lab, action)?,
             TimelineEvent::Begin(number, fault) => {
                 let lookup = RoleLookup::start(processes, lab, fault)?;

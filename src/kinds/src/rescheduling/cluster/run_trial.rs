@@ -110,7 +110,7 @@ impl ClusterScenario {
         programs.start_load(&mut lab)?;
         let begun =
             Timestamp(SystemTime::now() + lab.start.saturating_duration_since(Instant::now()));
-        let mut history = self.play_timeline(&mut lab, &mut programs)?;
+        let mut history = self.play_timeline(trial, &mut lab, &mut programs)?;
         let summary = namespace.summary()?;
         if let Some(last) = self.steps.last() {
             // The controller would blame the overload on its last round, and roll that back.
@@ -197,6 +197,7 @@ impl ClusterScenario {
 
     fn play_timeline(
         &self,
+        trial: &Trial,
         lab: &mut LabTrial,
         programs: &mut TrialPrograms,
     ) -> anyhow::Result<Vec<HistoryEntry>> {
@@ -206,7 +207,7 @@ impl ClusterScenario {
             let begun = lab.now();
             let (description, what) = match change {
                 TimelineEvent::Delays(new) => {
-                    lab.set_delays(&new.matrix)?;
+                    lab.set_delays(new.in_topology(trial.id.topology))?;
                     (new.words(), HistoryEvent::Delays)
                 }
                 TimelineEvent::Link(link) => {

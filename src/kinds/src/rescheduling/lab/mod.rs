@@ -35,7 +35,7 @@ impl RealProcessScenario for ReschedulingScenario {
         self.changes
             .iter()
             .try_for_each(|(_, change)| match change {
-                TimelineEvent::Delays(new) => scale.check(&new.matrix),
+                TimelineEvent::Delays(new) => new.check(scale),
                 TimelineEvent::Link(link) => link.check(scale),
                 TimelineEvent::FailMove(_) => Ok(()),
             })

@@ -1,9 +1,9 @@
 //! Notes on links that make a path differ from what its own settings suggest.
 
 use super::import::ImportedLinks;
-use crate::intended::IntendedNetwork;
 use crate::intended::resolved_rule::NodePair;
 use crate::intended::setting_warnings::{as_note, describe_paths};
+use crate::intended::{DelayChange, IntendedNetwork, PathRule};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{Hop, Impairment, Route};
@@ -78,6 +78,24 @@ pub(super) fn limit_note(rate: &str, link: &Hop, names: &[NodeName], paths: &[No
 }
 
 impl IntendedNetwork {
+    /// Returns notes if links keep `paths` from having the delay or rate that `rule` has just set.
+    #[doc(hidden)]
+    pub fn notes_on_rule(&self, rule: &PathRule, paths: &[NodePair]) -> Vec<String> {
+        let delay = rule.0.delay.as_ref().map(|at| at.value.0);
+        let is_absolute = matches!(delay, Some(DelayChange::To(_))) || rule.0.rate.is_some();
+        if !is_absolute || rule.link().is_some() {
+            return Vec::new();
+        }
+        let mut changed = Vec::new();
+        for ends in paths {
+            if let Some(path) = self.paths.get(ends) {
+                changed.push((*ends, &path.all));
+                changed.extend(path.ports.iter().map(|(_, service)| (*ends, service)));
+            }
+        }
+        link_remarks(self.matrix.names(), changed)
+    }
+
     pub(in crate::intended) fn notes_on_links(&self) -> Vec<String> {
         if self
             .imported
