@@ -38,6 +38,7 @@ claims:
     metric: breaches
     of: DREAMS
     atMost: 0
+    invariant: true
     at: everywhere
   - id: D21
     says: "limits of 3 to 7 services leave more affinity between domains than no limits"

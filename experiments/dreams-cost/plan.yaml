@@ -53,6 +53,7 @@ claims:
     metric: cut
     of: Singapore first
     between: [395, 395]
+    invariant: true
   - id: D2
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "395 is the global optimum"
@@ -74,6 +75,7 @@ claims:
     metric: cut
     of: Virginia first
     between: [395, 395]
+    invariant: true
     at: {views: declared}
   - id: D4
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
@@ -90,6 +92,7 @@ claims:
     metric: lost
     of: Singapore first
     atMost: 0
+    invariant: true
     ours: ["the implementation of Raft and its timeouts"]
   - id: D14
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section IV-B"}
@@ -116,6 +119,7 @@ claims:
     metric: cut
     of: Virginia first
     between: [395, 395]
+    invariant: true
     at: {views: accurate}
   - id: D14
     says: "with the default constants, managers refuse at least one proposal in the example of ten services"

@@ -41,3 +41,4 @@ claims:
     metric: stray
     of: failing target
     atMost: 0
+    invariant: true

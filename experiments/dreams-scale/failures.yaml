@@ -57,4 +57,4 @@ claims:
     topology: five
     atLeast: 19s
     at: {failures: three of five}
-    assume: deterministic        # two of five are no majority with any seed
+    invariant: true

@@ -3,7 +3,7 @@ name: online-boutique
 question: Which policy keeps the pages of Online Boutique fast, on nodes of unequal size?
 testbed: simulation
 seed: 1
-repetitions: 5
+repetitions: 10
 
 topologies:
   - {name: nine workers, matrix: ../../matrices/trade-light.csv}
@@ -18,7 +18,7 @@ strategies:
 rescheduling:
   application: ../../graphs/online-boutique.yaml
   nodes: {each: {cpu: 300, memory: 512}, n1: {cpu: 800, memory: 1024}}
-  pinned: [frontend]
+  pinned: {frontend: n1}
   start: kubernetes
   duration: 240s
   warmUp: 10s

@@ -4,8 +4,7 @@ name: own-balancer-lab
 question: Does the program decide as well among real services as in simulation?
 testbed: lab
 seed: 1
-repetitions: 3
-redraw: false                    # too few repetitions to average over placements
+repetitions: 5
 
 topologies:
   - {name: six cities, random: {nodes: 6, base: 5ms, addition: 25ms}, seed: 1}
@@ -25,4 +24,4 @@ balancing:
 crossCheck: {p50: 3ms, requestsOk: 2%}
 
 claims:
-  - {says: the program keeps its clients among real services, metric: clientsOk, of: two choices, atLeast: 95%}
+  - {says: the program keeps its clients among real services, metric: clientsOk, of: two choices, atLeast: 95%, assume: normal}

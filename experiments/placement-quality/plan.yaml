@@ -47,9 +47,9 @@ claims:
     topology: TraDE
     metric: feasible
     of: PGA 8
-    atLeast: 99.9%
+    atLeast: 100%
     ours: ["the capacities of nodes and the initial placements"]
-    assume: deterministic        # the mapper rejects every move that exceeds a capacity
+    invariant: true
   - id: T22
     source: {paper: "TraDE, arXiv 2411.05323", place: "sections 4 and 7.1"}
     says: "the mapper finds the placement with the lowest cost"

@@ -8,7 +8,6 @@ testbed: lab
 timeScale: 1                       # less on a machine that cannot keep up with 1,200 requests/s: 0.25 takes four times as long
 seed: 1
 repetitions: 5
-redraw: false                    # too few repetitions to average over placements
 
 topologies:
   - {name: scenario-1, cities: ../../matrices/cities/europe-30.csv, noise: 2ms, seed: 1}

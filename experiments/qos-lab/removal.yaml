@@ -7,8 +7,7 @@ question: >
 testbed: lab
 timeScale: 1                       # less on a machine that cannot keep up with 1,200 requests/s
 seed: 1
-repetitions: 2
-redraw: false                    # too few repetitions to average over placements
+repetitions: 5
 
 topologies:
   - {name: scenario-1, cities: ../../matrices/cities/europe-30.csv, noise: 2ms, seed: 1}

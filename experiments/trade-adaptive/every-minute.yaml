@@ -6,7 +6,7 @@ question: >
   requests?
 testbed: simulation
 seed: 1
-repetitions: 5
+repetitions: 15
 
 topologies:
   - {name: workers, matrix: ../../matrices/trade-light.csv}

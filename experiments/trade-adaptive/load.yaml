@@ -4,7 +4,7 @@ name: trade-adaptive-load
 question: Which kinds of request gain from TraDE at which load, on fast links and on slow ones?
 testbed: simulation
 seed: 1
-repetitions: 12
+repetitions: 30
 
 topologies:
   # Section 8.1: nine workers with 16 Gbit/s.

@@ -7,7 +7,7 @@ question: >
   requests?
 testbed: simulation
 seed: 1
-repetitions: 5
+repetitions: 15
 
 topologies:
   # Section 8.1: nine workers.

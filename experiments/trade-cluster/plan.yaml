@@ -43,6 +43,7 @@ claims:
     metric: lost
     of: TraDE
     atMost: 0
+    invariant: true
     ours: ["the application in the cluster, its load and the controller"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}

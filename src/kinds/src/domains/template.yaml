@@ -24,4 +24,4 @@ timeline:
 
 claims:                            # judged by the run, with 95 % intervals
   - {says: there is a new leader within 5 s, metric: leaderless, of: DREAMS, atMost: 5s}
-  - {says: no decision is lost, metric: lost, of: DREAMS, atMost: 0, assume: deterministic}
+  - {says: no decision is lost, metric: lost, of: DREAMS, atMost: 0, invariant: true}
