@@ -29,6 +29,9 @@ sweep:
   - {vary: placement.services.generated.services, label: services, over: [10, 40, 70, 100]}
   - {vary: topologies.0.random.nodes, label: servers, over: [2, 4, 6, 8, 10]}
 
+figures:
+  - {name: time, x: services, y: time, at: {servers: [10], strategy: [PGA 1 worker, PGA 32 workers]}}
+
 claims:
   - id: T7
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 7.3, figure 9"}

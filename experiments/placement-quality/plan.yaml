@@ -39,6 +39,9 @@ sweep:
   - {vary: placement.nodes.slack, label: slack, over: [1.3, 1.7, 2, 4, 10]}
   - {vary: placement.roundTrips, label: round trips, over: [false, true]}
 
+figures:
+  - {name: cost, x: slack, y: ratio, at: {round trips: ["false"], topology: [TraDE]}}
+
 claims:
   - id: T18
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.3, equation 2"}
