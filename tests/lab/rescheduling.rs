@@ -18,6 +18,7 @@ rescheduling:
   pinned: [nginx-thrift, jaeger]
   duration: 16s
   load: {rate: 20/s}
+  loadTest: {each: 2s, rates: [200/s], inFlight: 1}
   service: {time: {fixed: 1ms}}
   trigger: {every: 1s, target: 60ms, window: 2s, coolDown: 4s}
 timeline:
@@ -60,6 +61,10 @@ fn no_request_is_lost_or_duplicated_during_migration() {
         requests.iter().all(|line| line["outcome"] == "ok"),
         "{requests:?}"
     );
+    // A request takes at least 5 ms, so one at a time cannot keep up with the load test.
+    let steps = lines(&trial.join("steps.csv"));
+    let share = number(&steps[0], "answered_per_s") / number(&steps[0], "sent_per_s");
+    assert!(share > 0.0 && share < 0.7, "{steps:?}");
     // The proxies counted exactly the calls that the clients' requests cause.
     let calls = lines(&trial.join("calls.csv"));
     assert!(

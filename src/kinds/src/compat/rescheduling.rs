@@ -16,8 +16,8 @@ use crate::rescheduling::{
     TriggerSettings,
 };
 use longhaul_experiment::kind_traits::{
-    ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, SweepPoint,
-    Trial, TrialClock, TrialError,
+    RealProcessScenario, ReportParameters, Scenario, SimulationResult, SweepPoint, Trial,
+    TrialClock, TrialError,
 };
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::plan::PlanErrorKind;
@@ -67,6 +67,7 @@ impl ToEngine for Rescheduling {
             trigger: own.watch,
             changes: own.changes,
             layout: ServiceLayout::default(),
+            load_test: engine::LoadTest::default(),
             draws_order: false,
         }
     }
@@ -99,7 +100,7 @@ impl Scenario for Rescheduling {
     }
 
     fn metrics(&self) -> &'static [MetricSpec] {
-        engine::KIND.metrics().unwrap_or_default()
+        &engine::METRICS
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {

@@ -15,8 +15,8 @@ use super::plan_schema::{
 };
 use super::service_layout::{ServiceLayout, service};
 use super::{
-    InitialPlacement, Load, RequestSource, ReschedulingScenario, TimelineEvent, TrafficUnit,
-    TriggerSettings,
+    InitialPlacement, Load, LoadTest, RequestSource, ReschedulingScenario, TimelineEvent,
+    TrafficUnit, TriggerSettings,
 };
 use crate::node_capacities::capacities;
 use crate::shared_plan_fields::{
@@ -55,6 +55,9 @@ pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario
         })
     })?;
     built.layout = ServiceLayout::read(document, &built.application, input)?;
+    if let Some(test) = &document.load_test {
+        built.load_test = LoadTest::read(test, document.load.value.arrivals.as_ref(), &built)?;
+    }
     Ok(built)
 }
 
@@ -140,6 +143,7 @@ fn without_events(
     };
     Ok(ReschedulingScenario {
         layout: ServiceLayout::default(),
+        load_test: LoadTest::default(),
         draws_order: input.draws_order(),
         duration,
         warm_up,

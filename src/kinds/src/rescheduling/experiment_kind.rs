@@ -1,6 +1,6 @@
 //! The [`ExperimentKind`] and [`Scenario`] implementations for rescheduling.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::build_scenario::rescheduling;
 use super::metrics::METRICS;
 use super::trial_driver::PlacementDecider;
-use super::{ReschedulingScenario, cluster, later_delays, simulate};
+use super::{ReschedulingScenario, cluster, later_delays, load_test, simulate};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{
     ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial,
@@ -22,6 +22,9 @@ use longhaul_policies::placement;
 
 /// Name of this kind's section in a plan.
 const NAME: &str = "rescheduling";
+
+static METRICS_WITH_LOAD_TEST: LazyLock<Vec<MetricSpec>> =
+    LazyLock::new(|| [METRICS.as_slice(), &load_test::METRICS].concat());
 
 /// The experiment kind that moves an application's services while it runs.
 pub(crate) static KIND: ReschedulingKind = ReschedulingKind;
@@ -53,7 +56,7 @@ impl ExperimentKind for ReschedulingKind {
     }
 
     fn metrics(&self) -> Option<&'static [MetricSpec]> {
-        Some(&METRICS)
+        Some(METRICS_WITH_LOAD_TEST.as_slice())
     }
 
     fn simulates_rates(&self) -> bool {
@@ -78,12 +81,17 @@ impl ExperimentKind for ReschedulingKind {
 
 impl Scenario for ReschedulingScenario {
     fn metrics(&self) -> &'static [MetricSpec] {
-        &METRICS
+        if self.load_test.steps.is_empty() {
+            METRICS.as_slice()
+        } else {
+            METRICS_WITH_LOAD_TEST.as_slice()
+        }
     }
 
     fn words(&self) -> Vec<(String, String)> {
         let mut description = self.in_words();
         self.layout.describe(&self.application, &mut description);
+        self.load_test.describe(&mut description);
         description.0
     }
 

@@ -32,7 +32,7 @@ pub(super) fn validity(metric: &str, has_changes: bool) -> MetricValidity {
     }
 }
 
-pub(super) static METRICS: [MetricSpec; 15] = [
+pub(crate) static METRICS: [MetricSpec; 15] = [
     Milliseconds.less("meanTime", "mean response time"),
     Milliseconds.less("p50", "median response time"),
     Milliseconds.less("p95", "95th percentile of response time"),

@@ -9,6 +9,7 @@ mod experiment_kind;
 mod figures;
 mod initial_placement;
 mod lab;
+mod load_test;
 mod metrics;
 mod migration;
 mod plan_schema;
@@ -21,6 +22,8 @@ mod simulate;
 mod trial_driver;
 
 pub(crate) use experiment_kind::KIND;
+pub(crate) use load_test::LoadTest;
+pub(crate) use metrics::METRICS;
 pub(crate) use service_layout::ServiceLayout;
 
 pub use crate::node_capacities::NodeCapacities;
@@ -62,6 +65,7 @@ pub struct ReschedulingScenario {
     pub trigger: TriggerSettings,
     pub changes: Vec<(Moment, TimelineEvent)>,
     pub(crate) layout: ServiceLayout,
+    pub(crate) load_test: LoadTest,
     /// False for a stored run that keeps the listed order of services and nodes.
     pub(crate) draws_order: bool,
 }
@@ -89,6 +93,11 @@ impl PlanEvent for TimelineEvent {
 }
 
 impl ReschedulingScenario {
+    /// Returns `true` if a request that is sent at `sent` belongs to the load test.
+    fn is_load_test(&self, sent: Moment) -> bool {
+        sent >= Moment::START + self.duration
+    }
+
     fn path_changes(&self) -> impl Iterator<Item = Moment> {
         path_changes(&self.changes)
     }

@@ -8,6 +8,7 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use super::load_test::LoadTestDocument;
 use crate::node_capacities::NodesDocument;
 use crate::shared_plan_fields::{LoadStageDocument, ServiceTimeDocument};
 use longhaul_core::units::{Probability, Rtt, Span};
@@ -37,6 +38,7 @@ pub(super) struct ReschedulingDocument {
     pub(super) duration: Located<FromStrValue<Span>>,
     pub(super) warm_up: Option<Located<FromStrValue<Span>>>,
     pub(super) load: Located<LoadDocument>,
+    pub(super) load_test: Option<Located<LoadTestDocument>>,
     pub(super) service: ServiceDocument,
     pub(super) timeout: Option<FromStrValue<Span>>,
     pub(super) local_rtt: Option<FromStrValue<Rtt>>,

@@ -1,5 +1,7 @@
 //! Simulates the application in virtual time.
 
+mod event;
+mod load_test_clients;
 mod network;
 mod slab;
 
@@ -15,10 +17,13 @@ use longhaul_sim::{
     EventQueue, FifoServer, PathRates, RandomStreams, SendOutcome, SimulatedNetwork,
 };
 
+use self::event::{PacketDirection, SimulationEvent};
+use self::load_test_clients::LoadTestClients;
 use self::network::{HTTP_HEADER_BYTES, LossyPaths, network};
 use self::slab::Slab;
 use super::ReschedulingScenario;
 use super::initial_placement::{begin, overload_caveat};
+use super::load_test::add_results;
 use super::metrics::{FinishedRequest, RequestStats};
 use super::migration::{InstanceCommand, InstanceEvent, ServiceInstanceId};
 use super::request_generator::RequestGenerator;
@@ -27,35 +32,6 @@ use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-
-/// A simulation event. Calls are identified by their slot (index) in the call table.
-#[derive(Debug, Clone, Copy)]
-enum SimulationEvent {
-    /// A client sends a request of this kind.
-    Send(usize),
-    /// Retransmits a packet that has been lost the given number of times.
-    Again(usize, PacketDirection, u32),
-    /// A call reaches its instance.
-    Arrive(usize),
-    /// A service finishes its own processing of a call, not counting the calls that it makes.
-    Worked(usize),
-    /// A call's response reaches its caller.
-    Answered(usize),
-    /// An instance becomes ready.
-    Ready(ServiceInstanceId),
-    /// Every balancer knows the instance.
-    Known(ServiceInstanceId),
-    /// An instance has drained.
-    Idle(ServiceInstanceId),
-    Failed(ServiceInstanceId),
-}
-
-/// Whether a packet carries a call or its response.
-#[derive(Debug, Clone, Copy)]
-enum PacketDirection {
-    Request,
-    Response,
-}
 
 /// An instance of a service.
 #[derive(Debug)]
@@ -105,13 +81,18 @@ pub(super) fn simulate(
     let placement = begin(plan, trial)?;
     let mut world = SimulatedApplication::new(plan, trial, &placement);
     let history = TrialDriver::new(plan, decider, trial, placement, clock).play(&mut world)?;
-    // Drain the requests in flight, so that slow ones are counted correctly.
+    // Run the load test, and drain the requests in flight so that slow ones are counted.
     while world.advance(Moment::from_nanos(u64::MAX))?.is_some() {}
     let spans = world.service_times.metrics();
     let mut outcome = world
         .stats
         .outcome(plan, trial.topology.matrix.names(), &history);
     outcome.metrics.extend(spans);
+    add_results(
+        &mut outcome,
+        &plan.load_test.steps,
+        &world.load_test.finished,
+    );
     outcome.tables.push(world.service_times.table());
     outcome.caveats.extend(overload_caveat(plan, trial)?);
     outcome.caveats.extend(world.loss.caveat());
@@ -146,7 +127,9 @@ struct SimulatedApplication<'a> {
     clients: Vec<NodeIndex>,
     requests: Slab<ClientRequest>,
     calls: Slab<InFlightCall>,
-    request_generator: RequestGenerator<'a>,
+    /// The send time and kind of each remaining request.
+    sends: Box<dyn Iterator<Item = (Moment, usize)> + 'a>,
+    load_test: LoadTestClients,
     service_time_rng: ChaCha8Rng,
     /// The running totals that the rescheduler observes.
     counters: LoadCounters,
@@ -167,6 +150,7 @@ impl<'a> SimulatedApplication<'a> {
             .iter()
             .map(|kind| layout.clients(kind.calls[0].to, placement, nodes));
         let (network, rates, loss) = network(plan, trial);
+        let regular = RequestGenerator::new(plan, trial.streams);
         let mut world = Self {
             plan,
             turns: vec![0; services],
@@ -182,7 +166,8 @@ impl<'a> SimulatedApplication<'a> {
             clients: clients.collect(),
             requests: Slab::default(),
             calls: Slab::default(),
-            request_generator: RequestGenerator::new(plan, trial.streams),
+            sends: Box::new(regular.chain(plan.load_test.sends(trial.streams))),
+            load_test: LoadTestClients::new(plan.load_test.in_flight),
             service_time_rng: trial.streams.stream("work", 0),
             counters: LoadCounters::default(),
             to_fail: BTreeSet::new(),
@@ -239,7 +224,7 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     fn schedule_send(&mut self) {
-        if let Some((at, kind)) = self.request_generator.next() {
+        if let Some((at, kind)) = self.sends.next() {
             self.queue.at(at, SimulationEvent::Send(kind));
         }
     }
@@ -255,6 +240,9 @@ impl<'a> SimulatedApplication<'a> {
                     .draw(&mut self.service_time_rng)
             })
             .collect();
+        if self.plan.is_load_test(now) && !self.load_test.admit(self.clients[kind], kind, now) {
+            return;
+        }
         let sent = now;
         let request = self.requests.add(ClientRequest { kind, sent, works });
         self.call(now, request, 0, None, self.clients[kind]);
@@ -343,7 +331,8 @@ impl<'a> SimulatedApplication<'a> {
         let kind = self.requests.all[call.request].kind;
         let calls = &self.plan.application.requests[kind].calls;
         let Some(step) = calls[call.index].steps.get(call.step) else {
-            if self.requests.all[call.request].sent >= Moment::START + self.plan.warm_up {
+            let sent = self.requests.all[call.request].sent;
+            if sent >= Moment::START + self.plan.warm_up && !self.plan.is_load_test(sent) {
                 self.service_times.add(now.since(call.arrived));
             }
             self.transmit(now, number, PacketDirection::Response, 0);
@@ -397,11 +386,16 @@ impl<'a> SimulatedApplication<'a> {
         } else {
             seen.failed += 1;
         }
-        self.stats.end(FinishedRequest {
+        let finished = FinishedRequest {
             kind,
             sent,
             took: (took <= self.plan.timeout).then_some(took),
-        });
+        };
+        if self.plan.is_load_test(sent) {
+            self.load_test.end(self.clients[kind], finished);
+        } else {
+            self.stats.end(finished);
+        }
     }
 }
 

@@ -82,3 +82,21 @@ fn recovery_that_the_end_cuts_short_has_no_value() {
     assert!(!late.metrics.contains_key("recovery"));
     assert!(late.caveats[0].contains("ended too soon"));
 }
+
+#[test]
+fn load_test_is_limited_by_requests_in_flight() {
+    let plain = outcome("", "").metrics;
+    assert!(!plain.contains_key("throughput"));
+    // A request takes 12 ms, so at 100/s a single slot serves every second one.
+    for (limit, throughput, goodput) in [("", 100.0, 1.0), (", inFlight: 1", 50.0, 0.6)] {
+        let test = format!("  loadTest: {{each: 4s, rates: [25/s, 100/s]{limit}}}");
+        let found = outcome("", &test).metrics;
+        assert!((found["throughput"] - throughput).abs() < 1.0, "{found:?}");
+        assert!((found["goodput"] - goodput).abs() < 0.01, "{found:?}");
+        for name in ["meanTime", "answered", "lost", "serviceTime"] {
+            assert!((found[name] - plain[name]).abs() < 1e-9, "{name}");
+        }
+    }
+    let error = load("", "  loadTest: {each: 1s, rates: [1/s], inFlight: 0}").unwrap_err();
+    assert!(error.to_string().contains("from 1 to 10000"), "{error}");
+}

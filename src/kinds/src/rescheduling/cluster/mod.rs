@@ -1,7 +1,6 @@
 //! Rescheduling experiments in which the real controller moves a user's application in a Kubernetes
 //! cluster.
 
-mod load_test;
 mod run_trial;
 #[cfg(test)]
 mod tests;
@@ -21,8 +20,8 @@ use longhaul_dataplane::workload::ServiceTime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::time::DurationWithUnit;
 
-use self::load_test::{LoadTestDocument, Step};
 use super::build_scenario::{load, start, times, watch};
+use super::load_test::{self, LoadTest, LoadTestDocument, Step};
 use super::metrics::METRICS;
 use super::plan_schema::{
     EventDocument, LoadDocument, OneOrMoreNames, PinnedServices, TriggerDocument,
@@ -265,6 +264,7 @@ impl ClusterScenario {
         let initial = start(document.start.as_ref())?;
         let plan = ReschedulingScenario {
             layout: ServiceLayout::default(),
+            load_test: LoadTest::default(),
             draws_order: initial == InitialPlacement::Spread && input.draws_order(),
             duration,
             warm_up,
@@ -286,6 +286,10 @@ impl ClusterScenario {
         let mut metrics = [&METRICS[..SHARED_METRICS], &OWN_METRICS].concat();
         let mut steps = Vec::new();
         if let Some(test) = &document.load_test {
+            if let Some(limit) = &test.value.in_flight {
+                let message = "`inFlight` is for synthetic services; remove it, and limit the requests in your application";
+                return Err(invalid(limit, message).into());
+            }
             steps = load_test::steps(test, document.load.value.arrivals.as_ref(), &plan)?;
             metrics.extend(load_test::METRICS);
         }
@@ -412,16 +416,7 @@ impl Scenario for ClusterScenario {
         description
             .0
             .extend(rest.filter(|(name, _)| shared.iter().any(|start| name.starts_with(start))));
-        for (step, number) in self.steps.iter().zip(1..) {
-            let load = format!(
-                "for {}: {}",
-                step.plan.duration,
-                step.plan.requests_in_words()
-            );
-            description
-                .0
-                .push((format!("load test, step {number}"), load));
-        }
+        load_test::describe_steps(&self.steps, &mut description);
         if !self.pinned.is_empty() {
             let names: Vec<&str> = self.pinned.keys().map(String::as_str).collect();
             description.add("pinned services", names.join(", "));

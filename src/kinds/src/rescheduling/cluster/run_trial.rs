@@ -17,10 +17,9 @@ use longhaul_kubernetes::workloads::{
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use longhaul_rescheduler::time::Timestamp;
 
-use super::load_test;
 use super::{ClusterScenario, workload};
 use crate::rescheduling::TimelineEvent;
-use crate::rescheduling::lab::trial_outcome::{ended, outcome_of_requests};
+use crate::rescheduling::lab::trial_outcome::outcome_with_load_test;
 use crate::rescheduling::request_generator::RequestGenerator;
 use crate::rescheduling::rescheduler::ServiceMove;
 use crate::rescheduling::trial_driver::{HistoryEntry, HistoryEvent};
@@ -140,16 +139,7 @@ impl ClusterScenario {
                 .filter_map(|pod_move| history_entry(pod_move, &workloads, &nodes, begun)),
         );
         history.sort_by_key(|event| event.at);
-        let (regular, tested): (Vec<_>, Vec<_>) = requests
-            .iter()
-            .cloned()
-            .partition(|(_, record)| record.intended < Moment::START + plan.duration);
-        let tested: Vec<_> = tested
-            .iter()
-            .map(|(kind, record)| ended(&plan, *kind, record))
-            .collect();
-        let mut outcome = outcome_of_requests(&plan, trial, &regular, &history);
-        load_test::add_results(&mut outcome, &self.steps, &tested);
+        let mut outcome = outcome_with_load_test(&plan, trial, &requests, &history, &self.steps);
         add_summary(&mut outcome, &summary);
         let departures: Vec<_> = requests
             .iter()

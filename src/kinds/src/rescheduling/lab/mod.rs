@@ -11,20 +11,23 @@ use std::time::Instant;
 use anyhow::Context;
 use serde_json::Value;
 
-use self::process_config::{APPLICATION, instance_name, instances, loads, proxy, service};
+use self::process_config::{
+    APPLICATION, instance_name, instances, load_generator, loads, proxy, service,
+};
 use self::trial_outcome::{outcome, requests};
 use super::initial_placement::{begin, overload_caveat};
 use super::migration::{InstanceEvent, ServiceInstanceId};
-use super::trial_driver::{HistoryEntry, PlacementDecider, TrialDriver};
+use super::request_generator::RequestGenerator;
+use super::trial_driver::{HistoryEntry, PlacementDecider, RunningApplication, TrialDriver};
 use super::{ReschedulingScenario, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::execute::{reading, with_program};
 use longhaul_experiment::kind_traits::{RealProcessScenario, Trial};
 use longhaul_experiment::lab::instance_changes::PendingInstanceChange;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::TrialProcess;
-use longhaul_experiment::lab::trial_programs::{TrialPrograms, load_args};
+use longhaul_experiment::lab::trial_programs::TrialPrograms;
 use longhaul_experiment::plan::PlanErrorKind;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
@@ -42,7 +45,9 @@ impl RealProcessScenario for ReschedulingScenario {
     }
 
     fn duration(&self) -> Span {
-        self.duration
+        self.load_test
+            .end()
+            .map_or(self.duration, |end| end.since(Moment::START))
     }
 
     fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
@@ -62,6 +67,7 @@ impl RealProcessScenario for ReschedulingScenario {
         lab.assemble(trial)?;
         let placement = begin(self, trial)?;
         let history = conduct(self, trial, placement, &mut lab)?;
+        lab.wait_for_load_test()?;
         lab.programs
             .wait_for_loads(&lab.lab, self.timeout, |_| {})?;
         let calls = lab.count()?;
@@ -69,8 +75,12 @@ impl RealProcessScenario for ReschedulingScenario {
         let conduct = lab.lab.conduct()?;
         let mut outcome = outcome(self, trial, &requests, &history, &calls);
         outcome.caveats.extend(overload_caveat(self, trial)?);
+        // A request that the load test's limit rejects is no sign of an overloaded machine.
         let departures: Vec<_> = requests
             .iter()
+            .filter(|(_, record)| {
+                record.departure().is_some() || !self.is_load_test(record.intended)
+            })
             .map(|(_, record)| record.departure())
             .collect();
         conduct.note(&mut outcome, &departures, self.trigger.rule.target, scale);
@@ -151,14 +161,37 @@ impl LabApplication<'_> {
             let service = self.service(number)?;
             self.programs.services.insert(number, service);
         }
-        for (node, trace) in loads(self.plan, trial, scale)? {
-            let mut args = load_args(node, timeout, timeout);
-            args.extend(["--application", APPLICATION].map(str::to_owned));
+        let sends = RequestGenerator::new(self.plan, trial.streams);
+        for (node, trace) in loads(self.plan, trial, scale, sends)? {
+            let args = load_generator(node, timeout, None);
             self.programs.add_load(&self.lab, node, &trace, &args)?;
+        }
+        // The load test has its own generators, so that its limit applies to no other request.
+        let test = &self.plan.load_test;
+        for (node, trace) in loads(self.plan, trial, scale, test.sends(trial.streams))? {
+            let number = self.lab.nodes().len() + node;
+            let args = load_generator(number, timeout, test.in_flight);
+            self.programs
+                .add_numbered_load(&self.lab, node, number, &trace, &args)?;
         }
         self.programs.wait_until_ready(&self.lab)?;
         self.lab.reset_counters()?;
         self.programs.start_load(&mut self.lab)
+    }
+
+    /// Watches the processes until the load test has sent its requests. No move proceeds meanwhile.
+    fn wait_for_load_test(&mut self) -> anyhow::Result<()> {
+        let Some(end) = self.plan.load_test.end() else {
+            return Ok(());
+        };
+        while let Some((_, event)) = self.advance(end)? {
+            if let InstanceEvent::Failed(instance, why) = event
+                && self.open.contains(&instance)
+            {
+                self.lose(&why)?;
+            }
+        }
+        Ok(())
     }
 
     fn service(&self, number: ServiceInstanceId) -> anyhow::Result<TrialProcess> {

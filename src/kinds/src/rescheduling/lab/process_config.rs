@@ -9,12 +9,13 @@ use super::ServiceInstance;
 use crate::rescheduling::ReschedulingScenario;
 use crate::rescheduling::initial_placement::begin;
 use crate::rescheduling::migration::ServiceInstanceId;
-use crate::rescheduling::request_generator::RequestGenerator;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::Trial;
-use longhaul_experiment::lab::trial_programs::{PROXY, address, proxy_config, service_args};
+use longhaul_experiment::lab::trial_programs::{
+    PROXY, address, load_args, proxy_config, service_args,
+};
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_policies::placement::ProblemError;
 
@@ -91,15 +92,34 @@ pub(super) fn service(
     args
 }
 
+/// Returns the command-line arguments for the load generator with this number.
+pub(super) fn load_generator(
+    number: usize,
+    timeout: Span,
+    in_flight: Option<usize>,
+) -> Vec<String> {
+    let mut args = load_args(number, timeout, timeout);
+    if let Some(limit) = in_flight {
+        // The option may be given only once.
+        if let Some(index) = args.iter().position(|arg| arg == "--in-flight") {
+            args.drain(index..index + 2);
+        }
+        args.extend(["--in-flight".to_owned(), limit.to_string()]);
+    }
+    args.extend(["--application", APPLICATION].map(str::to_owned));
+    args
+}
+
 /// Returns the request trace for each client node, in the format of `longhaul load --trace`.
 pub(super) fn loads(
     plan: &ReschedulingScenario,
     trial: &Trial,
     scale: TimeScale,
+    sends: impl Iterator<Item = (Moment, usize)>,
 ) -> Result<BTreeMap<NodeIndex, String>, ProblemError> {
     let placement = begin(plan, trial)?;
     let mut traces: BTreeMap<NodeIndex, String> = BTreeMap::new();
-    for (at, kind) in RequestGenerator::new(plan, trial.streams) {
+    for (at, kind) in sends {
         let kind = &plan.application.requests[kind];
         let trace = traces
             .entry(

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::rescheduling::ReschedulingScenario;
+use crate::rescheduling::load_test::{Step, add_results};
 use crate::rescheduling::metrics::{FinishedRequest, RequestStats};
 use crate::rescheduling::rescheduler::LoadCounters;
 use crate::rescheduling::trial_driver::HistoryEntry;
@@ -72,15 +73,15 @@ pub(super) fn requests(
 ) -> anyhow::Result<Vec<(usize, RequestRecord)>> {
     let kinds = &plan.application.requests;
     let mut requests = Vec::new();
-    for (node, record) in records {
+    for (number, record) in records {
         let name = record.request.as_deref().unwrap_or_default();
         let kind = kinds
             .iter()
             .position(|kind| kind.name == name)
             .with_context(|| {
                 format!(
-                    "node {} recorded an unknown request type `{name}`",
-                    node + 1
+                    "load generator {} recorded an unknown request type `{name}`",
+                    number + 1
                 )
             })?;
         requests.push((kind, record));
@@ -96,13 +97,35 @@ pub(super) fn outcome(
     history: &[HistoryEntry],
     calls: &LoadCounters,
 ) -> TrialOutcome {
-    let mut outcome = outcome_of_requests(plan, trial, requests, history);
+    let mut outcome = outcome_with_load_test(plan, trial, requests, history, &plan.load_test.steps);
     outcome.evidence.push(call_table(plan, requests, calls));
     outcome
 }
 
-/// Computes a trial's outcome from its request records alone.
-pub(in crate::rescheduling) fn outcome_of_requests(
+/// Computes a trial's outcome from its request records alone. The requests of the load test count
+/// only for its own metrics.
+pub(in crate::rescheduling) fn outcome_with_load_test(
+    plan: &ReschedulingScenario,
+    trial: &Trial,
+    requests: &[(usize, RequestRecord)],
+    history: &[HistoryEntry],
+    steps: &[Step],
+) -> TrialOutcome {
+    // Rounding can move the last request of a plan without a load test to the very end.
+    let (regular, tested): (Vec<_>, Vec<_>) = requests
+        .iter()
+        .cloned()
+        .partition(|(_, record)| steps.is_empty() || !plan.is_load_test(record.intended));
+    let tested: Vec<_> = tested
+        .iter()
+        .map(|(kind, record)| ended(plan, *kind, record))
+        .collect();
+    let mut outcome = outcome_of_requests(plan, trial, &regular, history);
+    add_results(&mut outcome, steps, &tested);
+    outcome
+}
+
+fn outcome_of_requests(
     plan: &ReschedulingScenario,
     trial: &Trial,
     requests: &[(usize, RequestRecord)],
@@ -124,11 +147,7 @@ pub(in crate::rescheduling) fn outcome_of_requests(
     outcome
 }
 
-pub(in crate::rescheduling) fn ended(
-    plan: &ReschedulingScenario,
-    kind: usize,
-    record: &RequestRecord,
-) -> FinishedRequest {
+fn ended(plan: &ReschedulingScenario, kind: usize, record: &RequestRecord) -> FinishedRequest {
     let is_good = record.outcome == "ok" && record.latency <= plan.timeout;
     FinishedRequest {
         kind,

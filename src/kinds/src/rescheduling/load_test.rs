@@ -7,16 +7,18 @@ use longhaul_core::yaml::{FromStrValue, Located};
 use longhaul_dataplane::workload::RequestRate;
 use longhaul_sim::RandomStreams;
 
-use super::invalid;
-use crate::rescheduling::metrics::FinishedRequest;
-use crate::rescheduling::request_generator::RequestGenerator;
-use crate::rescheduling::{RequestSource, ReschedulingScenario};
+use super::metrics::FinishedRequest;
+use super::request_generator::RequestGenerator;
+use super::{RequestSource, ReschedulingScenario};
 use crate::shared_plan_fields::profile;
-use longhaul_experiment::plan::PlanBuildError;
+use longhaul_experiment::kind_traits::ScenarioDescription;
+use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, out_of_range};
 use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
 use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit, TrialOutcome};
 
 const MAX_STEPS: usize = 100;
+
+const MAX_IN_FLIGHT: usize = 10_000;
 
 pub(super) const METRICS: [MetricSpec; 2] = [
     MetricUnit::PerSecond.more(
@@ -26,14 +28,69 @@ pub(super) const METRICS: [MetricSpec; 2] = [
     MetricUnit::Share.more("goodput", "share of successful responses in the load test"),
 ];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct LoadTestDocument {
     each: FromStrValue<Span>,
     rates: Vec<FromStrValue<RequestRate>>,
+    pub(super) in_flight: Option<Located<usize>>,
 }
 
-#[derive(Debug)]
+/// The load test of synthetic services. It has no steps if the plan asks for none.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct LoadTest {
+    pub(super) steps: Vec<Step>,
+    /// Maximum number of open requests from one node. Further requests fail at once.
+    pub(super) in_flight: Option<usize>,
+}
+
+impl LoadTest {
+    pub(super) fn read(
+        document: &Located<LoadTestDocument>,
+        arrivals: Option<&Located<String>>,
+        plan: &ReschedulingScenario,
+    ) -> Result<Self, PlanBuildError> {
+        let in_flight = document.value.in_flight.as_ref();
+        if let Some(limit) = in_flight.filter(|at| !(1..=MAX_IN_FLIGHT).contains(&at.value)) {
+            return Err(
+                out_of_range(limit.spot, "inFlight", &limit.value, "from 1 to 10000").into(),
+            );
+        }
+        Ok(Self {
+            steps: steps(document, arrivals, plan)?,
+            in_flight: in_flight.map(|limit| limit.value),
+        })
+    }
+
+    pub(super) fn end(&self) -> Option<Moment> {
+        self.steps.last().map(Step::end)
+    }
+
+    /// Returns the send time and kind of each request.
+    pub(super) fn sends(&self, streams: RandomStreams) -> impl Iterator<Item = (Moment, usize)> {
+        self.steps.iter().flat_map(move |step| step.sends(streams))
+    }
+
+    pub(super) fn describe(&self, description: &mut ScenarioDescription) {
+        describe_steps(&self.steps, description);
+        if let Some(limit) = self.in_flight {
+            description.add("load test, requests in flight", format!("at most {limit}"));
+        }
+    }
+}
+
+pub(super) fn describe_steps(steps: &[Step], description: &mut ScenarioDescription) {
+    for (step, number) in steps.iter().zip(1..) {
+        let load = format!(
+            "for {}: {}",
+            step.plan.duration,
+            step.plan.requests_in_words()
+        );
+        description.add(&format!("load test, step {number}"), load);
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Step {
     start: Moment,
     /// The scenario with this step's rate and duration.
@@ -64,12 +121,12 @@ pub(super) fn steps(
     arrivals: Option<&Located<String>>,
     plan: &ReschedulingScenario,
 ) -> Result<Vec<Step>, PlanBuildError> {
-    let LoadTestDocument { each, rates } = &document.value;
+    let LoadTestDocument { each, rates, .. } = &document.value;
     if !(Span::from_secs(1)..=Span::from_secs(3_600)).contains(&each.0)
         || !(1..=MAX_STEPS).contains(&rates.len())
     {
         let message = format!("a load test needs 1 to {MAX_STEPS} rates, each for 1s to 1h");
-        return Err(invalid(document, &message).into());
+        return Err((document.spot, PlanErrorKind::Form(message)).into());
     }
     let mut steps = Vec::new();
     for rate in rates {
