@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
-use clap::Args;
+use clap::{Args, ValueEnum};
 
+use super::paper_example::{PLAN, PaperExample};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
@@ -18,6 +19,7 @@ use longhaul_kinds::KINDS;
 #[command(after_help = "\
 Examples:
   longhaul example .          # into the current directory
+  longhaul example trade      # the plan of `run --example trade`
   longhaul example first && cd first && longhaul verify net.csv
 
 The examples in the help name these files. Edit them or replace them with your own. If a file
@@ -25,7 +27,8 @@ already exists with other content, nothing is written.
 
 Exit code: 0 success, 2 the files could not be written.")]
 pub(super) struct ExampleArgs {
-    /// Output directory; created if missing
+    /// Output directory; created if missing. The names trade, qedgeproxy and dreams get that
+    /// paper's plan instead of the starter files
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -139,9 +142,18 @@ const FILES: [ExampleFile; 35] = [
 const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let files = files();
+    let paper = args
+        .folder
+        .to_str()
+        .and_then(|name| PaperExample::from_str(name, false).ok());
+    let files = paper.map_or_else(starter_files, paper_files);
+    let advice = if paper.is_some() {
+        "rename its folder"
+    } else {
+        "name a new folder"
+    };
     for file in &files {
-        check(&args.folder.join(file.path), file.text)?;
+        check(&args.folder.join(file.path), file.text, advice)?;
     }
     for file in &files {
         let path = args.folder.join(file.path);
@@ -160,11 +172,32 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     } else {
         format!("cd {folder} && ")
     };
-    writeln!(out, "\ntry: {enter}longhaul verify net.csv")?;
+    let command = if paper.is_some() {
+        "run plan.yaml"
+    } else {
+        "verify net.csv"
+    };
+    writeln!(out, "\ntry: {enter}longhaul {command}")?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn files() -> Vec<ExampleFile> {
+fn paper_files(example: PaperExample) -> Vec<ExampleFile> {
+    example
+        .files()
+        .iter()
+        .map(|&(path, text)| ExampleFile {
+            path,
+            purpose: if path == PLAN {
+                "experiment plan"
+            } else {
+                "input of the plan"
+            },
+            text,
+        })
+        .collect()
+}
+
+fn starter_files() -> Vec<ExampleFile> {
     let mut files = Vec::from(FILES);
     let plan = KINDS.iter().find(|kind| kind.name() == PLAN_KIND);
     files.extend(plan.map(|plan| ExampleFile {
@@ -178,7 +211,7 @@ fn files() -> Vec<ExampleFile> {
 }
 
 /// Fails if `path` exists with content other than `text`.
-fn check(path: &Path, text: &str) -> anyhow::Result<()> {
+fn check(path: &Path, text: &str, advice: &str) -> anyhow::Result<()> {
     let existing = match fs::read(path) {
         Ok(existing) => existing,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
@@ -186,7 +219,7 @@ fn check(path: &Path, text: &str) -> anyhow::Result<()> {
     };
     ensure!(
         existing == text.as_bytes(),
-        "{} already exists with other content; name a new folder",
+        "{} already exists with other content; {advice}",
         shown_path(path)
     );
     Ok(())

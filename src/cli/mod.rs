@@ -36,6 +36,7 @@ mod networks;
 mod output_formatting;
 mod overwrite_protection;
 mod panic;
+mod paper_example;
 mod partition;
 mod path_options;
 mod place;

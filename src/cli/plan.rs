@@ -9,13 +9,14 @@ use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
+use super::paper_example::PaperExample;
 use super::shell_completion;
 
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::storage;
 use longhaul_core::terminal;
 use longhaul_experiment::kind_traits::Trial;
-use longhaul_experiment::plan::{PlanOverride, TestbedOptions};
+use longhaul_experiment::plan::{PlanError, PlanOverride, TestbedOptions};
 use longhaul_experiment::run::{InputDigests, PlanFileCopies, RunDirectory};
 use longhaul_experiment::trials::Plan;
 use longhaul_kinds::KINDS;
@@ -117,6 +118,12 @@ impl PlanOverrideArgs {
         }
     }
 
+    fn resumed_run(&self) -> Option<&Path> {
+        self.resumed
+            .as_deref()
+            .filter(|run| run.join("plan.json").exists())
+    }
+
     fn all(&self) -> Vec<PlanOverride> {
         let repetitions = self
             .repetitions
@@ -179,10 +186,7 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
         Some(kept) if file != path => longhaul_formats::read_bytes(&kept.find(folder, file)),
         _ => longhaul_formats::read_bytes(file),
     };
-    let resumed = settings
-        .resumed
-        .as_deref()
-        .filter(|run| run.join("plan.json").exists());
+    let resumed = settings.resumed_run();
     let run = resumed.or(path.ends_with("plan.yaml").then_some(folder));
     let draws = run.map(RunDirectory::draw_default).unwrap_or_default();
     let mut overrides = settings.all();
@@ -193,16 +197,38 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
             .collect();
         overrides.splice(..0, recorded);
     }
-    let error = match Plan::load_drawing(draws, path, &overrides, read) {
-        Ok(mut plan) => {
-            if kept.is_some() {
-                plan.folder = PlanFileCopies::folder(folder);
-            }
-            return Ok(plan);
+    let mut plan = print_errors(Plan::load_drawing(draws, path, &overrides, read))?;
+    if kept.is_some() {
+        plan.folder = PlanFileCopies::folder(folder);
+    }
+    Ok(plan)
+}
+
+/// Loads a built-in plan without writing its files.
+pub(super) fn load_example(
+    example: PaperExample,
+    settings: &PlanOverrideArgs,
+) -> anyhow::Result<Plan> {
+    let draws = settings
+        .resumed_run()
+        .map(RunDirectory::draw_default)
+        .unwrap_or_default();
+    let path = example.plan_path();
+    let loaded = Plan::load_drawing(draws, &path, &settings.all(), |file| {
+        match example.text(file) {
+            Some(text) => Ok(text.as_bytes().to_vec()),
+            None => longhaul_formats::read_bytes(file),
         }
+    });
+    print_errors(loaded)
+}
+
+/// Prints all errors but the last, which is returned for the caller to print.
+fn print_errors(loaded: Result<Plan, PlanError>) -> anyhow::Result<Plan> {
+    let error = match loaded {
+        Ok(plan) => return Ok(plan),
         Err(error) => error,
     };
-    // Print all errors but the last, which is returned for the caller to print.
     let mut errors = error.each();
     let last = errors.pop().context("cannot read the plan")?;
     for error in errors {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program::longhaul;
+use crate::program::{expect_exit, longhaul};
 
 #[test]
 fn example_command_is_idempotent_and_keeps_user_edits() {
@@ -39,4 +39,41 @@ fn example_command_is_idempotent_and_keeps_user_edits() {
     );
     assert_eq!(fs::read(first.join("net.csv")).unwrap(), b"mine");
     assert!(!first.join("plan.yaml").exists());
+}
+
+#[test]
+fn paper_examples_run_from_an_empty_folder_and_equal_their_written_plans() {
+    for name in ["trade", "qedgeproxy", "dreams"] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        // A shard has no report, which would take most of the time.
+        let options = "--set testbed=simulation --seed 7 --repetitions 1 --shard 1/1 --output out";
+        expect_exit(folder, &format!("run --example {name} {options}"), 0);
+        assert!(folder.join("out/trials/p0-t0-r0-s0/trial.json").exists());
+        assert_eq!(fs::read_dir(folder).unwrap().count(), 1);
+        expect_exit(folder, "plan check out/plan.yaml", 0);
+
+        expect_exit(folder, &format!("example {name}"), 0);
+        for plan in [format!("--example {name}"), format!("{name}/plan.yaml")] {
+            let printed = expect_exit(folder, &format!("run {plan} {options} --resume"), 0);
+            assert!(printed.contains("\n0 trials run"), "{printed}");
+        }
+    }
+}
+
+#[test]
+fn run_needs_either_a_plan_or_a_known_example() {
+    let folder = tempfile::tempdir().unwrap();
+    for (line, expected) in [
+        ("run", "PLAN"),
+        ("run plan.yaml --example trade", "--example"),
+        ("run --example other", "qedgeproxy"),
+        (
+            "run --example trade --set topologies.0.matrix=mine.csv",
+            "mine.csv",
+        ),
+    ] {
+        let printed = expect_exit(folder.path(), line, 2);
+        assert!(printed.contains(expected), "{line}: {printed}");
+    }
 }

@@ -100,7 +100,7 @@ pub(super) fn finish(
         out,
         "{} trials left; {action} with longhaul run {}{common}{more} --output {} --resume",
         summary.left - failures,
-        quoted(&args.plan.to_string_lossy()),
+        args.plan_arguments(),
         quoted(&folder.to_string_lossy())
     )?;
     Ok(ExitCode::from(1))

@@ -19,6 +19,7 @@ use nix::sys::signal::Signal;
 use self::closing_lines::{finish, print_failures, print_match};
 use self::cluster_job::{JobArgs, attach_command};
 use self::progress_lines::ProgressPrinter;
+use super::paper_example::PaperExample;
 use super::plan::PlanOverrideArgs;
 use super::shell_completion;
 use super::signal_handler::EndEarly;
@@ -42,6 +43,7 @@ use longhaul_testbed::supervision::SignalQueue;
 Examples:
   longhaul run plan.yaml
   longhaul run plan.yaml --dry-run
+  longhaul run --example trade --set testbed=simulation
   longhaul run plan.yaml --only QEdgeProxy --output runs/one
   longhaul run plan.yaml --set balancing.duration=40s --repetitions 2
   longhaul run plan.yaml --output runs/one --resume
@@ -58,8 +60,18 @@ Exit code: 0 every trial ran, 1 some failed or remain (also after Ctrl-C) or --u
 #[allow(clippy::struct_excessive_bools)] // They are flags.
 pub(super) struct RunArgs {
     /// Plan file (YAML)
-    #[arg(add = shell_completion::plans())]
-    plan: PathBuf,
+    #[arg(add = shell_completion::plans(), required_unless_present = "example")]
+    plan: Option<PathBuf>,
+    /// Run a paper's built-in plan in a lab, in about five minutes; `longhaul example NAME` writes
+    /// it for editing
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        ignore_case = true,
+        conflicts_with = "plan"
+    )]
+    example: Option<PaperExample>,
     /// Run only this strategy of the plan; may be given several times
     #[arg(long, value_name = "STRATEGY")]
     only: Vec<String>,
@@ -142,6 +154,15 @@ impl RunArgs {
             record: self.record,
             job: self.job.options(self.kernel.arguments()),
         }
+    }
+
+    /// Returns the arguments that select the plan.
+    fn plan_arguments(&self) -> String {
+        let file = self.plan.iter().map(|path| quoted(&path.to_string_lossy()));
+        let example = self
+            .example
+            .map(|example| format!("--example {}", example.name()));
+        file.chain(example).collect()
     }
 
     /// Returns the command-line options that reproduce the same trials, each preceded by a space.

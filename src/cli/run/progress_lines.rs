@@ -1,16 +1,24 @@
 //! Prints the progress of a run.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use super::cluster_job::attach_command;
 use crate::cli::progress::TrialProgress;
 use crate::cli::terminal;
 use longhaul_core::sanitize::shown_path;
+use longhaul_experiment::execute::about;
 use longhaul_experiment::session::{SessionEvent, SessionObserver, TrialObserver};
+
+/// Without a terminal, shorter runs print no progress.
+const LONG_RUN: Duration = Duration::from_secs(60);
+
+/// Minimum time between two lines of progress.
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct ProgressPrinter<'a> {
     pub(super) out: &'a mut dyn Write,
@@ -44,22 +52,73 @@ impl SessionObserver for ProgressPrinter<'_> {
     }
 
     fn begin_trials(&mut self, count: usize, duration: Option<Duration>) -> Arc<dyn TrialObserver> {
-        Arc::new(TrialBar(match duration {
+        let log = (!io::stderr().is_terminal()).then(|| ProgressLog::new(count, duration));
+        if let Some(whole) = duration.filter(|whole| log.is_some() && *whole >= LONG_RUN) {
+            let _ = writeln!(terminal::errors(), "{}", progress_line(0, count, whole));
+        }
+        let bar = match duration {
             Some(duration) => TrialProgress::timed(count, duration),
             None => TrialProgress::new(count),
-        }))
+        };
+        Arc::new(TrialBar { bar, log })
     }
 }
 
-struct TrialBar(TrialProgress);
+/// Progress in whole lines, for pipes and files, which cannot show a bar.
+struct ProgressLog {
+    count: usize,
+    started: Instant,
+    ended: AtomicUsize,
+    /// Earliest time of the next line, in seconds since the start.
+    next_line: AtomicU64,
+}
+
+impl ProgressLog {
+    fn new(count: usize, duration: Option<Duration>) -> Self {
+        let is_long = duration.is_some_and(|whole| whole >= LONG_RUN);
+        let first_line = if is_long { LINE_INTERVAL } else { LONG_RUN };
+        Self {
+            count,
+            started: Instant::now(),
+            ended: AtomicUsize::new(0),
+            next_line: AtomicU64::new(first_line.as_secs()),
+        }
+    }
+
+    /// Counts a trial that has ended `elapsed` after the start, and returns a line if one is due.
+    fn count_trial(&self, elapsed: Duration) -> Option<String> {
+        let ended = self.ended.fetch_add(1, Ordering::Relaxed) + 1;
+        if ended >= self.count || elapsed.as_secs() < self.next_line.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.next_line
+            .store((elapsed + LINE_INTERVAL).as_secs(), Ordering::Relaxed);
+        let left = elapsed.mul_f64((self.count - ended) as f64 / ended as f64);
+        Some(progress_line(ended, self.count, left))
+    }
+}
+
+fn progress_line(ended: usize, count: usize, left: Duration) -> String {
+    format!("{ended} of {count} trials done, {} left", about(left))
+}
+
+struct TrialBar {
+    bar: TrialProgress,
+    log: Option<ProgressLog>,
+}
 
 impl TrialObserver for TrialBar {
     fn step(&self, step: &str) {
-        self.0.step(step);
+        self.bar.step(step);
     }
 
     fn ended(&self, strategy: &str) {
-        self.0.ended(strategy);
+        self.bar.ended(strategy);
+        if let Some(log) = &self.log
+            && let Some(line) = log.count_trial(log.started.elapsed())
+        {
+            let _ = writeln!(terminal::errors(), "{line}");
+        }
     }
 
     fn waiting(&self, reason: &str) {
@@ -67,7 +126,7 @@ impl TrialObserver for TrialBar {
     }
 
     fn finish(&self) {
-        self.0.finish();
+        self.bar.finish();
     }
 }
 
@@ -86,4 +145,28 @@ fn print_copies(files: &BTreeSet<PathBuf>, out: &mut dyn Write) -> io::Result<()
         writeln!(out, "copied into inputs/: {}", names.join(", "))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_runs_log_the_time_left_at_intervals() {
+        let log = ProgressLog::new(4, Some(LONG_RUN));
+        let lines = [20, 25, 90, 120].map(|seconds| {
+            log.count_trial(Duration::from_secs(seconds))
+                .unwrap_or_default()
+        });
+        assert_eq!(
+            lines,
+            [
+                "1 of 4 trials done, about 60 s left",
+                "",
+                "3 of 4 trials done, about 30 s left",
+                ""
+            ]
+        );
+        assert_eq!(ProgressLog::new(4, None).count_trial(LINE_INTERVAL), None);
+    }
 }

@@ -16,7 +16,11 @@ impl RunResources for RunArgs {
         if let Some(setting) = &adjustments.default {
             settings.set_default(setting.clone());
         }
-        plan::load(&self.plan, &settings)
+        match (&self.plan, self.example) {
+            (Some(path), _) => plan::load(path, &settings),
+            (None, Some(example)) => plan::load_example(example, &settings),
+            (None, None) => anyhow::bail!("no plan is given; name a file, or use --example"),
+        }
     }
 
     fn check_testbed(&self, testbed: TestbedKind) -> anyhow::Result<()> {
