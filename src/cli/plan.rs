@@ -312,7 +312,11 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
     for claim in &plan.claims {
         let id = claim.id.iter().map(|id| format!("{id} "));
         line(
-            "claim",
+            if claim.invariant {
+                "invariant"
+            } else {
+                "claim"
+            },
             &format!("{}{}", id.collect::<String>(), claim.says),
         );
     }
@@ -323,13 +327,17 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         plan.repetitions,
         plan.seed
     );
-    text + &notes(plan)
+    text + &notes(plan) + &note_lines(&plan.undecidable_claims())
 }
 
 /// Formats the notes on the plan's networks, one per line.
 pub(super) fn notes(plan: &Plan) -> String {
+    note_lines(&plan.notes())
+}
+
+pub(super) fn note_lines(notes: &[String]) -> String {
     let mut text = String::new();
-    for note in plan.notes() {
+    for note in notes {
         let _ = writeln!(text, "note: {}", OneLine(note));
     }
     text

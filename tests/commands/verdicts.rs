@@ -48,12 +48,37 @@ impl Run {
 
     /// Replaces a metric in the first repetitions. NaN is no value.
     fn set(&self, point: usize, strategy: usize, metric: &str, values: &[f64]) {
+        self.set_on(0, point, strategy, metric, values);
+    }
+
+    fn set_on(&self, topology: usize, point: usize, strategy: usize, metric: &str, values: &[f64]) {
         for (repetition, value) in values.iter().enumerate() {
-            let file = format!("run/trials/p{point}-t0-r{repetition}-s{strategy}/trial.json");
+            let file =
+                format!("run/trials/p{point}-t{topology}-r{repetition}-s{strategy}/trial.json");
             let mut trial: Value = serde_json::from_str(&self.read(&file)).unwrap();
             trial["metrics"][metric] = json!(value);
             fs::write(self.0.path().join(file), trial.to_string()).unwrap();
         }
+    }
+
+    /// Gives each trial of the first strategy a table.
+    fn add_table(&self, name: &str, text: &str) {
+        for repetition in 0..4 {
+            let folder = format!("run/trials/p0-t0-r{repetition}-s0");
+            let file = format!("{folder}/trial.json");
+            let mut trial: Value = serde_json::from_str(&self.read(&file)).unwrap();
+            trial["tables"].as_array_mut().unwrap().push(json!(name));
+            fs::write(self.0.path().join(file), trial.to_string()).unwrap();
+            fs::write(self.0.path().join(format!("{folder}/{name}.csv")), text).unwrap();
+        }
+    }
+
+    /// Asserts that the row of a claim on the page of claims has these texts.
+    #[track_caller]
+    fn assert_claim(&self, says: &str, texts: &[&str]) {
+        let page = self.longhaul("claims run", 0);
+        let rows: String = page.lines().filter(|line| line.contains(says)).collect();
+        assert_has(&rows, texts);
     }
 
     fn fail(&self, trial: &str) {
@@ -419,4 +444,116 @@ fn figures_have_limits_and_name_what_they_cut_off() {
         &reversed.longhaul("plan check plan.yaml", 2),
         &["yRange", "ascending"],
     );
+}
+
+#[test]
+fn each_topology_is_judged() {
+    let run = Run::planned("claims: [{says: speedy, metric: p99, of: a, below: b}]\n");
+    let topologies = ["lan", "metro", "wan"]
+        .map(|name| format!("{{name: {name}, uniform: {{nodes: 2, delay: 5ms}}}}"));
+    let plan = run
+        .read("plan.yaml")
+        .replace("{uniform: {nodes: 2, delay: 5ms}}", &topologies.join(", "));
+    fs::write(run.0.path().join("plan.yaml"), plan).unwrap();
+    run.longhaul("run plan.yaml --shard 1/1 --output run", 0);
+    for (topology, slower) in [20.0, 100.0, 900.0].into_iter().enumerate() {
+        run.set_on(topology, 0, 0, "p99", &[10.0, 10.1, 10.2, 10.3]);
+        run.set_on(topology, 0, 1, "p99", &[slower; 4]);
+    }
+    run.assert_claim("speedy", &["✓ held", "on each of the 3 topologies"]);
+    run.set_on(0, 0, 1, "p99", &[10.4; 4]);
+    run.assert_claim("speedy", &["? unclear", "repetitions or about"]);
+    run.set_on(0, 0, 1, "p99", &[4.0; 4]);
+    run.assert_claim("speedy", &["± depends", "not held on lan", "; held on wan"]);
+}
+
+#[test]
+fn invariant_needs_every_trial_and_names_violations() {
+    let run = Run::new(
+        "claims:
+  - {says: capped, metric: p99, of: a, atMost: 20ms, invariant: true}
+  - {says: speedy, metric: p99, of: a, below: b, invariant: true}
+",
+    );
+    run.set(0, 0, "p99", &[20.0; 4]);
+    run.set(0, 1, "p99", &[21.0, 21.0, 20.0, 90.0]);
+    run.assert_claim("capped", &["✓ held", "0 violations in 4 trials"]);
+    run.assert_claim(
+        "speedy",
+        &["✗ not held", "1 violation in 4 trials: p0-t0-r2-s0"],
+    );
+    run.set(0, 0, "p99", &[f64::NAN]);
+    run.assert_claim("capped", &["? unclear", "1 of 4 trials had no value"]);
+    run.set(0, 0, "p99", &[20.0]);
+    run.fail("p0-t0-r3-s0");
+    run.assert_claim("capped", &["? unclear", "0 violations in 3 trials"]);
+    run.set(0, 0, "p99", &[25.0]);
+    run.assert_claim("capped", &["✗ not held", "p0-t0-r0-s0"]);
+    assert_has(
+        &run.longhaul("plan check plan.yaml --set claims.0.assume=normal", 2),
+        &["remove `assume` or `invariant`"],
+    );
+}
+
+#[test]
+fn undecidable_claims_are_noted_before_the_run() {
+    let run = Run::planned(
+        "claims:
+  - {says: share, metric: requestsOk, of: a, atLeast: 90%}
+  - {says: exact, metric: p99, of: a, between: [5ms, 5ms]}
+  - {says: fine, metric: requestsOk, of: a, atLeast: 90%, assume: normal}
+  - {says: fine, metric: failures, of: a, atMost: 0, invariant: true}
+  - {says: fine, metric: p99, of: a, below: b}
+",
+    );
+    for line in [
+        "plan check plan.yaml",
+        "run plan.yaml --shard 1/1 --output run",
+    ] {
+        let printed = run.longhaul(line, 0);
+        assert_has(
+            &printed,
+            &[
+                "“share” cannot",
+                "at least 41 repetitions",
+                "“exact” cannot",
+                "at least 72 repetitions",
+            ],
+        );
+        assert!(!printed.contains("“fine”"), "{printed}");
+    }
+}
+
+#[test]
+fn overload_withdraws_only_verdicts_that_it_could_change() {
+    let run = Run::new(
+        "claims:
+  - {says: lenient, metric: requestsOk, of: a, atLeast: 90%, assume: normal}
+  - {says: demanding, metric: requestsOk, of: a, atLeast: 99%, assume: normal}
+",
+    );
+    run.set(0, 0, "requestsOk", &[0.97; 4]);
+    let overloaded = &["? unclear", "machine overloaded"][..];
+    for (row, lenient, demanding) in [
+        ("requests_late,5", &["✓ held"][..], &["✗ not held"][..]),
+        ("requests_late,30", &["✓ held"][..], overloaded),
+        ("requests_late,300", overloaded, overloaded),
+        ("overload_late_packets,300", overloaded, overloaded),
+        ("overload_lost_packets,30", overloaded, overloaded),
+    ] {
+        let table = format!("what,value\nrequests,1000\npackets_delayed,1000\n{row}\n");
+        run.add_table("conduct", &table);
+        run.assert_claim("lenient", lenient);
+        run.assert_claim("demanding", demanding);
+    }
+}
+
+#[test]
+fn excluded_rows_are_counted_in_the_verdict_and_the_table() {
+    let run = Run::new("claims: [{says: capped, metric: p99, of: a, atMost: 9s}]\n");
+    run.add_table("excluded-rows", "metric,rows,excluded\np99,100,79\n");
+    run.longhaul("report run", 0);
+    for file in ["run/verdicts.json", "run/tables/results.tex"] {
+        assert_has(&run.read(file), &["316 of 400 rows excluded"]);
+    }
 }

@@ -196,6 +196,10 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         }
         return Ok(ExitCode::SUCCESS);
     }
+    if args.until_decided.is_none() {
+        let notes = super::plan::note_lines(&plan.undecidable_claims());
+        write!(super::terminal::errors(), "{notes}")?;
+    }
     // The summary has the notes too, but it comes late for real programs, and a shard has none.
     if !plan.testbed.is_simulated() || args.shard.is_some() {
         write!(super::terminal::errors(), "{}", super::plan::notes(plan))?;

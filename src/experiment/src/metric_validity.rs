@@ -5,6 +5,9 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
+use crate::result_table::TableRow;
 use longhaul_report::number;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -50,6 +53,47 @@ pub enum Requirement {
     AllTrials,
     /// The policy runs in longhaul's own process.
     BuiltInPolicy,
+    /// The machine kept up with the plan. This applies to every metric of a testbed.
+    NoOverload(OverloadSymptom),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OverloadSymptom {
+    LateRequests,
+    LatePackets,
+    LostPackets,
+}
+
+impl OverloadSymptom {
+    pub(crate) const ALL: [Self; 3] = [Self::LateRequests, Self::LatePackets, Self::LostPackets];
+
+    /// Returns the share from which values are invalid. A short stall stays below it.
+    fn limit(self) -> f64 {
+        match self {
+            Self::LateRequests | Self::LatePackets => 0.1,
+            Self::LostPackets => 0.01,
+        }
+    }
+
+    fn words(self) -> &'static str {
+        match self {
+            Self::LateRequests => "of requests sent late (machine overloaded)",
+            Self::LatePackets => "of packets late (machine overloaded)",
+            Self::LostPackets => "of packets lost by mistake (machine overloaded)",
+        }
+    }
+}
+
+/// The number of rows that a metric's filter has left out in one trial.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ExcludedRows {
+    pub metric: String,
+    pub rows: usize,
+    pub excluded: usize,
+}
+
+impl TableRow for ExcludedRows {
+    const TABLE: &'static str = "excluded-rows";
 }
 
 /// The share of unanswered requests from which the 99th percentile of all requests is unknown.
@@ -63,7 +107,7 @@ impl Requirement {
             | Self::MostAnswered(name)
             | Self::Feasible(name)
             | Self::WithinLimits(name) => Some(name),
-            Self::AllTrials | Self::BuiltInPolicy => None,
+            Self::AllTrials | Self::BuiltInPolicy | Self::NoOverload(_) => None,
         }
     }
 
@@ -79,6 +123,7 @@ impl Requirement {
     pub(crate) fn flaw(self, shortfall: f64) -> Option<Flaw> {
         let is_flawed = match self {
             Self::FewUnanswered(_) | Self::MostAnswered(_) => shortfall >= MAX_UNANSWERED,
+            Self::NoOverload(symptom) => shortfall >= symptom.limit(),
             _ => shortfall > 0.0,
         };
         is_flawed.then_some(Flaw {
@@ -97,6 +142,18 @@ pub(crate) struct Flaw {
 }
 
 impl Flaw {
+    /// Returns the flaw of a share of late requests that matters, however small it is.
+    pub(crate) fn late_requests(share: f64) -> Self {
+        Self {
+            requirement: Requirement::NoOverload(OverloadSymptom::LateRequests),
+            share,
+        }
+    }
+
+    pub(crate) fn is_overload(self) -> bool {
+        matches!(self.requirement, Requirement::NoOverload(_))
+    }
+
     /// Returns the larger of two flaws.
     pub(crate) fn worse(self, other: Self) -> Self {
         if other.share > self.share {
@@ -120,6 +177,10 @@ impl Flaw {
             Requirement::Feasible(metric) | Requirement::WithinLimits(metric) => {
                 format!("placements that keep all capacities and limits; or a claim on `{metric}`")
             }
+            Requirement::NoOverload(_) => {
+                "a new run on a less busy machine, or with less load or a lower `timeScale`"
+                    .to_owned()
+            }
             Requirement::AllTrials => {
                 "all trials of the plan, as any of them may find the best known value".to_owned()
             }
@@ -137,6 +198,7 @@ impl fmt::Display for Flaw {
             Requirement::FewUnanswered(_) | Requirement::MostAnswered(_) => "unanswered",
             Requirement::Feasible(_) => "infeasible",
             Requirement::WithinLimits(_) => "beyond limits",
+            Requirement::NoOverload(symptom) => symptom.words(),
             Requirement::AllTrials => "of all trials missing",
             Requirement::BuiltInPolicy => return f.write_str("not measured"),
         };

@@ -19,6 +19,9 @@ const MAX_STEAL: f64 = 0.05;
 /// Maximum fraction of packets that may leave more than a millisecond late.
 const MAX_LATE_PACKETS: f64 = 0.01;
 
+/// Mean lateness of all packets below which an overloaded delay line hardly changes the delays.
+const NEGLIGIBLE_LATENESS_MICROS: u64 = 1_000;
+
 /// Counters of the network emulation during a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct EmulationCounters {
@@ -28,6 +31,12 @@ pub(crate) struct EmulationCounters {
     pub(crate) dropped: Option<u64>,
     /// Number of packets that left more than a millisecond late, if the emulation counts them.
     pub(crate) late: u64,
+    /// Total lateness of the late packets.
+    pub(crate) late_micros: u64,
+    /// Number of periods in which a delay line was late for longer than a short stall.
+    pub(crate) overloads: u64,
+    /// Number of packets that a delay line had no room for.
+    pub(crate) overflowed: u64,
     /// Number of agent restarts.
     pub(crate) restarts: u64,
 }
@@ -43,7 +52,20 @@ impl EmulationCounters {
                 .zip(before.dropped)
                 .map(|(now, then)| increase(now, then)),
             late: increase(self.late, before.late),
+            late_micros: increase(self.late_micros, before.late_micros),
+            overloads: increase(self.overloads, before.overloads),
+            overflowed: increase(self.overflowed, before.overflowed),
             restarts: increase(self.restarts, before.restarts),
+        }
+    }
+
+    /// Returns the number of late packets, or 0 if they are only noise.
+    fn late_from_overload(self) -> u64 {
+        let mean = self.late_micros / self.packets.max(1);
+        if self.overloads > 0 && mean >= NEGLIGIBLE_LATENESS_MICROS {
+            self.late
+        } else {
+            0
         }
     }
 
@@ -54,6 +76,9 @@ impl EmulationCounters {
             packets: self.packets + other.packets,
             dropped: self.dropped.zip(other.dropped).map(|(a, b)| a + b),
             late: self.late + other.late,
+            late_micros: self.late_micros + other.late_micros,
+            overloads: self.overloads + other.overloads,
+            overflowed: self.overflowed + other.overflowed,
             restarts: self.restarts + other.restarts,
         }
     }
@@ -95,6 +120,10 @@ pub(crate) enum HealthQuantity {
     PacketsDropped,
     PacketsLate,
     AgentRestarts,
+    /// Requests that were sent later than [`Self::LatenessBoundMs`].
+    RequestsLate,
+    OverloadLatePackets,
+    OverloadLostPackets,
     /// An unrecognized quantity, written by another version of longhaul.
     #[default]
     #[serde(other)]
@@ -149,6 +178,7 @@ impl TestbedHealth {
         late.sort_by(f64::total_cmp);
         let unsent = requests.len() - late.len();
         let bound = Span::from_millis_f64(within.as_millis_f64() * MAX_LATENESS).unwrap_or(within);
+        let punctual = late.partition_point(|late| *late <= bound.as_millis_f64());
         let emulation = self.emulation;
         let dropped = emulation.dropped.map(|count| count as f64);
         let rows = [
@@ -165,6 +195,15 @@ impl TestbedHealth {
             (HealthQuantity::PacketsDropped, dropped.unwrap_or(f64::NAN)),
             (HealthQuantity::PacketsLate, emulation.late as f64),
             (HealthQuantity::AgentRestarts, emulation.restarts as f64),
+            (HealthQuantity::RequestsLate, (late.len() - punctual) as f64),
+            (
+                HealthQuantity::OverloadLatePackets,
+                emulation.late_from_overload() as f64,
+            ),
+            (
+                HealthQuantity::OverloadLostPackets,
+                emulation.overflowed as f64,
+            ),
         ]
         .map(|(what, value)| HealthRow { what, value });
         outcome.tables.push(ResultTable::from_rows(rows));
@@ -242,6 +281,39 @@ mod tests {
             dropped,
             late,
             restarts,
+            ..EmulationCounters::default()
+        }
+    }
+
+    #[test]
+    fn overload_is_told_from_noise() {
+        for (overloads, late_micros, expected) in [
+            (0, 9_000_000, 0.0),
+            (3, 400_000, 0.0),
+            (3, 9_000_000, 200.0),
+        ] {
+            let health = TestbedHealth {
+                emulation: EmulationCounters {
+                    late_micros,
+                    overloads,
+                    ..counts(1_000, Some(0), 200, 0)
+                },
+                ..TestbedHealth::default()
+            };
+            let requests = [9, 1, 4, 5].map(|late| Some(Span::from_millis(late)));
+            let mut outcome = TrialOutcome::default();
+            health.note(
+                &mut outcome,
+                &requests,
+                Span::from_millis(80),
+                TimeScale::ONE,
+            );
+            let rows: Vec<HealthRow> = outcome.rows();
+            assert_eq!(value(&rows, HealthQuantity::RequestsLate), Some(2.0));
+            assert_eq!(
+                value(&rows, HealthQuantity::OverloadLatePackets),
+                Some(expected)
+            );
         }
     }
 

@@ -379,6 +379,9 @@ fn emulation(status: &NodeStatus) -> EmulationCounters {
         packets: traffic.packets,
         dropped: (!traffic.drops_unknown).then_some(traffic.dropped),
         late: traffic.late,
+        late_micros: status.lateness.total_micros,
+        overloads: status.lateness.overloads,
+        overflowed: status.lateness.dropped,
         restarts: longhaul_agent::worker_restarts::count(&status.restarts),
     }
 }

@@ -50,6 +50,7 @@ pub(crate) fn claim(
         topology,
         at,
         up_to: document.up_to.is_some(),
+        invariant: is_invariant(document)?,
         exceeded: document.exceeded.as_ref().map(|at| at.value),
         assume: document.assume,
         ours: document.ours.clone(),
@@ -58,6 +59,28 @@ pub(crate) fn claim(
         better_side::check(&claim, document, metrics)?;
     }
     Ok(claim)
+}
+
+/// Reads `invariant`, and rejects it beside fields that have no meaning for single trials.
+fn is_invariant(claim: &ClaimDocument) -> Result<bool, LocatedPlanError> {
+    let Some(at) = claim.invariant.as_ref().filter(|at| at.value) else {
+        return Ok(false);
+    };
+    let conflicts = [
+        ("assume", claim.assume.is_some()),
+        ("upTo", claim.up_to.is_some()),
+        ("exceeded", claim.exceeded.is_some()),
+        ("relativeTo", claim.relative_to.is_some()),
+        ("crossing", claim.crossing.is_some()),
+        ("notTestable", claim.not_testable.is_some()),
+    ];
+    let Some((field, _)) = conflicts.into_iter().find(|(_, is_set)| *is_set) else {
+        return Ok(true);
+    };
+    let text = format!(
+        "an invariant is checked in each trial, where `{field}` does not apply; remove `{field}` or `invariant`"
+    );
+    Err((at.spot, PlanErrorKind::Form(text)))
 }
 
 fn expectation(

@@ -327,6 +327,8 @@ pub(crate) struct ClaimDocument {
     pub(super) about: Option<Located<String>>,
     /// Expected gain at the best sweep point.
     pub(super) up_to: Option<Located<String>>,
+    /// Applies the condition to every trial instead of the mean.
+    pub(super) invariant: Option<Located<bool>>,
     pub(super) exceeded: Option<Located<super::FavourableBoundSide>>,
     pub(super) assume: Option<longhaul_report::statistics::DistributionAssumption>,
     #[serde(default)]

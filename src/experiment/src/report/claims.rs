@@ -99,10 +99,26 @@ fn explanation(results: &RunResults) -> String {
     } else {
         ""
     };
+    let topologies = if results.written().topologies.len() > 1 {
+        " A claim “depends” if one topology clearly contradicts another, or their mean."
+    } else {
+        ""
+    };
+    let invariants = if results
+        .description
+        .claims
+        .iter()
+        .any(|claim| claim.invariant)
+    {
+        " A claim about every trial has no interval: one violation refutes it."
+    } else {
+        ""
+    };
     format!(
         "A claim held if the whole 95 % interval is within the claimed range, and did not hold if \
          all of it is outside; otherwise it is unclear. It is also unclear if a value is invalid, \
-         such as a latency that leaves out unanswered requests.{swept} Strategies are compared \
+         such as a latency that leaves out unanswered requests, or if the machine was \
+         overloaded.{invariants}{topologies}{swept} Strategies are compared \
          trial by trial: trials with the same topology and repetition {shared}."
     )
 }

@@ -36,6 +36,7 @@ mod sweep_values;
 pub mod terminal_summary;
 mod testbed_health;
 mod top_strategies;
+mod trial_biases;
 mod trial_counts;
 mod trial_plots;
 mod value_format;
@@ -167,6 +168,7 @@ fn results<'a>(
         .map(TrialRecord::trial_id)
         .filter(|id| directory.was_retried(*id))
         .collect();
+    metadata.biases = trial_biases::read(directory, &records)?;
     metadata.failed = missing_trials(directory, description);
     metadata.missing = metadata.failed.len() as f64 / description.planned().max(1) as f64;
     metadata

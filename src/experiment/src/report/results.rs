@@ -1,5 +1,6 @@
 //! A run's results by sweep point, strategy and metric.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::Value;
@@ -15,6 +16,7 @@ use longhaul_report::number;
 use longhaul_report::statistics::{IntervalMethod, TrialValues, interval_words};
 
 use super::bimodal_detection::modes;
+use super::trial_biases::TrialBiases;
 
 /// The results of a possibly unfinished run.
 ///
@@ -47,6 +49,7 @@ pub struct RunMetadata {
     pub(super) retried: Vec<TrialId>,
     /// The share of the planned trials that have no result.
     pub(super) missing: f64,
+    pub(super) biases: BTreeMap<TrialId, TrialBiases>,
     /// The TCP settings in force, each with its number of trials.
     pub(super) tcp: Vec<(TcpRecord, usize)>,
 }
@@ -66,6 +69,7 @@ impl RunMetadata {
             failed: Vec::new(),
             retried: Vec::new(),
             missing: 0.0,
+            biases: BTreeMap::new(),
             tcp,
         }
     }
@@ -261,7 +265,7 @@ impl RunResults<'_> {
         };
         let omitted = self.omitted(point, strategy, &metric.name, topology);
         let counts = self.counts(point, strategy, &metric.name, topology);
-        match (mean, omitted) {
+        match (mean.map(|mean| counts.with_exclusions(mean)), omitted) {
             (Some(mean), None) => mean,
             (Some(mean), Some(omitted)) => format!("{mean}; {omitted}"),
             (None, Some(omitted)) if counts.failed + counts.invalid > 0 => omitted,

@@ -84,6 +84,7 @@ pub(super) fn compare_results(
             has_no_baseline |= absent.is_some();
             let counts = |run: &RunResults, (point, strategy)| {
                 run.counts(point, strategy, &metric.name, None)
+                    .tolerating_overload()
             };
             let trials = [
                 counts(old, old_case),

@@ -57,7 +57,9 @@ fn comparisons<'a>(results: &'a RunResults) -> Vec<SimulationComparison<'a>> {
                     simulated,
                     difference,
                     max: bound.most,
-                    counts: results.counts(0, number, &metric.name, None),
+                    counts: results
+                        .counts(0, number, &metric.name, None)
+                        .tolerating_overload(),
                 });
             }
         }

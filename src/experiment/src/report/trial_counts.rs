@@ -8,6 +8,7 @@ use std::ops::Add;
 use serde::Serialize;
 
 use super::results::{RunResults, split_key};
+use super::trial_biases::{self, TrialBiases};
 use crate::kind_traits::TrialRecord;
 use crate::metric_validity::{Flaw, Requirement};
 
@@ -25,9 +26,51 @@ pub struct TrialCounts {
     pub invalid: usize,
     #[serde(skip)]
     pub(crate) flaw: Option<Flaw>,
+    /// The overload of the machine. It is also the `flaw`, unless the metric has one of its own.
+    #[serde(skip)]
+    pub(crate) overload: Option<Flaw>,
+    /// The rows to which the metric's filter was applied.
+    #[serde(skip)]
+    pub(crate) rows: usize,
+    #[serde(skip)]
+    pub(crate) excluded_rows: usize,
 }
 
 impl TrialCounts {
+    /// Appends the number of excluded rows to a text, if there are any.
+    pub(crate) fn with_exclusions(self, text: String) -> String {
+        match self.exclusions() {
+            Some(exclusions) => format!("{text}; {exclusions}"),
+            None => text,
+        }
+    }
+
+    pub(crate) fn exclusions(self) -> Option<String> {
+        (self.excluded_rows > 0).then(|| {
+            let percent = 100.0 * self.excluded_rows as f64 / self.rows as f64;
+            format!(
+                "{} of {} rows excluded ({percent:.1} %)",
+                self.excluded_rows, self.rows
+            )
+        })
+    }
+
+    /// Counts overloaded trials as valid, for comparisons that have a tolerance of their own.
+    pub(crate) fn tolerating_overload(mut self) -> Self {
+        if self.flaw == self.overload {
+            self.invalid = 0;
+            self.flaw = None;
+        }
+        self
+    }
+
+    /// Marks `trials` as invalid because the machine was overloaded.
+    pub(crate) fn add_overload(&mut self, flaw: Flaw, trials: usize) {
+        self.overload.get_or_insert(flaw);
+        self.flaw.get_or_insert(flaw);
+        self.invalid = self.invalid.max(trials);
+    }
+
     /// Returns `true` if a trial ran but gave no valid value.
     pub(crate) fn has_losses(self) -> bool {
         self.failed + self.empty + self.invalid > 0
@@ -50,12 +93,20 @@ impl Add for TrialCounts {
             not_run: self.not_run + other.not_run,
             invalid: self.invalid + other.invalid,
             flaw: self.flaw.into_iter().chain(other.flaw).reduce(Flaw::worse),
+            overload: self
+                .overload
+                .into_iter()
+                .chain(other.overload)
+                .reduce(Flaw::worse),
+            rows: self.rows + other.rows,
+            excluded_rows: self.excluded_rows + other.excluded_rows,
         }
     }
 }
 
 impl fmt::Display for TrialCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let overload = self.overload.filter(|_| self.overload != self.flaw);
         let parts: Vec<String> = [
             (self.failed, "failed"),
             (self.empty, "had no value"),
@@ -64,7 +115,7 @@ impl fmt::Display for TrialCounts {
         .into_iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, what)| format!("{count} of {} trials {what}", self.planned))
-        .chain(self.flaw.map(|flaw| flaw.to_string()))
+        .chain(self.flaw.iter().chain(&overload).map(Flaw::to_string))
         .collect();
         f.write_str(&parts.join(", "))
     }
@@ -107,9 +158,15 @@ impl RunResults<'_> {
             retried,
             empty: empty - absent.map_or(0, |absent| absent.count),
             not_run: planned.saturating_sub(finished + failed),
-            invalid: 0,
             flaw,
+            overload: self.overload(point, strategy, topology),
+            ..TrialCounts::default()
         };
+        let biases = self.biases(point, strategy, topology);
+        for rows in biases.iter().filter_map(|trial| trial.excluded(metric)) {
+            counts.rows += rows.rows;
+            counts.excluded_rows += rows.excluded;
+        }
         if flaw.is_some() {
             counts.invalid = self
                 .records_for(point, strategy)
@@ -117,7 +174,7 @@ impl RunResults<'_> {
                 .filter(|record| self.flaw_of(record, metric).is_some())
                 .count();
             // The flaw is the reason if all of them lack a value.
-            if counts.invalid == finished {
+            if counts.invalid == finished && flaw != counts.overload {
                 counts.empty = 0;
             }
         }
@@ -139,8 +196,33 @@ impl RunResults<'_> {
 
     /// Returns the reason why a trial's value of a metric is invalid.
     pub(super) fn flaw_of(&self, record: &TrialRecord, metric: &str) -> Option<Flaw> {
-        let (requirement, share) = self.shortfall(record, metric)?;
-        requirement.flaw(share)
+        self.shortfall(record, metric)
+            .and_then(|(requirement, share)| requirement.flaw(share))
+            .or_else(|| trial_biases::overload(&[self.metadata.biases.get(&record.trial_id())?]))
+    }
+
+    /// Returns the biases of a strategy's trials on one topology, or on all.
+    pub(super) fn biases(
+        &self,
+        point: usize,
+        strategy: usize,
+        topology: Option<usize>,
+    ) -> Vec<&TrialBiases> {
+        if self.metadata.biases.is_empty() {
+            return Vec::new();
+        }
+        self.records_for(point, strategy)
+            .filter(|record| topology.is_none_or(|topology| record.topology == topology))
+            .filter_map(|record| self.metadata.biases.get(&record.trial_id()))
+            .collect()
+    }
+
+    /// Returns the overload during a strategy's trials on a topology, or the worst on any.
+    fn overload(&self, point: usize, strategy: usize, topology: Option<usize>) -> Option<Flaw> {
+        (0..self.description.points.get(point)?.topologies.len())
+            .filter(|index| topology.is_none_or(|topology| topology == *index))
+            .filter_map(|index| trial_biases::overload(&self.biases(point, strategy, Some(index))))
+            .reduce(Flaw::worse)
     }
 
     /// Returns the reason why a strategy's mean of a metric is invalid on a topology, or on any.
@@ -166,6 +248,7 @@ impl RunResults<'_> {
                 requirement.flaw(shares.iter().sum::<f64>() / shares.len() as f64)
             })
             .reduce(Flaw::worse)
+            .or_else(|| self.overload(point, strategy, topology))
     }
 
     /// Describes the trials that ran, but that a mean leaves out.
@@ -199,6 +282,7 @@ impl RunResults<'_> {
                         + TrialCounts {
                             invalid: 0,
                             flaw: None,
+                            overload: None,
                             ..self.counts(index, number, &metric.name, None)
                         };
                 }

@@ -2,8 +2,10 @@
 //! claimed bounds.
 
 mod combine_sweep_points;
+mod combine_topologies;
 mod compare;
 mod expectation_text;
+mod invariant;
 pub(super) mod judgement;
 
 use std::collections::BTreeSet;
@@ -16,7 +18,7 @@ use crate::trial_outcome::limits;
 use longhaul_report::statistics::{DistributionAssumption, IntervalMethod, MIN_TOPOLOGIES};
 
 use self::combine_sweep_points::{at_best_point, name_exceptions, over_points};
-use self::compare::compare;
+use self::combine_topologies::{SampleGrowth, over_topologies};
 use self::expectation_text::{expected, values_in_words};
 use self::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
 use super::results::RunResults;
@@ -111,9 +113,19 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
                 VerdictWithEvidence::new(Verdict::NotTestable, reason),
             )
         }
+        (Some(_), Some(metric)) if claim.invariant => (
+            expected(claim, metric),
+            invariant::judge(claim, metric, results, &selected_points(claim, results)),
+        ),
         (Some(_), Some(metric)) => (
             expected(claim, metric),
-            find(claim, metric, results, method(claim, metric, results)),
+            find(
+                claim,
+                metric,
+                results,
+                method(claim, metric, results),
+                SampleGrowth::Repetitions,
+            ),
         ),
         (Some(name), None) => {
             let seen = format!("this run has no metric {name}");
@@ -131,14 +143,19 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
         seen = format!("{seen}; {retried} of {planned} trials succeeded only when run again");
     }
     let mut assumes = verdict.assumes;
-    let is_decided = !matches!(verdict.verdict, Verdict::Unclear | Verdict::NotTestable);
+    // A violation of an invariant is a fact, which no further trial can change.
+    let is_inferred = match verdict.verdict {
+        Verdict::Unclear | Verdict::NotTestable => false,
+        Verdict::NotHeld => !claim.invariant,
+        _ => true,
+    };
     let topologies = topologies(claim, results);
     // From this number on, each topology is one sample, and has its own draw.
-    if is_decided && topologies < MIN_TOPOLOGIES && results.description.has_fixed_draws() {
+    if is_inferred && topologies < MIN_TOPOLOGIES && results.description.has_fixed_draws() {
         assumes.insert(DistributionAssumption::TypicalDraw);
     }
     let (may_miss, caution) = may_miss(topologies, results.description.repetitions)
-        .filter(|_| is_decided && claim.assume != Some(DistributionAssumption::Deterministic))
+        .filter(|_| is_inferred && claim.assume != Some(DistributionAssumption::Deterministic))
         .unzip();
     JudgedClaim {
         may_miss,
@@ -210,33 +227,44 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<St
     if judged.trials.failed > 0 {
         return Some("a run in which no trial fails".to_owned());
     }
-    if let Some(flaw) = judged.trials.flaw {
+    if let Some(flaw) = judged.trials.overload.or(judged.trials.flaw) {
         return Some(flaw.remedy());
     }
-    if !judged.trials.is_complete() {
+    if !judged.trials.is_complete() || claim.invariant {
         return Some("a value from every trial".to_owned());
     }
     let metric = results.metric(claim.expectation.metric()?)?;
     let method = method(claim, metric, results);
-    let decides = |method| find(claim, metric, results, method).verdict != Verdict::Unclear;
+    let decides =
+        |method, growth| find(claim, metric, results, method, growth).verdict != Verdict::Unclear;
     let topologies = topologies(claim, results);
-    let (present, unit) = match results.description.repetitions as usize {
-        _ if topologies >= MIN_TOPOLOGIES => (topologies, "topologies"),
-        1 if topologies == 1 => return Some("more than one repetition".to_owned()),
-        repetitions => (repetitions, "repetitions"),
-    };
-    let sizes: Vec<usize> = (present + 1..=MAX_REPETITIONS as usize).collect();
-    let first = sizes.partition_point(|size| {
-        !decides(IntervalMethod {
-            weight: *size as f64 / present as f64,
-            ..method
-        })
-    });
-    let sample = match sizes.get(first) {
-        Some(size) => format!("about {size} {unit}"),
-        None => format!(
+    let repetitions = results.description.repetitions as usize;
+    if topologies * repetitions == 1 {
+        return Some("more than one repetition".to_owned());
+    }
+    let mut ways = vec![(SampleGrowth::Repetitions, repetitions, "repetitions")];
+    if topologies >= MIN_TOPOLOGIES {
+        ways.push((SampleGrowth::Topologies, topologies, "topologies"));
+    }
+    let mut samples = Vec::new();
+    for (growth, present, unit) in &ways {
+        let sizes: Vec<usize> = (present + 1..=MAX_REPETITIONS as usize).collect();
+        let first = sizes.partition_point(|size| {
+            let weight = *size as f64 / *present as f64;
+            !decides(IntervalMethod { weight, ..method }, *growth)
+        });
+        samples.extend(sizes.get(first).map(|size| format!("about {size} {unit}")));
+    }
+    if topologies >= MIN_TOPOLOGIES && repetitions == 1 {
+        samples.push("more than one repetition, to judge each topology".to_owned());
+    }
+    let sample = if samples.is_empty() {
+        let (.., unit) = ways.last()?;
+        format!(
             "different bounds, because even {MAX_REPETITIONS} {unit} would not decide the claim"
-        ),
+        )
+    } else {
+        samples.join(" or ")
     };
     let stated = [
         (DistributionAssumption::Deterministic, "deterministic"),
@@ -244,15 +272,30 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<St
     ]
     .into_iter()
     .find(|(assumption, _)| {
-        decides(IntervalMethod {
-            assume: Some(*assumption),
-            ..method
-        })
+        let assume = Some(*assumption);
+        decides(
+            IntervalMethod { assume, ..method },
+            SampleGrowth::Repetitions,
+        )
     });
     Some(match stated {
         Some((_, name)) => format!("{sample}, or `assume: {name}` if that is known to hold"),
         None => sample,
     })
+}
+
+/// Returns the indices of the sweep points that a claim applies to.
+fn selected_points(claim: &Claim, results: &RunResults) -> Vec<usize> {
+    let points = &results.description.points;
+    (0..points.len())
+        .filter(|point| match &claim.at {
+            _ if claim.expectation.is_crossing() => *point == 0,
+            None | Some(SweepPointSelection::Everywhere) => true,
+            Some(SweepPointSelection::With(values)) => values
+                .iter()
+                .all(|value| points[*point].varied.contains(value)),
+        })
+        .collect()
 }
 
 /// Judges a claim at the sweep points that it applies to.
@@ -261,17 +304,10 @@ fn find(
     metric: &MetricDescription,
     results: &RunResults,
     method: IntervalMethod,
+    growth: SampleGrowth,
 ) -> VerdictWithEvidence {
     let points = &results.description.points;
-    let selected: Vec<usize> = (0..points.len())
-        .filter(|point| match &claim.at {
-            _ if claim.expectation.is_crossing() => *point == 0,
-            None | Some(SweepPointSelection::Everywhere) => true,
-            Some(SweepPointSelection::With(values)) => values
-                .iter()
-                .all(|value| points[*point].varied.contains(value)),
-        })
-        .collect();
+    let selected = selected_points(claim, results);
     let all = claim.at.is_some();
     let combine = |first: IntervalMethod, others: IntervalMethod| {
         let mut judged = Vec::new();
@@ -279,7 +315,7 @@ fn find(
         let mut trials = TrialCounts::default();
         for point in &selected {
             let method = if judged.is_empty() { first } else { others };
-            let verdict = compare(claim, metric, results, *point, method);
+            let verdict = over_topologies(claim, metric, results, *point, method, growth);
             if verdict.verdict != Verdict::Unclear {
                 assumes.extend(&verdict.assumes);
             }

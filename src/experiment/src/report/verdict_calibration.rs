@@ -377,6 +377,24 @@ fn until_decided(claim: &Claim, all: &RunResults) -> Verdict {
     }
 }
 
+#[test]
+fn judging_each_topology_keeps_wrong_verdicts_within_five_percent() {
+    for distribution in &DISTRIBUTIONS[..2] {
+        let description = description(distribution.unit, [1, 3, 1], 4);
+        let mut stream = RandomStreams::new(0).stream(distribution.name, 3);
+        let claim = Claim {
+            topology: None,
+            ..CalibrationCase::Mean.claim(distribution.mean, 1.0)
+        };
+        // The true mean lies at the bound, so any decision is wrong for a claim a hair away.
+        let wrong = (0..1_000)
+            .map(|_| judge(&claim, &sample(&description, distribution, &mut stream)))
+            .filter(|judged| judged.verdict != Verdict::Unclear)
+            .count();
+        assert!(wrong <= 50, "{}: {wrong}", distribution.name);
+    }
+}
+
 /// `LONGHAUL_CALIBRATION_SAMPLES` prints a more precise table, which is not recorded.
 #[test]
 fn wrong_verdicts_stay_within_five_percent_as_the_manual_says() {

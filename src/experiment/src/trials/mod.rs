@@ -17,6 +17,7 @@ mod resolved_plan;
 mod single_trial_plan;
 mod strategy;
 mod testbed_checks;
+mod undecidable_claims;
 
 pub(crate) use campaign_metadata::CampaignMetadata;
 pub(crate) use expansion::trials;

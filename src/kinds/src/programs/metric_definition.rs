@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
+use longhaul_experiment::metric_validity::ExcludedRows;
 use longhaul_experiment::result_table::ResultTable;
 use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit, percentile};
 
@@ -203,6 +204,29 @@ impl ResultFileColumn {
         }
     }
 
+    /// Counts the rows that the filter leaves out of a metric. Returns `None` without a filter, and
+    /// for statistics whose value shows the missing rows already.
+    pub(super) fn excluded_rows(
+        &self,
+        metric: &str,
+        take: &Statistic,
+        tables: &[ResultTable],
+    ) -> Result<Option<ExcludedRows>, ColumnError> {
+        if self.only.is_empty() || matches!(take, Statistic::Count | Statistic::LongestGap) {
+            return Ok(None);
+        }
+        let rows: usize = tables.iter().map(|table| table.rows.len()).sum();
+        let mut excluded = rows;
+        for table in tables {
+            excluded -= self.cells(table, &self.name)?.len();
+        }
+        Ok(Some(ExcludedRows {
+            metric: metric.to_owned(),
+            rows,
+            excluded,
+        }))
+    }
+
     /// Returns the mean and count of the values in each second of the load that has any.
     pub(super) fn seconds(
         &self,
@@ -368,6 +392,25 @@ mod tests {
         assert!((late - 15.0).abs() < 1e-9, "{late}");
         let nothing = metric("latency_ms", &[("ok", "2")], "mean", PUT).expect("no rows");
         assert!(nothing.is_nan());
+    }
+
+    #[test]
+    fn rows_that_a_filter_excludes_are_counted() {
+        let column = ResultFileColumn {
+            file: "put.csv".to_owned(),
+            name: "ms".to_owned(),
+            is_json: false,
+            over: None,
+            only: vec![("ok".to_owned(), "1".to_owned())],
+        };
+        let tables = ["ms,ok\n1,1\n9,0\n", "ms,ok\n9,0\n"]
+            .map(|text| ResultTable::from_csv("put", text).expect("a table"));
+        for (take, expected) in [(Statistic::Mean, Some((2, 3))), (Statistic::Count, None)] {
+            let found = column
+                .excluded_rows("put", &take, &tables)
+                .expect("columns");
+            assert_eq!(found.map(|count| (count.excluded, count.rows)), expected);
+        }
     }
 
     #[test]

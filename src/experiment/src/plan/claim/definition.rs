@@ -36,6 +36,9 @@ pub struct Claim {
     /// Whether the bounds apply to the best sweep point.
     #[serde(default, rename = "upTo", skip_serializing_if = "std::ops::Not::not")]
     pub up_to: bool,
+    /// True if the condition applies to every trial instead of the mean.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invariant: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exceeded: Option<FavourableBoundSide>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

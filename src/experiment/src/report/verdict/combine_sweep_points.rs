@@ -12,7 +12,7 @@ pub(super) fn name_exceptions<'a>(
     points: impl Iterator<Item = &'a JudgedPoint>,
 ) {
     let is_exception = |point: &&JudgedPoint| match point.verdict {
-        Verdict::Unclear => true,
+        Verdict::Unclear | Verdict::Depends => true,
         Verdict::NotHeld => result.verdict != Verdict::NotHeld,
         verdict => verdict.confirms() && result.verdict == Verdict::NotHeld,
     };
@@ -45,8 +45,9 @@ pub(super) fn at_best_point(judged: &[(String, VerdictWithEvidence)]) -> Verdict
             _ if verdict.trials.has_losses() => 0,
             Verdict::Exceeded => 1,
             Verdict::Held => 2,
-            Verdict::Unclear => 3,
-            _ => 4,
+            Verdict::Depends => 3,
+            Verdict::Unclear => 4,
+            _ => 5,
         });
     let Some((point, verdict)) = best else {
         return VerdictWithEvidence::new(
@@ -133,7 +134,10 @@ pub(super) fn over_points(
         }),
         _ => None,
     };
-    let Some((verdict, (point, result))) = worst else {
+    let split = with(Verdict::Depends)
+        .filter(|_| all || first.verdict.confirms())
+        .map(|found| (Verdict::Depends, found));
+    let Some((verdict, (point, result))) = split.or(worst) else {
         let seen = match first.verdict {
             Verdict::Held | Verdict::Exceeded if all && count > 1 => {
                 format!("at all {count} points; at {first_point}: {}", first.seen)
@@ -212,6 +216,10 @@ mod tests {
             (&[Exceeded, Held], true, Held),
             (&[Exceeded, NotHeld], false, Depends),
             (&[NotHeld, Exceeded], true, Depends),
+            (&[Held, Depends], false, Depends),
+            (&[NotHeld, Depends], false, NotHeld),
+            (&[Unclear, Depends], true, Depends),
+            (&[Depends, Held], true, Depends),
             (&[], true, Unclear),
         ] {
             let judged = verdicts.iter().enumerate().map(|(number, verdict)| {

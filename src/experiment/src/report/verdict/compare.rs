@@ -6,6 +6,7 @@ mod operand;
 use self::operand::ComparisonOperand;
 use super::expectation_text::values_in_words;
 use super::judgement::{Verdict, VerdictWithEvidence};
+use crate::metric_validity::Flaw;
 use crate::plan::{Claim, ExpectedResult, FavourableBoundSide};
 use crate::report::results::{MissingValues, RunResults};
 use crate::report::trial_counts::TrialCounts;
@@ -46,11 +47,15 @@ pub(super) fn compare(
             VerdictWithEvidence::new(Verdict::NotTestable, why.clone())
         }
         ExpectedResult::Between { of, bounds, .. } => {
-            let side = side(of);
+            let mut side = side(of);
             let verdict = match side.missing_values {
                 Some(missing_values) => judge.unreached(missing_values, *bounds),
                 None => judge.between(*bounds, &side.values),
             };
+            if judge.changes_if_shifted(&verdict, *bounds, side.stall_correction) {
+                let flaw = Flaw::late_requests(side.late_requests);
+                side.counts.add_overload(flaw, side.values.trials());
+            }
             counted(verdict, [&side])
         }
         ExpectedResult::Growth {
@@ -107,11 +112,20 @@ fn counted<'a>(
 ) -> VerdictWithEvidence {
     let mut trials = TrialCounts::default();
     let mut gaps = Vec::new();
+    let mut exclusions = Vec::new();
     for side in operands {
         trials = trials + side.counts;
+        if let Some(text) = side.counts.exclusions() {
+            exclusions.push(format!("; {}: {text}", side.name));
+        }
         if !side.counts.is_complete() {
             gaps.push(format!("{}: {}", side.name, side.counts));
         }
+    }
+    if exclusions.len() > 2 {
+        verdict.seen = trials.with_exclusions(verdict.seen);
+    } else {
+        verdict.seen.extend(exclusions);
     }
     if !gaps.is_empty() {
         let gaps = if gaps.len() > 2 {
@@ -212,6 +226,28 @@ impl ClaimEvaluator<'_> {
             .assuming(assumption)
     }
 
+    /// Returns `true` if moving the interval by `shift` would undo a confirmation or refutation.
+    fn changes_if_shifted(
+        &self,
+        finding: &VerdictWithEvidence,
+        bounds: (f64, f64),
+        shift: f64,
+    ) -> bool {
+        let Some((from, to)) = finding.interval.filter(|_| shift.abs() > 0.0) else {
+            return false;
+        };
+        let (min, max) = self.method.range;
+        // The shift is an upper bound, so the value may lie anywhere up to it.
+        let widened = ConfidenceInterval {
+            ends: (
+                from.min((from + shift).max(min)),
+                to.max((to + shift).min(max)),
+            ),
+            assumption: None,
+        };
+        self.against(Some(widened), bounds, String::new()).verdict != finding.verdict
+    }
+
     /// Like [`Self::against`], and records the value that the interval belongs to.
     fn observed(
         &self,
@@ -224,7 +260,7 @@ impl ClaimEvaluator<'_> {
         VerdictWithEvidence {
             value: Some(value),
             interval: interval.map(|interval| interval.ends),
-            is_reversed: alone.verdict == Verdict::NotHeld,
+            is_reversed: alone.verdict == Verdict::NotHeld && !self.up_to,
             ..self.against(interval, bounds, seen)
         }
     }
@@ -350,7 +386,14 @@ impl ClaimEvaluator<'_> {
         };
         let pairs = count(ratio.n, &first.paired_with(second), interval);
         let seen = format!("{} ({}; {pairs})", ratio.text(), self.means(first, second));
-        self.observed(ratio.value, interval, bounds, seen)
+        let mut finding = self.observed(ratio.value, interval, bounds, seen);
+        // A gain of another size than the claimed one still points the same way.
+        if bounds.0 >= 1.0 {
+            finding.is_reversed = ratio.value < 1.0;
+        } else if bounds.1 <= 1.0 {
+            finding.is_reversed = ratio.value > 1.0;
+        }
+        finding
     }
 
     fn means(&self, first: &TrialValues, second: &TrialValues) -> String {
@@ -474,6 +517,19 @@ mod tests {
         ] {
             let found = student(&metric()).growth(bounds, (&large, small)).verdict;
             assert_eq!(found, verdict, "{bounds:?}");
+        }
+    }
+
+    #[test]
+    fn smaller_gain_does_not_point_the_other_way() {
+        for (value, bounds, is_reversed) in [
+            (0.33, (0.47, 0.57), false),
+            (0.6, (0.47, 0.57), true),
+            (0.6, (1.4, 1.6), false),
+            (0.33, (1.4, 1.6), true),
+        ] {
+            let found = student(&metric()).times(bounds, &on(0, &[value]), &on(0, &[0.5]));
+            assert_eq!(found.is_reversed, is_reversed, "{value} {bounds:?}");
         }
     }
 

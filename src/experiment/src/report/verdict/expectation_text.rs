@@ -16,7 +16,7 @@ pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
     let by = claim.margin.map_or_else(String::new, |bounds| {
         format!(", by {}", range(bounds, &|bound| metric.value(bound)))
     });
-    let sentence = match &claim.expectation {
+    let mut sentence = match &claim.expectation {
         ExpectedResult::NotTestable(_) => String::new(),
         ExpectedResult::Between { of, bounds, .. } => {
             let range = range(*bounds, &|bound| metric.value(bound));
@@ -55,6 +55,9 @@ pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
             format!("{of}{on}: {what} is less than that of {than}{by}")
         }
     };
+    if claim.invariant {
+        sentence.push_str(" in every trial");
+    }
     match &claim.at {
         Some(SweepPointSelection::With(values)) if claim.up_to => format!(
             "{sentence} or better, at the best point with {}",

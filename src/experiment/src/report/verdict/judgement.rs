@@ -16,7 +16,7 @@ pub enum Verdict {
     Exceeded,
     /// The whole confidence interval is outside the claimed bounds.
     NotHeld,
-    /// The claim held at one sweep point but not at another.
+    /// The claim held at one sweep point or topology but not at another.
     Depends,
     /// The confidence interval straddles a bound, there is none, or trials gave no value.
     #[default]
@@ -65,7 +65,7 @@ pub struct JudgedPoint {
     pub value: Option<f64>,
     /// The interval of the value. JSON has `null` for an infinite end.
     pub interval: Option<(f64, f64)>,
-    /// True if the value itself contradicts the claim.
+    /// True if the value itself contradicts the claim. A smaller gain than claimed does not.
     pub reversed: bool,
 }
 

@@ -18,6 +18,7 @@ pub(super) fn outcome(
 ) -> anyhow::Result<TrialOutcome> {
     let mut outcome = TrialOutcome::default();
     let mut series = Vec::new();
+    let mut excluded = Vec::new();
     let logs = environment.logs().context("read the programs' output")?;
     let period = LoadPeriod {
         start: environment.start.get().unwrap_or_default(),
@@ -39,6 +40,7 @@ pub(super) fn outcome(
                     logs.iter().map(String::as_str),
                 )?),
                 MetricSource::Column(column) => {
+                    excluded.extend(column.excluded_rows(&metric.name, take, &tables)?);
                     column.metric(take, metric.unit, &tables, period)?
                 }
             };
@@ -67,6 +69,9 @@ pub(super) fn outcome(
             "The printed metric `{}` is left out; to report it, list it under `metrics`.",
             excerpt(&name)
         ));
+    }
+    if !excluded.is_empty() {
+        outcome.tables.push(ResultTable::from_rows(excluded));
     }
     if !series.is_empty() {
         outcome.tables.push(ResultTable::from_rows(series));
