@@ -453,7 +453,7 @@ fn rejects_bad_placements() {
         ("simulation", "lab", "plan.yaml:4:10: … only simulated … set `testbed: simulation`"),
         ("slack: 1.5", "slack: 2, cpu: 1", "plan.yaml:7:96: nodes need either `cpu` and `memory`, or only `slack`"),
         ("strategies:", "timeline: [{at: 1s, do: {cut: a}}]\nstrategies:",
-         "plan.yaml:6:12: timeline applies only to balancing"),
+         "plan.yaml:6:12: timeline applies only to experiments that send traffic"),
         ("strategies:", "claims: [{says: more, metric: time, of: stay, between: [0, 1], relativeTo: two}]\nstrategies:",
          "plan.yaml:6:76: a claim with `relativeTo` needs `metric`, `of`, `between` (the bounds of the ratio) and `topology`"),
     ]);

@@ -131,11 +131,12 @@ programs:
     - {name: ticker, on: b, run: "./tick.sh {results}/ticks.csv", ready: {log: "^ticks$"}}
   metrics: [{name: ticks, what: ticks, from: ticks.csv, column: at_s, take: count}]
 timeline:
-  - {at: 500ms, do: {stop: ticker}}
-  - {at: 1500ms, do: {continue: ticker, on: b}}
+  - {at: 500ms, do: {pause: ticker}}
+  - {at: 1500ms, do: {resume: ticker, on: b}}
   - {at: 2500ms, do: {kill: ticker}}
   - {at: 3500ms, do: {start: ticker}}
   - {at: 4s, do: {run: "echo {node} {address}"}}
+  - {at: 4500ms, do: {restart: ticker}}
 "#;
     const TICK: &str = "#!/bin/sh\n[ -e \"$1\" ] || echo at_s > \"$1\"\necho ticks\n\
                         while true; do cut -d ' ' -f 1 /proc/uptime >> \"$1\"; sleep 0.05; done\n";
@@ -167,6 +168,8 @@ timeline:
         }
         let printed = std::fs::read_to_string(trial.join("logs/event-5-a.log")).unwrap();
         assert_eq!(printed, "a 10.77.0.1\n");
+        let faults = std::fs::read_to_string(trial.join("faults.csv")).unwrap();
+        assert_eq!(faults.matches("kill ticker").count(), 2, "{faults}");
         unchanged(&user, &host);
     }
 }

@@ -10,6 +10,7 @@ shared:
     - service='tcp:80'
     - except=[icmp]
     - delay=9ms
+    - "!from !to !delay between=[a, b] rtt=34ms"
     - jitter=2ms
     - jitter=2ms distribution=normal
     - jitter=2ms jitterCorrelation=50%
@@ -212,3 +213,94 @@ subjects:
           balancing={duration: 2s, service: {time: {fixed: 5ms}}, instances: {on: [a, b]},
           clients: {each: 1, rate: 10/s}, qos: {within: 80ms, atLeast: 90%, window: 1s}}
         run: longhaul run case.yaml --dry-run
+
+  # The nested fields of plans must change the results of a trial, and not only its description.
+  - name: plan, topology
+    syntax: yaml
+    exempt: {name: changes only the report, cities noise: needs a list of cities; see tests}
+    elsewhere: {perPacket rate queue tcp: needs a lab; see tests, profile: needs a lab; see src/kinds/src/tests}
+    samples:
+      - "!uniform matrix=abc.csv"
+      - "!uniform random={nodes: 3, base: 5ms, addition: 20ms}"
+      - "!uniform random={nodes: 3, base: 5ms, addition: 20ms} seed=7"
+      - "!uniform regions={regions: 2, nodes: 2}"
+      - "uniform={nodes: 2, rtt: 20ms}"
+      - "!uniform impairments=lossy.yaml"
+      - "!uniform impairments=lossy.yaml set={defaults.loss: 0%}"
+      - "!uniform matrix=abc.csv each=2"
+      - scale=2
+      - add=5ms
+      - jitter=2ms
+      - jitter=2ms distribution=normal
+      - jitter=2ms jitterCorrelation=50%
+      - loss=20%
+      - loss=20% lossCorrelation=50%
+      - loss=20% burstLength=4
+      - rate=1mbit
+      - rate=1mbit queue=30ms
+      - profile=lte
+      - "tcp={congestion: reno}"
+    forms:
+      plain:
+        setup: "echo '{apiVersion: longhaul/v1, matrix: abc.csv, defaults: {loss: 20%}}' > lossy.yaml"
+        file: &topology 'topologies=[{@}]'
+        settings: &pair "uniform={nodes: 2, delay: 20ms}"
+        run: &trial simulate balancing
+        exempt: {perPacket: only a lab has segments}
+      lossless: {file: *topology, settings: *pair, run: *trial, only: burstLength, samples: [burstLength=4]}
+  - name: plan, timeline entry
+    syntax: yaml
+    samples: [every=700ms, from=200ms, until=600ms, for=200ms, "!every at=1s", "do={link: {delay: +9ms}}"]
+    forms:
+      plain: {file: 'timeline=[{@}]', settings: "every=500ms do={link: {delay: +5ms}}", run: *trial}
+  - name: plan, balancing service
+    syntax: yaml
+    samples: ["time={fixed: 9ms}", cores=2, discipline=sharing]
+    forms:
+      plain: {file: 'balancing.service={@}', settings: "time={fixed: 40ms}", run: *trial}
+  - name: plan, balancing clients
+    syntax: yaml
+    exempt: {trace: needs a file of requests; see tests}
+    samples: ["on=[n1]", each=2, rate=20/s, arrivals=fixed, "stages=[{for: 1s, to: 30/s}]"]
+    forms:
+      plain: {file: 'balancing.clients={@}', settings: each=1 rate=10/s, run: *trial}
+  - name: plan, domains
+    syntax: yaml
+    samples:
+      - "application={generated: {each: 2, links: 2}}"
+      - duration=4s
+      - "propose={every: 2s, timeout: 500ms}"
+      - "limits=[{least: 3}]"
+      - seeds=1
+      - disk=20ms
+    forms:
+      plain:
+        file: 'domains={@}'
+        settings: "application={generated: {each: 3, links: 2}} duration=8s propose={every: 1s, timeout: 500ms}"
+        run: simulate domains
+  - name: plan, chains
+    syntax: yaml
+    elsewhere: {within: bounds a solver whose time is measured, detection: needs a failure; see src/kinds/src/chains}
+    samples:
+      - services=3
+      - replicas=3
+      - cores=2
+      - actors=4
+      - work=9ms
+      - messageBytes=900000
+      - withinRegion=1ms
+      - bandwidth=1mbit
+      - latencyFactor=2
+      - bandwidthFactor=10%
+      - within=1ms
+      - "load={rate: 9/s}"
+      - duration=2s
+      - warmUp=500ms
+      - detection=1s
+      - "carbon=[1, 2, 3]"
+      - corePower=99
+    forms:
+      plain:
+        file: 'chains={@}'
+        settings: "services=2 replicas=4 cores=1 work=50ms messageBytes=100000 load={rate: 60/s} duration=1s"
+        run: simulate chains

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::run_history;
 use crate::kind_traits::TrialRecord;
-use crate::plan::{DrawDefault, TestbedKind, TrialId};
+use crate::plan::{DrawDefault, NodeDraws, TestbedKind, TrialId};
 use crate::run::{
     DirectoryError, GuestKernel, InputDigests, PlanFileCopies, Provenance, ProvenanceMismatch,
     RunDescription, RunDirectory, missing_trials,
@@ -168,12 +168,13 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
 fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
     let draws = [one, other].map(|run| run.draws.as_ref());
     let [first, second] = draws.map(DrawDefault::from_draws);
-    let drawn = draws.map(|draws| draws.map(|draws| draws.drawn.clone()).unwrap_or_default());
+    let orders = draws.map(|draws| draws.is_some_and(NodeDraws::vary_order));
     let has_packets = !TestbedKind::named(&one.testbed).is_some_and(TestbedKind::is_simulated);
     let has_matrix_events = one.points.iter().any(|point| !point.later.is_empty());
-    // The digests already tell apart the draws of versions up to 0.5.0.
-    let is_recent = first.is_per_packet() || second.is_per_packet();
-    first != second && is_recent && (has_packets || has_matrix_events || drawn[0] != drawn[1])
+    // The digests already cover the draws of nodes.
+    orders[0] != orders[1]
+        || (has_packets && first.is_per_packet() != second.is_per_packet())
+        || (has_matrix_events && first.scales_events() != second.scales_events())
 }
 
 /// Checks the digests of all trials. Returns a note if copies of the same trial differ.
@@ -224,7 +225,6 @@ fn check_provenance(runs: &[SourceRun]) -> Result<(), MergeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::NodeDraws;
 
     fn run(testbed: &str, per_packet: bool) -> RunDescription {
         RunDescription {

@@ -164,37 +164,9 @@ impl TopologyDocument {
             .filter_map(|(name, value)| Some((name, value.as_ref()?)))
     }
 
-    /// Returns a warning for each field that only refines one that is missing.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let has_loss = self.loss.is_some();
-        let has_jitter = self.jitter.is_some();
-        [
-            (
-                "burstLength",
-                "loss",
-                self.burst_length.is_some() && !has_loss,
-            ),
-            (
-                "lossCorrelation",
-                "loss",
-                self.loss_correlation.is_some() && !has_loss,
-            ),
-            (
-                "distribution",
-                "jitter",
-                self.distribution.is_some() && !has_jitter,
-            ),
-            (
-                "jitterCorrelation",
-                "jitter",
-                self.jitter_correlation.is_some() && !has_jitter,
-            ),
-        ]
-        .into_iter()
-        .filter(|(.., is_unused)| *is_unused)
-        .map(|(field, needed, _)| {
-            format!("`{field}` of a topology has no effect without `{needed}`")
-        })
+    pub(crate) fn warning(&self) -> Option<String> {
+        (self.burst_length.is_some() && self.loss.is_none())
+            .then(|| "`burstLength` of a topology has no effect without `loss`".to_owned())
     }
 
     /// Returns the topology's name, or a default derived from its index.

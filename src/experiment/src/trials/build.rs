@@ -219,13 +219,11 @@ impl<'a> ParsedPlan<'a> {
         for varied in varied {
             let text = varied.text.into_bytes();
             let drawn = &mut self.drawn.borrow_mut();
-            match point(
-                &text,
-                PlanValueOverrides::default(),
-                read,
-                drawn,
-                &mut warnings,
-            ) {
+            let overrides = PlanValueOverrides {
+                draws: self.document.draws,
+                ..PlanValueOverrides::default()
+            };
+            match point(&text, overrides, read, drawn, &mut warnings) {
                 Ok((mut point, options)) => {
                     point.varied = varied.values;
                     points.push(((point, options), text));
@@ -296,7 +294,7 @@ impl<'a> ParsedPlan<'a> {
             .iter()
             .enumerate()
             .map(|(number, entry)| {
-                self.warnings.borrow_mut().extend(entry.warnings());
+                self.warnings.borrow_mut().extend(entry.warning());
                 let built = topology(entry, number, simulator, self.document.tcp.as_ref(), read);
                 errors.take_near(entry.location().unwrap_or(*spot), built)
             })
