@@ -245,7 +245,12 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ");
-    let mut text = format!("{}: {}\n\n", OneLine(&plan.name), OneLine(question));
+    let separator = if question.is_empty() { "" } else { ": " };
+    let mut text = format!(
+        "{}{separator}{}\n\n",
+        OneLine(&plan.name),
+        OneLine(question)
+    );
     let Some(point) = plan.points.first() else {
         return text;
     };

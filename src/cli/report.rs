@@ -219,6 +219,7 @@ pub(super) fn conclude(
         output.join("report.html").display(),
         output.join("figures/").display()
     )?;
+    out.write_all(report.closing_lines(output).as_bytes())?;
     Ok(())
 }
 

@@ -117,7 +117,7 @@ fn report_is_complete_and_self_contained() {
     // The browser logs an error for every external resource that the page requests.
     let (dom, stderr) = browse_isolated(&chromium, folder.path(), &page);
     for heading in [
-        "Question",
+        "Answer",
         "Claims",
         "Results",
         "Sweep",

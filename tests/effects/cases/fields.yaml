@@ -175,7 +175,7 @@ subjects:
   - name: plan
     syntax: yaml
     exempt:
-      figures: changes only the report; see tests
+      figures mainFigure: changes only the report; see tests
       redraw: changes only the trials; see tests
     elsewhere:
       placement rescheduling domains chains programs: selects another kind of experiment; see tests

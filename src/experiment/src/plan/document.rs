@@ -17,7 +17,7 @@ use longhaul_shaping::{BackendChoice, Distribution};
 
 /// A plan's top-level fields, in the order in which error messages list them. The sections of the
 /// experiment kinds are listed before [`TIMELINE`].
-pub(super) const FIELDS: [&str; 20] = [
+pub(super) const FIELDS: [&str; 21] = [
     "apiVersion",
     "name",
     "question",
@@ -38,6 +38,7 @@ pub(super) const FIELDS: [&str; 20] = [
     "crossCheck",
     "claims",
     "figures",
+    "mainFigure",
 ];
 /// Name of the field that holds the events, which each experiment kind parses itself.
 pub(crate) const TIMELINE: &str = "timeline";
@@ -46,14 +47,8 @@ pub(crate) const TIMELINE: &str = "timeline";
 pub(crate) const FAULTS: &str = "faults";
 
 /// Fields that every plan has.
-pub(super) const REQUIRED: [&str; 6] = [
-    "apiVersion",
-    "name",
-    "question",
-    "testbed",
-    "topologies",
-    "strategies",
-];
+pub(super) const REQUIRED: [&str; 5] =
+    ["apiVersion", "name", "testbed", "topologies", "strategies"];
 
 /// The kind-independent fields of a plan.
 ///
@@ -98,6 +93,8 @@ pub(crate) struct PlanDocument {
     pub(crate) claims: Vec<Located<ClaimDocument>>,
     #[serde(default)]
     pub(crate) figures: Vec<FigureDocument>,
+    /// Name of the figure that the report shows beside its answer.
+    pub(crate) main_figure: Option<String>,
 }
 
 /// Deserializes a field that may be absent but not null.

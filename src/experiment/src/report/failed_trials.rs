@@ -238,6 +238,18 @@ impl FailureSummary {
         lines
     }
 
+    /// Returns the number of failures of each strategy, and its first reason.
+    pub(super) fn headlines(&self) -> Vec<String> {
+        let lines = self.strategies.iter().map(|strategy| {
+            let headline = strategy.headline(self.noun);
+            match strategy.groups.first() {
+                Some(group) => format!("{headline}; {} × {}", group.count, OneLine(&group.reason)),
+                None => headline,
+            }
+        });
+        lines.collect()
+    }
+
     pub(super) fn section(&self) -> Section {
         let headlines = self
             .strategies

@@ -11,6 +11,7 @@
 //!   └─figures──► figures that the plan requests
 //! ```
 
+mod answer;
 mod bimodal_detection;
 mod caveats;
 mod claim_pictures;
@@ -20,7 +21,10 @@ mod failed_trials;
 mod figure_axes;
 mod figures;
 mod idle_axes;
+mod main_figure;
+mod main_results;
 mod metrics_csv;
+mod network_setup;
 mod omitted_data_marks;
 mod overview;
 mod page_blocks;
@@ -65,6 +69,8 @@ use std::path::Path;
 
 use self::delay_heat_maps::TopologyDelays;
 use self::failed_trials::FailureSummary;
+use self::main_figure::MainFigure;
+use self::main_results::MainResults;
 use self::page_builder::PageInput;
 use super::metric_validity::Requirement;
 use super::result_table::ResultTable;
@@ -111,6 +117,7 @@ pub struct Report {
     maps: Vec<NamedLinkMap>,
     /// Pictures of failed trials, and the kind's diagram.
     figures: Vec<SectionFigure>,
+    main_figure: Option<MainFigure>,
 }
 
 type NamedLinkMap = (String, LinkMap);
@@ -192,17 +199,35 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let (mut page, maps, diagram) = document(directory, &results, &judged, record.as_ref())?;
     let mut summary = terminal_summary::summary(&results, &judged);
     let failures = FailureSummary::read(directory, &results);
+    let mut notices = Vec::new();
     if failures.matter(&results) {
-        page.sections.insert(1, failures.section());
+        page.sections.insert(0, failures.section());
         summary.add_failures(&failures.lines());
+        notices = failures.headlines();
+    }
+    if let Some(note) = main_figure::missing_note(&page, &results) {
+        summary.add_note(&note);
+        notices.push(capital(&note));
+    }
+    let main = MainResults::new(&results);
+    page.sections
+        .insert(0, answer::section(&results, &main, &judged, notices));
+    let main_figure = MainFigure::select(&page, &results, &main, &judged);
+    let mut panels = figures::with_panels(&results);
+    if let Some(figure) = &main_figure
+        && !figure.panels.is_empty()
+        && panels.iter().all(|(name, _)| *name != figure.name)
+    {
+        panels.push((figure.name.clone(), figure.panels.clone()));
     }
     let mut pictures = failures.pictures(directory, |id| nodes(directory, description, id));
     pictures.extend(diagram);
     Ok(Report {
         summary,
         figures: pictures,
+        main_figure,
         metrics: metrics_csv::table(&results),
-        panels: figures::with_panels(&results),
+        panels,
         tables: vec![
             ("results", overview::table(&results, results.written())),
             ("claimed", sweep::table(&results)),
@@ -242,6 +267,19 @@ impl Report {
     /// Formats a summary for a terminal that is `columns` wide.
     pub fn summary(&self, columns: Option<usize>) -> String {
         self.summary.text(columns)
+    }
+
+    /// Returns the last lines for a terminal: a published main claim beside its result, and the
+    /// path of the main figure in `output`.
+    pub fn closing_lines(&self, output: &Path) -> String {
+        let figure = self.main_figure.iter().map(|figure| {
+            let path = output.join(format!("figures/{}.svg", figure.name));
+            format!("main figure: {}\n", path.display())
+        });
+        answer::beside_source(&self.judged)
+            .into_iter()
+            .chain(figure)
+            .collect()
     }
 
     /// Writes `report.html`, `metrics.csv`, the tables and the figures into `output`, which may be
@@ -288,7 +326,9 @@ impl Report {
             let file = output.join(format!("tables/{name}.tex"));
             write_atomic(&file, latex(table).as_bytes())?;
         }
-        let page = html_with(&self.page, &self.figures);
+        let mut drawn = self.figures.clone();
+        drawn.extend(self.main_figure.as_ref().map(MainFigure::draw));
+        let page = html_with(&self.page, &drawn);
         write_atomic(&output.join("report.html"), page.as_bytes())?;
         Ok(figures.len() + self.panels.len() + self.maps.len() + self.figures.len())
     }
@@ -350,18 +390,23 @@ fn document(
     record: Option<&serde_json::Value>,
 ) -> Result<(Page, Vec<NamedLinkMap>, Option<SectionFigure>), ReportError> {
     let mut trials = Vec::new();
-    for record in results.records.iter().filter(|record| record.point == 0) {
-        let mut tables = BTreeMap::new();
-        for name in &record.tables {
-            tables.insert(name.clone(), directory.table(record, name)?);
+    let mut health = Vec::new();
+    for record in &results.records {
+        if record.point == 0 {
+            trials.push(trial_tables(directory, record, |_| true)?);
         }
-        let record = record.clone();
-        trials.push(TrialTables { record, tables });
+        // A sweep point that repeats the plan as written has only copies of its trials.
+        if directory.metadata().original(record.trial_id()) == record.trial_id() {
+            health.push(trial_tables(directory, record, testbed_health::uses_table)?);
+        }
     }
+    let delays = delays(directory, results)?;
     let page = page_builder::page(&PageInput {
         results,
         trials: &trials,
-        delays: &delays(directory, results)?,
+        health: &health,
+        delays: &delays,
+        network: &network_setup::rows(directory, results, &delays)?,
         judged,
         plan: &optional(directory, "plan.yaml")?.unwrap_or_default(),
         record,
@@ -369,6 +414,19 @@ fn document(
     let point = results.written();
     let diagram = point.facts.report().diagram(point, &trials);
     Ok((page, shared_links_section::maps(&trials, point), diagram))
+}
+
+fn trial_tables(
+    directory: &RunDirectory,
+    record: &TrialRecord,
+    is_wanted: fn(&str) -> bool,
+) -> Result<TrialTables, DirectoryError> {
+    let mut tables = BTreeMap::new();
+    for name in record.tables.iter().filter(|name| is_wanted(name)) {
+        tables.insert(name.clone(), directory.table(record, name)?);
+    }
+    let record = record.clone();
+    Ok(TrialTables { record, tables })
 }
 
 /// Reads the intended delays of the plan as written, and any measured delays from

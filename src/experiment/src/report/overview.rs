@@ -20,9 +20,8 @@ pub(super) fn table(results: &RunResults, point: &PointDescription) -> PageTable
     let is_transposed = point.strategies.len() > MAX_PICTURED;
     let line = if is_transposed { "column" } else { "row" };
     let caption = format!(
-        "Means with the 95 % intervals that verdicts use, over {}: mean ± half of the interval, or \
-         mean (interval). The best valid mean of each {line} is bold if it differs significantly \
-         from the next best",
+        "Mean (minimum–maximum of the trials) over {}, for the plan as written. The best valid \
+         mean of each {line} is bold if it differs significantly from the next best",
         results.interval_words()
     );
     let trials = |strategy| {
@@ -116,7 +115,7 @@ pub(super) fn by_topology(
         .map(|topology| topology.name.as_str());
     let head: Vec<&str> = std::iter::once("strategy").chain(names).collect();
     let caption = format!(
-        "{}, by topology: means with 95 % intervals over {} repetitions",
+        "{}, by topology: mean (minimum–maximum) over {} repetitions",
         metric.heading(),
         results.description.repetitions
     );

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::caveats::{caveats, is_dilated, progress};
+use super::caveats::{caveats, is_dilated};
 use crate::kind_traits::{FigureInput, PointDescription, TrialTables};
 use crate::plan::{TestbedKind, plain_text};
 use crate::plural::counted;
@@ -11,6 +11,7 @@ use longhaul_core::shell_quoting::quoted;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, Page, PageTable, Section};
 
+use super::answer;
 use super::claims;
 use super::delay_heat_maps::{self, TopologyDelays};
 use super::figures;
@@ -29,7 +30,11 @@ pub(super) struct PageInput<'a> {
     pub(super) results: &'a RunResults<'a>,
     /// Trials of the plan as written.
     pub(super) trials: &'a [TrialTables],
+    /// Trials of all sweep points, with only the tables on the testbed's health.
+    pub(super) health: &'a [TrialTables],
     pub(super) delays: &'a [TopologyDelays],
+    /// Names and values that describe the topologies and the sweep.
+    pub(super) network: &'a [(String, String)],
     pub(super) judged: &'a [JudgedClaim],
     pub(super) plan: &'a str,
     /// Content of `run.json`.
@@ -52,13 +57,15 @@ pub(super) fn page(input: &PageInput) -> Page {
     // A testbed that only a newer version knows is shown by its name.
     let name = description.testbed.as_str();
     let place = TestbedKind::named(name).map_or(name, |testbed| testbed.labels().place);
-    let mut lead = vec![format!(
-        "Experiment run by longhaul {}. Testbed: {place}.",
-        description.version
-    )];
+    let mut lead = vec![
+        answer::question(results),
+        format!(
+            "Experiment run by longhaul {}. Testbed: {place}.",
+            description.version
+        ),
+    ];
     lead.extend(versions(results).map(|text| format!("Its trials were run by {text}.")));
-    lead.extend(progress(results).map(|text| format!("Unfinished: {text}.")));
-    let mut sections = vec![question(input)];
+    let mut sections = Vec::new();
     if !input.judged.is_empty() {
         sections.push(claims::section(input.results, input.judged));
     }
@@ -103,7 +110,7 @@ fn outcome(input: &PageInput) -> Vec<Section> {
         sections.push(section("Details", details));
     }
     sections.extend(shared_links_section::section(input.trials, point));
-    sections.extend(testbed_health::section(input.trials, point));
+    sections.extend(testbed_health::section(input.health, input.results));
     let mut swept = headlines.clone();
     for claim in &input.results.description.claims {
         let metric = claim
@@ -121,7 +128,7 @@ fn outcome(input: &PageInput) -> Vec<Section> {
         blocks.extend(swept);
         sections.push(section("Sweep", blocks));
     }
-    sections.push(setting(input.results, point));
+    sections.push(setting(input, point));
     sections
 }
 
@@ -146,46 +153,44 @@ fn headlines<'a>(results: &'a RunResults) -> Vec<&'a MetricDescription> {
         .collect()
 }
 
-fn question(input: &PageInput) -> Section {
-    let question = input.results.description.question.trim();
-    let mut blocks = vec![Block::Text(question.to_owned())];
-    if let Some(text) = progress(input.results) {
-        blocks.push(Block::Notice(format!("This run is not finished: {text}.")));
-    }
-    section("Question", blocks)
-}
-
 fn results(
     results: &RunResults,
     drawn: &RunResults,
     headlines: &[&MetricDescription],
 ) -> Vec<Block> {
     let point = results.written();
-    let mut blocks = vec![Block::Table(overview::table(results, point))];
+    let pooled = Block::Table(overview::table(results, point));
+    let is_named = point.shown_topologies().len() > 1;
+    let is_one_size = point
+        .topologies
+        .windows(2)
+        .all(|pair| pair[0].nodes == pair[1].nodes);
+    let is_separate = is_named || !is_one_size;
+    let mut blocks = Vec::new();
+    let mut folded = Vec::new();
+    if point.topologies.len() > 1 {
+        for metric in &results.description.metrics {
+            let table = Block::Table(overview::by_topology(results, point, metric));
+            if is_separate && headlines.contains(&metric) {
+                blocks.push(table);
+            } else {
+                folded.push(table);
+            }
+        }
+    }
+    blocks.push(if is_separate {
+        Block::Fold("Means over all topologies".to_owned(), vec![pooled])
+    } else {
+        pooled
+    });
+    if !folded.is_empty() {
+        blocks.push(Block::Fold("More results by topology".to_owned(), folded));
+    }
     blocks.extend(
         headlines
             .iter()
             .map(|metric| overview::figure(drawn, drawn.written(), metric)),
     );
-    if point.topologies.len() > 1 {
-        let tables = headlines
-            .iter()
-            .map(|metric| Block::Table(overview::by_topology(results, point, metric)));
-        let title = "Results by topology".to_owned();
-        let is_one_size = point
-            .topologies
-            .windows(2)
-            .all(|pair| pair[0].nodes == pair[1].nodes);
-        if is_one_size {
-            blocks.push(Block::Fold(title, tables.collect()));
-        } else {
-            let text = "Topologies differ in size, so the mean over all of them does not represent any \
-                 single topology.";
-            blocks.push(Block::Heading(title));
-            blocks.push(Block::Text(text.to_owned()));
-            blocks.extend(tables);
-        }
-    }
     blocks
 }
 
@@ -210,7 +215,8 @@ fn details(input: &PageInput, plotted: &PlottedResults) -> Vec<Block> {
     })
 }
 
-fn setting(results: &RunResults, point: &PointDescription) -> Section {
+fn setting(input: &PageInput, point: &PointDescription) -> Section {
+    let results = input.results;
     let description = results.description;
     let mut rows: Vec<(String, String)> = point.setting.clone();
     rows.truncate(MAX_SETTINGS);
@@ -218,11 +224,7 @@ fn setting(results: &RunResults, point: &PointDescription) -> Section {
         let more = point.setting.len() - MAX_SETTINGS;
         rows.push(("…".to_owned(), format!("{more} more, in plan.json")));
     }
-    for topology in &point.topologies {
-        if let Some(text) = &topology.beyond {
-            rows.push((format!("impairments of {}", topology.name), text.clone()));
-        }
-    }
+    rows.extend_from_slice(input.network);
     rows.extend(
         description
             .settings

@@ -173,6 +173,18 @@ impl RunResults<'_> {
         }
     }
 
+    /// Names a sweep point by its values, such as `delay 20ms`. A run without a sweep has none.
+    pub(super) fn point_labels(&self, point: usize) -> Vec<String> {
+        let values = self.values(point);
+        if values.is_empty() && self.description.points.len() > 1 {
+            return vec!["plan as written".to_owned()];
+        }
+        values
+            .iter()
+            .map(|(label, value)| format!("{label} {value}"))
+            .collect()
+    }
+
     /// Returns a metric's values for a strategy at a sweep point, by topology and repetition.
     pub fn cells(&self, point: usize, strategy: usize, metric: &str) -> TrialValues {
         let values = cells(self.records_for(point, strategy), metric);

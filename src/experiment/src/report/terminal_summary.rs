@@ -3,24 +3,32 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::kind_traits::{PointDescription, TrialRecord};
+use crate::kind_traits::TrialRecord;
+use crate::plural::counted;
 use crate::run::list_trials;
 use longhaul_core::sanitize::OneLine;
+use longhaul_report::page::PageTable;
 
+use super::answer;
 use super::caveats::progress;
+use super::main_results::MainResults;
 use super::page_builder::versions;
 use super::results::RunResults;
 use super::simulation_comparison;
-use super::top_strategies::MAX_PICTURED;
 use super::verdict::JudgedClaim;
 
-/// A summary with a table whose layout depends on the terminal's width.
+/// A summary with tables whose layout depends on the terminal's width.
 #[derive(Debug)]
 pub struct TerminalSummary {
     before: String,
+    tables: Vec<TerminalTable>,
+    after: String,
+}
+
+#[derive(Debug)]
+struct TerminalTable {
     /// Rows of equal length; the first is the header.
     rows: Vec<Vec<String>>,
-    after: String,
 }
 
 /// Spaces between columns.
@@ -33,17 +41,35 @@ impl TerminalSummary {
         self.before.push('\n');
     }
 
-    /// Formats the summary, splitting the table to fit `columns` characters if that is given.
+    pub(super) fn add_note(&mut self, note: &str) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.after, "note: {}", OneLine(note));
+    }
+
+    /// Formats the summary, splitting the tables to fit `columns` characters if that is given.
     pub fn text(&self, columns: Option<usize>) -> String {
-        if self.rows.is_empty() {
-            return format!("{}{}", self.before, self.after);
+        let mut parts = Vec::new();
+        for table in &self.tables {
+            for part in table.parts(columns) {
+                parts.push(table.format(&part, columns));
+            }
         }
-        let tables: Vec<String> = self
-            .parts(columns)
-            .iter()
-            .map(|part| self.table(part, columns))
-            .collect();
-        format!("{}{}{}", self.before, tables.join("\n\n"), self.after)
+        format!("{}{}{}", self.before, parts.join("\n\n"), self.after)
+    }
+}
+
+impl TerminalTable {
+    fn new(table: &PageTable) -> Self {
+        let head = table.head.iter().map(|name| OneLine(name).to_string());
+        let mut rows: Vec<Vec<String>> = vec![head.collect()];
+        for row in &table.rows {
+            rows.push(
+                row.iter()
+                    .map(|cell| OneLine(&cell.text).to_string())
+                    .collect(),
+            );
+        }
+        Self { rows }
     }
 
     /// Splits the columns into groups that each fit the terminal's width. The first column is
@@ -82,7 +108,7 @@ impl TerminalSummary {
         parts
     }
 
-    fn table(&self, part: &[usize], columns: Option<usize>) -> String {
+    fn format(&self, part: &[usize], columns: Option<usize>) -> String {
         let mut table = comfy_table::Table::new();
         table.load_style(comfy_table::presets::NOTHING);
         if let Some(width) = columns.and_then(|columns| u16::try_from(columns).ok()) {
@@ -102,7 +128,7 @@ impl TerminalSummary {
     }
 }
 
-/// Builds the terminal summary: verdicts, the metrics of the plan as written, and trial caveats.
+/// Builds the terminal summary: the question, verdicts, the main metrics, and trial caveats.
 pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary {
     // Writing to a string cannot fail.
     let mut text = String::new();
@@ -122,6 +148,11 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         if results.final_failures().is_empty() {
             let _ = writeln!(text, "missing: {}", list_trials(&missing));
         }
+    }
+    let main = MainResults::new(results);
+    let _ = writeln!(text, "{}", OneLine(answer::question(results)));
+    if let Some(values) = answer::summary(results, &main, judged) {
+        let _ = writeln!(text, "\n{}", OneLine(values));
     }
     for claim in judged {
         let sign = claim.verdict.sign();
@@ -159,11 +190,15 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     }
     let before = text + "\n";
     let mut text = String::new();
-    let mut rows = Vec::new();
-    if !results.description.metrics.is_empty() {
-        rows = table(results, results.written());
-        text = format!(
-            "\n\nmean ± half of the 95 % interval, or mean (interval), over {}\n",
+    let tables: Vec<_> = main.tables().iter().map(TerminalTable::new).collect();
+    if !tables.is_empty() {
+        let all = counted(results.description.metrics.len(), "metric");
+        text = format!("\n\n{}; report.html has {all}\n", main.legend());
+    }
+    if results.metadata.metadata.look > 0 {
+        let _ = writeln!(
+            text,
+            "intervals of verdicts: over {}",
             results.interval_words()
         );
     }
@@ -178,42 +213,9 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     }
     TerminalSummary {
         before,
-        rows,
+        tables,
         after: text,
     }
-}
-
-/// Builds the metrics table with one column per strategy, or with one row per strategy if there are
-/// many.
-fn table(results: &RunResults, point: &PointDescription) -> Vec<Vec<String>> {
-    let metrics = &results.description.metrics;
-    let names = point
-        .strategies
-        .iter()
-        .map(|strategy| OneLine(&strategy.name).to_string());
-    if point.strategies.len() > MAX_PICTURED {
-        let head = std::iter::once("STRATEGY".to_owned())
-            .chain(metrics.iter().map(|metric| metric.name.clone()));
-        return std::iter::once(head.collect())
-            .chain(names.enumerate().map(|(strategy, name)| {
-                std::iter::once(name)
-                    .chain(
-                        metrics
-                            .iter()
-                            .map(|metric| results.shown(0, strategy, metric, None)),
-                    )
-                    .collect()
-            }))
-            .collect();
-    }
-    let head = std::iter::once("METRIC".to_owned()).chain(names).collect();
-    std::iter::once(head)
-        .chain(metrics.iter().map(|metric| {
-            let cells = (0..point.strategies.len())
-                .map(|strategy| results.shown(0, strategy, metric, None));
-            std::iter::once(metric.heading()).chain(cells).collect()
-        }))
-        .collect()
 }
 
 #[cfg(test)]
@@ -230,7 +232,7 @@ mod tests {
         ];
         let summary = TerminalSummary {
             before: "before\n".to_owned(),
-            rows,
+            tables: vec![TerminalTable { rows }],
             after: "\nafter\n".to_owned(),
         };
         let wide = summary.text(None);

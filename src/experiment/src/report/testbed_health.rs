@@ -1,12 +1,14 @@
-//! The report section on how closely the testbed followed the plan as written: request lateness,
+//! The report section on how closely the testbed followed the plan in all trials: request lateness,
 //! machine load and dropped packets.
 
-use crate::kind_traits::{PointDescription, TrialTables};
+use crate::kind_traits::TrialTables;
 use crate::lab::{EventTimingRow, HealthQuantity, HealthRow};
+use crate::result_table::TableRow;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
 use super::page_blocks::{section as titled, table};
+use super::results::RunResults;
 
 /// How a quantity is aggregated over several trials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,9 +113,14 @@ const COUNTS_TEXT: &str = "Counts are totals over all trials of a strategy; othe
 /// plan.
 type HealthRows = Vec<HealthRow>;
 
+pub(super) fn uses_table(name: &str) -> bool {
+    [HealthRow::TABLE, EventTimingRow::TABLE].contains(&name)
+}
+
 /// Builds the report section on the testbed's behaviour, or returns `None` if no trial has a
 /// `conduct` table.
-pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Option<Section> {
+pub(super) fn section(trials: &[TrialTables], results: &RunResults) -> Option<Section> {
+    let point = results.written();
     let noted: Vec<(&TrialTables, HealthRows)> = trials
         .iter()
         .map(|trial| (trial, trial.rows()))
@@ -141,10 +148,15 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
         .map(|(trial, notes)| {
             let record = &trial.record;
             let strategy = point.strategies.get(record.strategy);
-            let topology = point.topologies.get(record.topology);
+            let mut condition = Vec::new();
+            if let Some(own) = results.description.points.get(record.point) {
+                let topology = own.topologies.get(record.topology);
+                condition.extend(topology.map(|topology| topology.name.clone()));
+                condition.extend(results.point_labels(record.point));
+            }
             let labels = vec![
                 Cell::plain(strategy.map_or("", |strategy| &strategy.name)),
-                Cell::plain(topology.map_or("", |topology| &topology.name)),
+                Cell::plain(condition.join(", ")),
                 Cell::plain((record.repetition + 1).to_string()),
             ];
             (labels, vec![notes])
@@ -152,7 +164,7 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
         .collect();
     let around = "Machine load and network emulation during the trials";
     let by_strategy = ["strategy", "trials"];
-    let by_trial = ["strategy", "topology", "repetition"];
+    let by_trial = ["strategy", "condition", "repetition"];
     // User programs send their own requests, which longhaul does not count.
     let has_requests = noted
         .iter()

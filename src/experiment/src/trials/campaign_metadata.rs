@@ -22,7 +22,7 @@ use crate::plan::{
 use longhaul_core::random::fnv1a;
 
 /// The fields of a plan that do not change what a trial does.
-const IRRELEVANT: [&str; 7] = [
+const IRRELEVANT: [&str; 8] = [
     "trial",
     "name",
     "question",
@@ -30,6 +30,7 @@ const IRRELEVANT: [&str; 7] = [
     "sweep",
     "claims",
     "figures",
+    "mainFigure",
 ];
 
 /// The identity of a run's inputs, and the state of its sequential test.
@@ -48,6 +49,8 @@ pub(crate) struct CampaignMetadata {
     /// The bounds on claimed differences, keyed by claim index.
     pub(crate) margins: BTreeMap<usize, JsonBounds>,
     pub(crate) figures: Vec<CustomFigure>,
+    #[serde(rename = "mainFigure", skip_serializing_if = "Option::is_none")]
+    pub(crate) main_figure: Option<String>,
     /// The notes on the plan's networks, which are caveats of the report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) notes: Vec<String>,
@@ -132,6 +135,7 @@ impl CampaignMetadata {
                 .filter_map(|(index, claim)| Some((index, JsonBounds(claim.margin?))))
                 .collect(),
             figures: plan.figures.clone(),
+            main_figure: document.main_figure.clone(),
             notes: plan.notes(),
             look: 0,
             former: Vec::new(),

@@ -7,7 +7,7 @@ use crate::plan::value_override::applied;
 use crate::plan::{DocumentTree, FixedFault, PlanOverride, TrialId, sweep, yaml_writer};
 
 /// The fields that have no meaning for a single trial with fixed faults.
-const DROPPED: [&str; 4] = [FAULTS, "sweep", "claims", "figures"];
+const DROPPED: [&str; 5] = [FAULTS, "sweep", "claims", "figures", "mainFigure"];
 
 impl Plan {
     /// Returns the plan's text with its settings applied.

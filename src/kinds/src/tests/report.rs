@@ -19,6 +19,7 @@ use longhaul_formats::ReadError;
 use longhaul_report::page::html;
 use longhaul_report::plot::PageFormat;
 
+mod first_screen;
 mod lab;
 
 const HEAD: &str = "apiVersion: longhaul/v1\nname: it\nquestion: Is <b>this</b> & that so?\ntestbed: simulation\n\
@@ -152,7 +153,11 @@ fn report_is_self_contained() {
         assert_eq!(run_and_report(sweep, trials, folder.path()), figures);
         let text = page(folder.path());
         check(&text);
-        assert_eq!(text.matches("<figure").count(), figures);
+        assert_eq!(
+            text.matches("<figure").count(),
+            figures + 1,
+            "the main one twice"
+        );
         assert!(!text.contains("NaN") && !text.contains("Infinity"));
         let pictures = fs::read_dir(folder.path().join("figures"))
             .expect("figures")
@@ -195,7 +200,7 @@ fn verdicts_appear_in_page_and_summary() {
     assert_eq!(texts, ["✓ held", "✗ not held", "– not testable here"]);
     for texts in [
         "✓ held: nearly all <u>",
-        "over 2 topologies × 2 repetitions",
+        "(minimum–maximum) over 2 repetitions",
     ] {
         assert!(summary.contains(texts), "{summary}");
     }
@@ -383,7 +388,7 @@ programs: {duration: 1s, load: [{on: n1, run: sleep 1}]}
         fs::write(failed.join("failure.txt"), "the load failed\n").expect("written");
         let page = compose(folder.path()).2;
         assert_eq!(
-            page.contains("Unfinished: 1 of 3"),
+            page.contains("This run is not finished: 1 of 3"),
             !is_finished,
             "`{selection}`"
         );

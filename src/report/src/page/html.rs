@@ -2,11 +2,15 @@
 
 use std::fmt::{Display, Write};
 
-use super::{Block, Cell, CellStyle, Page, PageTable};
+use super::{Block, Cell, CellStyle, Page, PageTable, Section};
 use crate::plot::{EscapedXml, PageFormat};
 
 /// The style sheet, with light, dark and print variants.
 const STYLE: &str = include_str!("style.css");
+
+/// Title of a first section that precedes the table of contents and has its picture at its side.
+/// The first line of the page's lead is then styled as the question.
+pub const ANSWER_SECTION: &str = "Answer";
 
 /// Renders `page` as HTML.
 pub fn html(page: &Page) -> String {
@@ -64,7 +68,15 @@ impl HtmlWriter {
         for lead in page.lead.iter().map(|lead| EscapedXml(lead)) {
             self.put(format_args!("<p class=\"lead\">{lead}</p>"));
         }
-        self.put("</header>\n<nav aria-label=\"Contents\">\n<ol>");
+        self.put("</header>\n<main>");
+        let mut sections = (1..).zip(&page.sections).peekable();
+        if let Some((_, answer)) = sections.next_if(|(_, first)| first.title == ANSWER_SECTION) {
+            self.put("<section class=\"answer\" aria-labelledby=\"s1\">");
+            self.attachments(answer, figures);
+            self.section_body(1, answer);
+            self.put("</section>");
+        }
+        self.put("<nav aria-label=\"Contents\">\n<ol>");
         let titles = page
             .sections
             .iter()
@@ -72,22 +84,30 @@ impl HtmlWriter {
         for (number, title) in (1..).zip(titles) {
             self.put(format_args!("<li><a href=\"#s{number}\">{title}</a></li>"));
         }
-        self.put("</ol>\n</nav>\n<main>");
-        for (number, section) in (1..).zip(&page.sections) {
-            let title = EscapedXml(&section.title);
+        self.put("</ol>\n</nav>");
+        for (number, section) in sections {
             self.put(format_args!("<section aria-labelledby=\"s{number}\">"));
-            self.put(format_args!("<h2 id=\"s{number}\">{title}</h2>"));
-            for block in &section.blocks {
-                self.block(block);
-            }
-            for attachment in figures {
-                if attachment.section == section.title {
-                    self.figure(&attachment.name, &attachment.caption, &attachment.svg);
-                }
-            }
+            self.section_body(number, section);
+            self.attachments(section, figures);
             self.put("</section>");
         }
         self.put("</main>\n</body>\n</html>");
+    }
+
+    fn section_body(&mut self, number: usize, section: &Section) {
+        let title = EscapedXml(&section.title);
+        self.put(format_args!("<h2 id=\"s{number}\">{title}</h2>"));
+        for block in &section.blocks {
+            self.block(block);
+        }
+    }
+
+    fn attachments(&mut self, section: &Section, figures: &[SectionFigure]) {
+        for attachment in figures {
+            if attachment.section == section.title {
+                self.figure(&attachment.name, &attachment.caption, &attachment.svg);
+            }
+        }
     }
 
     fn block(&mut self, block: &Block) {
@@ -232,7 +252,6 @@ mod tests {
     use roxmltree::{Document, ParsingOptions};
 
     use super::*;
-    use crate::page::Section;
     use crate::plot::{Axis, GridCell, GridChart};
 
     fn page() -> Page {

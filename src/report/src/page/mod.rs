@@ -7,7 +7,7 @@ use crate::plot::Picture;
 
 pub use html::html;
 #[doc(hidden)]
-pub use html::{SectionFigure, html_with};
+pub use html::{ANSWER_SECTION, SectionFigure, html_with};
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Page {

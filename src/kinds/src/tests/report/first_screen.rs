@@ -1,0 +1,97 @@
+//! Tests of the answer that the terminal and the top of the page give.
+
+use super::*;
+
+/// A plan without a question, claims or figures. A request takes a round trip and 2 ms.
+const BARE: &str = "apiVersion: longhaul/v1
+name: it
+testbed: simulation
+strategies: [{name: only, policy: round-robin}]
+balancing:
+  duration: 3s
+  service: {time: {fixed: 2ms}}
+  instances: {on: [n1]}
+  clients: {on: [n2], each: 1, rate: 5/s, arrivals: fixed}
+  qos: {within: 500ms, atLeast: 90%, window: 1s}
+topologies:
+  - {name: lan, uniform: {nodes: 2, delay: 20ms}}
+";
+
+/// Returns the terminal's output with single spaces, and the page.
+fn outputs(more: &str) -> (String, String) {
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(&format!("{BARE}{more}"), usize::MAX, folder.path());
+    let (directory, description) = RunDirectory::existing(folder.path()).expect("a run");
+    let report = make(&directory, &description).expect("a report");
+    let text = report.summary(None) + &report.closing_lines(Path::new("out"));
+    let words: Vec<&str> = text.split_whitespace().collect();
+    (words.join(" "), html(&report.page))
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no `{part}` in:\n{text}");
+    }
+}
+
+#[test]
+fn sweep_opens_with_its_grid_and_curves() {
+    let (terminal, page) = outputs(
+        "sweep:
+  - {label: delay, vary: topologies.0.uniform.delay, over: [20ms, 70ms]}
+  - {label: work, vary: balancing.service.time.fixed, over: [2ms, 4ms]}
+",
+    );
+    let (top, rest) = page.split_once("<nav").expect("contents");
+    let answer = [
+        "How do the results depend on delay and work?",
+        "from 42.0 ms (delay 20ms, work 2ms) to 144.0 ms (delay 70ms, work 4ms)",
+        "142.0",
+    ];
+    assert_has(top, &answer);
+    assert_has(&terminal, &answer);
+    assert_has(
+        &terminal,
+        &[
+            "work 2ms work 4ms delay 20ms 42.0 44.0 delay 70ms 142.0 144.0",
+            "main figure: out/figures/lines-p90-1.svg",
+        ],
+    );
+    assert_has(rest, &["sweep of delay", "20ms, 70ms"]);
+}
+
+#[test]
+fn claimed_metric_is_shown_for_each_named_topology() {
+    let (terminal, _) = outputs(
+        "  - {name: wan, uniform: {nodes: 2, delay: 70ms}}
+mainFigure: clients
+claims: [{says: under 1 s, source: {paper: P}, metric: p50, of: only, atMost: 1s}]
+",
+    );
+    assert_has(
+        &terminal,
+        &[
+            "lan 42.0 wan 142.0 mean",
+            "paper: under 1 s (P)",
+            "main figure: out/figures/clients.svg",
+        ],
+    );
+}
+
+#[test]
+fn unknown_main_figure_is_reported() {
+    let (terminal, page) = outputs("mainFigure: client\n");
+    for text in [terminal, page] {
+        assert_has(
+            &text,
+            &["has no chart `client`; set `mainFigure` to one of"],
+        );
+    }
+}
+
+#[test]
+fn setup_has_the_values_of_impairments() {
+    let (_, page) = outputs("  - {name: lossy, uniform: {nodes: 2, delay: 5ms}, loss: 1%}\n");
+    assert_has(&page, &["2 paths with loss 1%", "one-way delays of lossy"]);
+}
