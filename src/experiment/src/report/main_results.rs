@@ -104,10 +104,15 @@ impl<'a> MainResults<'a> {
                 let values = results.cells(point, index, &metric.name);
                 let values =
                     topology.map_or_else(|| values.clone(), |topology| values.on(topology));
+                let counts = results.counts(point, index, &metric.name, topology);
+                let caveat = match results.omitted(point, index, &metric.name, topology) {
+                    Some(omitted) => Some(counts.with_exclusions(omitted)),
+                    None => counts.exclusions(),
+                };
                 all.push(Observation {
                     labels,
                     mean: values.estimate().map(|estimate| estimate.mean),
-                    caveat: results.omitted(point, index, &metric.name, topology),
+                    caveat,
                     text: results.shown(point, index, metric, topology),
                 });
             }
