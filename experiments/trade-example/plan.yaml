@@ -1,8 +1,8 @@
 # TraDE (arXiv 2411.05323), section 8, with real processes: 27 services and nine proxies in a lab.
 #
 # From the paper: nine workers, their delays, the social network's calls, the three strategies and the target of 300 ms.
-# Scaled down to fit five minutes on two cores:
-# - Delays change every 5 s instead of every 10 min. The trigger is faster too, but adapting still takes much of a phase.
+# Scaled down to six or seven minutes on two cores:
+# - Delays change every 4 s instead of every 10 min. The trigger is faster too, but adapting still takes much of a phase.
 # - The services are synthetic and stateless, and start in a fraction of a second.
 # - Clients send only compose-post, 15 times a second. The mean of the paper's mix rarely reaches the target here.
 # - Delays alone make no request fail, so the load test admits four requests at a time and rejects the others.
@@ -13,7 +13,7 @@ question: Delays between nodes change. Does TraDE keep a social network faster t
 mainFigure: response-times                            # figure 14
 testbed: lab
 seed: 1
-repetitions: 4
+repetitions: 6                                        # each with another initial placement
 
 topologies:
   - {name: workers, matrix: trade-light.csv}
@@ -24,33 +24,33 @@ strategies:
   - {name: TraDE, policy: pga, parameters: {workers: 8}}
 
 rescheduling:
-  application: social-network.yaml
+  application: social-network.yml
   nodes: {cpu: 1000, memory: 8192}
   pinned: [nginx-thrift, jaeger]
   start: kubernetes
-  duration: 20s
+  duration: 16s
   warmUp: 1s
   load: {rate: 15/s, arrivals: poisson, mix: {compose-post: 1}}
-  loadTest: {each: 2s, rates: [15/s, 30/s], inFlight: 4}      # afterwards, on the final placement
+  loadTest: {each: 1.5s, rates: [15/s, 30/s], inFlight: 4}      # afterwards, on the final placement
   service: {time: {logNormal: {mean: 1ms, cv: 1}}}
   startTime: 1s                                       # in simulation only
   trigger: {every: 500ms, target: 300ms, window: 1s, coolDown: 2s}
 
 timeline:
-  - {at: 5s, do: {matrix: trade-mid.csv}}
-  - {at: 10s, do: {matrix: trade-heavy.csv}}
-  - {at: 15s, do: {matrix: trade-light.csv}}
+  - {at: 4s, do: {matrix: trade-mid.csv}}
+  - {at: 8s, do: {matrix: trade-heavy.csv}}
+  - {at: 12s, do: {matrix: trade-light.csv}}
 
 figures:
   - {name: throughput, x: strategy, y: throughput}    # figure 12
   - {name: goodput, x: strategy, y: goodput}          # figure 13
 
-# Each value is a mean over many requests, so it is taken to be normally distributed.
+# Six repetitions decide the comparisons only if their differences are assumed to be normally distributed.
 claims:
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "compose-post takes less time with TraDE than with NetMARKS (0.877 times as long at best)"
-    deviation: "the mean of 20 s in which the delays change three times; only the direction is judged"
+    says: "compose-post takes less time with TraDE than with NetMARKS (up to 12.3 % less, or 0.877 times)"
+    deviation: "the mean of 16 s in which the delays change three times; only the direction is judged"
     metric: meanTime
     of: TraDE
     over: NetMARKS
@@ -60,7 +60,7 @@ claims:
   - id: T15
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14c"}
     says: "TraDE meets the target of 300 ms for more of the time than Kubernetes' default"
-    deviation: "delays change every 5 s"
+    deviation: "delays change every 4 s"
     metric: onTarget
     of: TraDE
     above: Kubernetes

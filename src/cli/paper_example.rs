@@ -37,11 +37,11 @@ impl PaperExample {
     pub(super) fn files(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Trade => files!(
-                "trade-example": "plan.yaml", "social-network.yaml",
+                "trade-example": "plan.yaml", "social-network.yml",
                 "trade-light.csv", "trade-mid.csv", "trade-heavy.csv"
             ),
             Self::Qedgeproxy => files!("qedgeproxy-example": "plan.yaml", "cities.csv"),
-            Self::Dreams => files!("dreams-example": "plan.yaml", "regions.csv", "services.yaml"),
+            Self::Dreams => files!("dreams-example": "plan.yaml", "regions.csv", "services.yml"),
         }
     }
 

@@ -43,7 +43,7 @@ use longhaul_testbed::supervision::SignalQueue;
 Examples:
   longhaul run plan.yaml
   longhaul run plan.yaml --dry-run
-  longhaul run --example trade --set testbed=simulation
+  longhaul run --example trade --dry-run
   longhaul run plan.yaml --only QEdgeProxy --output runs/one
   longhaul run plan.yaml --set balancing.duration=40s --repetitions 2
   longhaul run plan.yaml --output runs/one --resume
@@ -62,7 +62,7 @@ pub(super) struct RunArgs {
     /// Plan file (YAML)
     #[arg(add = shell_completion::plans(), required_unless_present = "example")]
     plan: Option<PathBuf>,
-    /// Run a paper's built-in plan in a lab, in about five minutes; `longhaul example NAME` writes
+    /// Run a paper's built-in plan in a lab, in 5 to 7 minutes; `longhaul example NAME` writes
     /// it for editing
     #[arg(
         long,

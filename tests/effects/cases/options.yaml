@@ -472,6 +472,7 @@ subjects:
     exempt:
       --workers: changes only the duration
       --resume: continues an interrupted run; see tests/commands
+      --example: takes minutes; see tests/commands/example_files.rs
     elsewhere:
       --containers: refused, as plans do not run in containers
       --hosts --compose --kube --context --kubeconfig --selector --pods: needs a plan for that testbed; see tests
