@@ -23,10 +23,9 @@ strategies:
 balancing:
   duration: 16s
   warmUp: 2s
-  # The paper gives no service time, but says that the surge overloads proxy-mity's instances. With
-  # 7.2 ms, the cores are two thirds busy after the surge. The comparisons depend on this: with
-  # 5.5 ms, proxy-mity copes in half of the draws, and Dec-SARSA in all.
-  service: {time: {logNormal: {mean: 7.2ms, cv: 0.35}}, cores: 1, discipline: fifo}
+  # The paper gives no service time. 5.5 ms is the assumption of our other plans for this paper.
+  # The comparisons depend on it: with slower services, proxy-mity fails in more of the draws.
+  service: {time: {logNormal: {mean: 5.5ms, cv: 0.35}}, cores: 1, discipline: fifo}
   instances: {kCenter: {count: 5, first: random}}
   clients: {each: 2, rate: 10/s, arrivals: fixed}
   qos: {within: 80ms, atLeast: 90%, window: 2s}

@@ -19,7 +19,6 @@ use longhaul_kinds::KINDS;
 #[command(after_help = "\
 Examples:
   longhaul example .          # into the current directory
-  longhaul example trade      # the plan of `run --example trade`
   longhaul example first && cd first && longhaul verify net.csv
 
 The examples in the help name these files. Edit them or replace them with your own. If a file
@@ -27,8 +26,7 @@ already exists with other content, nothing is written.
 
 Exit code: 0 success, 2 the files could not be written.")]
 pub(super) struct ExampleArgs {
-    /// Output directory; created if missing. The names trade, qedgeproxy and dreams get that
-    /// paper's plan instead of the starter files
+    /// Output directory; created if missing
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -142,29 +140,40 @@ const FILES: [ExampleFile; 35] = [
 const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let paper = args
-        .folder
-        .to_str()
-        .and_then(|name| PaperExample::from_str(name, false).ok());
-    let files = paper.map_or_else(starter_files, paper_files);
-    let advice = if paper.is_some() {
-        "rename its folder"
-    } else {
-        "name a new folder"
-    };
-    for file in &files {
-        check(&args.folder.join(file.path), file.text, advice)?;
+    let files = files();
+    let mut texts: Vec<(PathBuf, &str)> = files
+        .iter()
+        .map(|file| (args.folder.join(file.path), file.text))
+        .collect();
+    for paper in PaperExample::value_variants() {
+        let folder = args.folder.join(paper.name());
+        texts.extend(
+            paper
+                .files()
+                .iter()
+                .map(|(name, text)| (folder.join(name), *text)),
+        );
     }
-    for file in &files {
-        let path = args.folder.join(file.path);
+    for (path, text) in &texts {
+        check(path, text)?;
+    }
+    for (path, text) in texts {
         let folder = path.parent().unwrap_or(&args.folder);
         fs::create_dir_all(folder)
             .map_err(remedy::writing)
             .with_context(|| format!("cannot create the folder {}", shown_path(folder)))?;
-        storage::write(&path, file.text)?;
+        storage::write(&path, text)?;
     }
     for file in &files {
         writeln!(out, "{:<24} {}", file.path, file.purpose)?;
+    }
+    for paper in PaperExample::value_variants() {
+        let name = paper.name();
+        let path = format!("{name}/{PLAN}");
+        writeln!(
+            out,
+            "{path:<24} plan of `run --example {name}`, with its inputs"
+        )?;
     }
     let folder = shown_path(&args.folder);
     let enter = if args.folder == Path::new(".") {
@@ -172,32 +181,11 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     } else {
         format!("cd {folder} && ")
     };
-    let command = if paper.is_some() {
-        "run plan.yaml"
-    } else {
-        "verify net.csv"
-    };
-    writeln!(out, "\ntry: {enter}longhaul {command}")?;
+    writeln!(out, "\ntry: {enter}longhaul verify net.csv")?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn paper_files(example: PaperExample) -> Vec<ExampleFile> {
-    example
-        .files()
-        .iter()
-        .map(|&(path, text)| ExampleFile {
-            path,
-            purpose: if path == PLAN {
-                "experiment plan"
-            } else {
-                "input of the plan"
-            },
-            text,
-        })
-        .collect()
-}
-
-fn starter_files() -> Vec<ExampleFile> {
+fn files() -> Vec<ExampleFile> {
     let mut files = Vec::from(FILES);
     let plan = KINDS.iter().find(|kind| kind.name() == PLAN_KIND);
     files.extend(plan.map(|plan| ExampleFile {
@@ -211,7 +199,7 @@ fn starter_files() -> Vec<ExampleFile> {
 }
 
 /// Fails if `path` exists with content other than `text`.
-fn check(path: &Path, text: &str, advice: &str) -> anyhow::Result<()> {
+fn check(path: &Path, text: &str) -> anyhow::Result<()> {
     let existing = match fs::read(path) {
         Ok(existing) => existing,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
@@ -219,7 +207,7 @@ fn check(path: &Path, text: &str, advice: &str) -> anyhow::Result<()> {
     };
     ensure!(
         existing == text.as_bytes(),
-        "{} already exists with other content; {advice}",
+        "{} already exists with other content; name a new folder",
         shown_path(path)
     );
     Ok(())

@@ -53,7 +53,7 @@ fn paper_examples_run_from_an_empty_folder_and_equal_their_written_plans() {
         assert_eq!(fs::read_dir(folder).unwrap().count(), 1);
         expect_exit(folder, "plan check out/plan.yaml", 0);
 
-        expect_exit(folder, &format!("example {name}"), 0);
+        expect_exit(folder, "example .", 0);
         for plan in [format!("--example {name}"), format!("{name}/plan.yaml")] {
             let printed = expect_exit(folder, &format!("run {plan} {options} --resume"), 0);
             assert!(printed.contains("\n0 trials run"), "{printed}");
