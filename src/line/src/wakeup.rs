@@ -136,7 +136,7 @@ impl WakeupBudget {
     const BURST: u64 = 100;
     /// A tick lasts at most `1 / SHARE` of the shortest delay, and at most `MAX_TICK`.
     const SHARE: u64 = 64;
-    const MAX_TICK: Span = Span::from_micros(300);
+    const MAX_TICK: Span = Span::from_micros(200);
 
     /// Accounts for a wake-up that has sent packets. Returns the minimum time until the next one.
     pub(crate) fn spend(&mut self, now: MonotonicTime, shortest: Option<Delay>) -> Span {
@@ -297,11 +297,11 @@ mod tests {
     #[test]
     fn only_sustained_traffic_is_batched() {
         for (delay_ms, gap_us, packets, grain_us) in [
-            (20, 0, 1_000, 300),
+            (20, 0, 1_000, 200),
             (8, 0, 1_000, 125),
             (1, 0, 1_000, 30),
             (20, 0, 100, 30),
-            (20, 600, 1_000, 30),
+            (20, 400, 1_000, 30),
         ] {
             let mut budget = WakeupBudget::default();
             let mut now = at(0);
