@@ -26,6 +26,7 @@ mod progress_tracker;
 mod recording;
 mod recording_tail;
 mod results;
+mod slow_rounds;
 
 pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;

@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::measurement_thread::ThreadMessage;
+use crate::slow_rounds::SlowRounds;
 use crate::{MeasurementEvent, PathSample, RoundSchedule, TraceRecorder, WatchError};
 use longhaul_agent::protocol::{BackendCounters, NodeStatus};
 use longhaul_core::topology::{Node, NodeName};
@@ -44,10 +45,15 @@ pub(crate) struct MeasurementLoop {
 impl MeasurementLoop {
     pub(crate) fn run(&mut self) -> Result<(), WatchError> {
         let interval = self.schedule.interval.as_duration();
+        let mut slow_rounds = SlowRounds::default();
         for number in 1.. {
-            let due = Instant::now() + interval;
+            let began = Instant::now();
+            let due = began + interval;
             self.send(MeasurementEvent::Began)?;
             self.round(number)?;
+            if let Some(actual) = slow_rounds.add(began.elapsed(), interval) {
+                self.warn_of_slow_rounds(actual)?;
+            }
             if self.is_last(number) {
                 break;
             }
@@ -59,6 +65,24 @@ impl MeasurementLoop {
             }
         }
         self.send(MeasurementEvent::Finished)
+    }
+
+    fn warn_of_slow_rounds(&mut self, actual: Duration) -> Result<(), WatchError> {
+        let testbed = self.testbed.testbed();
+        let slowest = match testbed.most_distant() {
+            Some((node, round_trip)) => format!(
+                " (the slowest node, `{}`, answers in {} ms)",
+                testbed.nodes()[node].name,
+                round_trip.as_millis()
+            ),
+            None => String::new(),
+        };
+        self.send(MeasurementEvent::Note(format!(
+            "warning: the paths are measured every {:.2} s instead of every {} s, as a round \
+             takes that long{slowest}; raise --every or lower --probes",
+            actual.as_secs_f64(),
+            self.schedule.interval.as_duration().as_secs_f64()
+        )))
     }
 
     fn is_last(&self, number: u32) -> bool {

@@ -65,7 +65,7 @@ impl RoundSchedule {
 
 pub enum MeasurementEvent {
     Began,
-    /// A note for the user about the recorded trace.
+    /// A note for the user about the recorded trace or the pace of the rounds.
     Note(String),
     /// Nodes have come or gone. Contains the nodes of the following rounds.
     Nodes(Vec<NodeName>),

@@ -134,6 +134,13 @@ pub trait Testbed: Send {
     #[doc(hidden)]
     fn observe_every(&mut self, _interval: Duration) {}
 
+    /// Returns the time in which a node answered the last [`clocks`](Self::clocks), if it is so far
+    /// away that each request delays a periodic measurement.
+    #[doc(hidden)]
+    fn distant_round_trip(&self, _node: NodeIndex) -> Option<Duration> {
+        None
+    }
+
     /// Announces a measurement, so that a periodic one can be ended on schedule.
     #[doc(hidden)]
     fn plan_probes(&mut self, _start: MeasurementStart, _grace: Duration) {}

@@ -217,11 +217,25 @@ impl dyn Testbed + '_ {
     /// several times the round-trip time of a request to all nodes, to allow for opening sockets
     /// and for load.
     pub(super) fn lead(&mut self) -> Result<Duration, OperationError> {
+        let margin = Duration::from_millis(50 + self.nodes().len() as u64);
+        if let Some((_, round_trip)) = self.most_distant() {
+            // Distance does not grow with load, and the request travels only one way.
+            let under_load = (5 * round_trip).min(Duration::from_millis(150));
+            return Ok(margin + round_trip.max(under_load));
+        }
         // The first round waits for any work left over from an interrupted command.
         self.wait_until_ready()?;
         let asked = Instant::now();
         self.wait_until_ready()?;
-        Ok(Duration::from_millis(50 + self.nodes().len() as u64) + 5 * asked.elapsed())
+        Ok(margin + 5 * asked.elapsed())
+    }
+
+    /// Returns the node that delays a periodic measurement most, with its round-trip time.
+    #[doc(hidden)]
+    pub fn most_distant(&self) -> Option<(NodeIndex, Duration)> {
+        (0..self.nodes().len())
+            .filter_map(|node| Some((node, self.distant_round_trip(node)?)))
+            .max_by_key(|(_, round_trip)| *round_trip)
     }
 
     fn wait_until_ready(&mut self) -> Result<(), OperationError> {

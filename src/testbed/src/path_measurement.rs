@@ -184,8 +184,11 @@ impl dyn Testbed + '_ {
         factor: u32,
         on_start: &dyn Fn(MeasurementStart),
     ) -> Result<MeasurementData, OperationError> {
-        // Lost nodes are left out from the start.
-        let mut reachable = self.present()?.only(nodes);
+        // Lost nodes are left out from the start. Distant ones have just reported their clocks.
+        let asked: Vec<NodeIndex> = (0..self.nodes().len())
+            .filter(|node| self.distant_round_trip(*node).is_none())
+            .collect();
+        let mut reachable = self.present_asking(&asked)?.only(nodes);
         if reachable.places().len() < MIN_NODES {
             return Err(OperationError::Nodes(reachable.failures()));
         }
@@ -480,6 +483,42 @@ mod tests {
             error.contains("the common start was missed by 5s"),
             "{error}"
         );
+    }
+
+    /// A testbed whose second node is 600 ms away.
+    struct Distant<T>(T);
+
+    impl<T: Testbed> Testbed for Distant<T> {
+        fn nodes(&self) -> &[longhaul_core::topology::Node] {
+            self.0.nodes()
+        }
+
+        fn ask(
+            &mut self,
+            requests: Vec<(NodeIndex, Request)>,
+        ) -> Result<crate::NodeResponses, crate::TestbedError> {
+            self.0.ask(requests)
+        }
+
+        fn distant_round_trip(&self, node: NodeIndex) -> Option<Duration> {
+            (node == 1).then_some(Duration::from_millis(600))
+        }
+    }
+
+    #[test]
+    fn distant_node_is_only_asked_to_probe_and_starts_after_one_round_trip() {
+        let mut testbed = Distant(fake(2, |node, request| {
+            if matches!(request, Request::Probe(_)) {
+                return Ok(Response::Probed(Box::default()));
+            }
+            assert_eq!(node, 0);
+            Ok(Response::Ready { now_realtime_ns: 0 })
+        }));
+        let testbed: &mut dyn Testbed = &mut testbed;
+        let measurement = testbed.measure(options(), &|start| {
+            assert!((600..700).contains(&start.takes.as_millis()), "{start:?}");
+        });
+        assert_eq!(measurement.unwrap().reports.len(), 2);
     }
 
     fn address(node: NodeIndex) -> IpAddr {

@@ -21,8 +21,18 @@ impl dyn Testbed + '_ {
     /// Returns the responding nodes as a separate testbed. Waits until they have finished earlier
     /// requests.
     pub fn present(&mut self) -> Result<ReachableNodes<'_>, TestbedError> {
+        let all: Vec<NodeIndex> = (0..self.nodes().len()).collect();
+        self.present_asking(&all)
+    }
+
+    /// Like `present`, but the nodes other than `asked` are known to respond.
+    pub(super) fn present_asking(
+        &mut self,
+        asked: &[NodeIndex],
+    ) -> Result<ReachableNodes<'_>, TestbedError> {
+        let answers = self.ask(asked.iter().map(|node| (*node, Request::Ready)).collect())?;
         let mut missing = BTreeMap::new();
-        for (node, answer) in self.ask_everyone(&Request::Ready)?.into_iter().enumerate() {
+        for (&node, answer) in asked.iter().zip(answers) {
             if !matches!(answer, Ok(Response::Ready { .. })) {
                 missing.insert(node, failure_of(answer).message);
             }
@@ -123,6 +133,10 @@ impl Testbed for ReachableNodes<'_> {
                 NodeClocks::Apart(hosts.collect())
             }
         })
+    }
+
+    fn distant_round_trip(&self, node: NodeIndex) -> Option<Duration> {
+        self.whole.distant_round_trip(self.indices[node])
     }
 
     fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {

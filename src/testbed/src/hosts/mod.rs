@@ -327,6 +327,10 @@ impl Testbed for HostTestbed {
         self.observer.interval = Some(interval);
     }
 
+    fn distant_round_trip(&self, node: NodeIndex) -> Option<Duration> {
+        self.round_trip_if_distant(node)
+    }
+
     fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {
         self.observer.plan_probes(start, grace);
     }

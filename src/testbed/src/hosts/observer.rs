@@ -47,6 +47,8 @@ pub(super) struct Observer {
     pub(super) interval: Option<Duration>,
     /// True if the agents run in pods, which a cluster replaces.
     pub(super) follows_pods: bool,
+    /// For each node, the fastest answer when the clocks were last read.
+    pub(super) round_trips: Vec<Option<Duration>>,
     /// The time at which the agents must finish the current measurement, and its ID.
     probe_deadline: Option<(Instant, u64)>,
     logins: BTreeMap<NodeIndex, LoginThread>,

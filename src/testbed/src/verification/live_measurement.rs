@@ -144,8 +144,12 @@ pub fn measure_in_force(
         notes.push(format!("missing: `{node}`: {why}"));
     }
     let mut details = Vec::from_iter(drops_note(&measurement.known.statuses));
-    let other_networks =
-        super::other_networks::check(testbed.testbed(), &mut comparison, options.ipv6)?;
+    let other_networks = super::other_networks::check(
+        testbed.testbed(),
+        Some(&measurement.known),
+        &mut comparison,
+        options.ipv6,
+    )?;
     if comparison.verdict == Verdict::Pass {
         details.extend(other_networks);
     } else {

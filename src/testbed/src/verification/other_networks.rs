@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::hosts::layout::first_items;
+use crate::judgement::TestbedStatus;
 use crate::{Testbed, TestbedError, ping};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
@@ -41,15 +42,23 @@ fn current_rows(testbed: &mut dyn Testbed) -> Result<Vec<Option<Row>>, TestbedEr
 }
 
 /// Fails the paths of `comparison` that another network bypasses. Returns notes on the result.
+/// A `status` that has just been queried saves a request.
 pub(super) fn check(
     testbed: &mut dyn Testbed,
+    status: Option<&TestbedStatus>,
     comparison: &mut DelayComparison,
     ipv6: bool,
 ) -> Result<Vec<String>, TestbedError> {
     if testbed.layout().is_none() || comparison.interrupted {
         return Ok(Vec::new());
     }
-    let rows = current_rows(testbed)?;
+    let rows: Vec<Option<Row>> = match status {
+        Some(status) => status
+            .answers()
+            .map(|answer| Some(answer?.row.clone()))
+            .collect(),
+        None => current_rows(testbed)?,
+    };
     let targets: Vec<Target> = comparison
         .paths
         .iter()

@@ -89,6 +89,7 @@ pub fn verify<E: From<TestbedError>>(
     notes.extend(bare.real.note());
     notes.extend(super::other_networks::check(
         testbed.testbed(),
+        None,
         &mut outcome.comparison,
         settings.probes.ipv6,
     )?);
