@@ -7,11 +7,11 @@ use std::time::Duration;
 use longhaul_network::timeline::{TraceSample, TraceScan};
 
 use super::buckets::{Buckets, medians};
-use super::coverage::{Coverage, sample_ends};
+use super::coverage::{Coverage, sample_ends, steady_intervals};
 use super::delay_changes::DelayAnalysis;
 use super::finding::Finding;
 use super::incidents::{self, PathFindings};
-use super::loss::{LossLog, is_part_of_episode};
+use super::loss::{LossLog, is_edge_of_outage, is_part_of_episode};
 use super::sample::{Sample, median, nanos, period, to_delay, to_probability};
 use super::segments::DelayLog;
 use super::{History, IncidentKind, PathHistory, Period};
@@ -118,6 +118,7 @@ impl HistoryBuilder {
                 .get(intervals.len() / 2)
                 .copied()
                 .map(Duration::from_nanos),
+            interval_range: self.interval_range(),
             samples,
             paths: Vec::new(),
             incidents: Vec::new(),
@@ -145,6 +146,13 @@ impl HistoryBuilder {
             history.notes.push("delays are compared only within the selected period, so a fall may be the end of an earlier rise".to_owned());
         }
         history
+    }
+
+    fn interval_range(&self) -> Option<[Duration; 2]> {
+        let ranges = self.paths.values().filter_map(|path| path.interval_range);
+        let shortest = Duration::from_nanos(ranges.clone().flatten().min()?);
+        let longest = Duration::from_nanos(ranges.flatten().max()?);
+        (longest > shortest.mul_f64(LATE)).then_some([shortest, longest])
     }
 
     /// Extends the history to each edge of the window at which lines are missing.
@@ -203,6 +211,8 @@ struct PathLog {
     end: u64,
     /// Mean of the batches' median intervals.
     interval: u64,
+    /// Shortest and longest steady interval.
+    interval_range: Option<[u64; 2]>,
     /// No line is missing between the last one before the window and the first sample.
     starts_on_time: bool,
     is_disordered: bool,
@@ -250,6 +260,10 @@ impl PathLog {
             .zip(ends)
             .map(|(sample, end)| end - sample.at)
             .collect();
+        for steady in steady_intervals(&intervals) {
+            let [shortest, longest] = self.interval_range.unwrap_or([steady; 2]);
+            self.interval_range = Some([shortest.min(steady), longest.max(steady)]);
+        }
         let interval = *intervals.select_nth_unstable(last / 2).1;
         let total = u128::from(self.interval) * u128::from(self.samples)
             + u128::from(interval) * batch.len() as u128;
@@ -301,6 +315,8 @@ impl PathLog {
             .filter(|&outage| !is_part_of_episode(outage, &findings))
             .map(|outage| Finding::new(IncidentKind::Outage, outage))
             .collect();
+        let one_round = Duration::from_nanos(self.interval).mul_f64(LATE);
+        findings.retain(|loss| !is_edge_of_outage(loss.period, &outages, one_round));
         findings.extend(outages);
         let absences = self.absences(history, sampled);
         path.gaps = self

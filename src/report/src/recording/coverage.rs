@@ -9,6 +9,8 @@ use super::sample::{Sample, nanos, period};
 
 /// Number of intervals on each side from which the local interval is inferred.
 const NEIGHBOURS: usize = 16;
+/// Number of similar intervals in a row that show a schedule.
+const STEADY: usize = 6;
 /// Number of samples at each edge of a window that are compared with the lines beyond it.
 const EDGE: usize = 4;
 /// Number of samples that are kept for that comparison.
@@ -58,6 +60,18 @@ fn covered_time(intervals: &[u64], index: usize) -> u64 {
         usual.get_or_insert(quartiles[1]);
     }
     usual.unwrap_or(interval)
+}
+
+/// Returns the interval of each stretch of evenly spaced samples.
+pub(super) fn steady_intervals(intervals: &[u64]) -> impl Iterator<Item = u64> {
+    (0..intervals.len() / STEADY).filter_map(move |index| {
+        let stretch = &intervals[index * STEADY..][..STEADY];
+        let middle = quartiles(stretch)[1];
+        stretch
+            .iter()
+            .all(|interval| interval.abs_diff(middle) < middle / 5)
+            .then_some(middle)
+    })
 }
 
 fn quartiles(intervals: &[u64]) -> [u64; 3] {

@@ -20,6 +20,8 @@ pub struct History {
     pub end: Duration,
     /// Typical time between two samples of a path, if any path has two.
     pub interval: Option<Duration>,
+    /// Shortest and longest interval that was kept for a while, if they differ widely.
+    pub interval_range: Option<[Duration; 2]>,
     pub samples: u64,
     /// Sorted by `from`, then `to`.
     pub paths: Vec<PathHistory>,

@@ -1,6 +1,7 @@
 //! Finds periods in which a path lost more probes than its background loss explains.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use super::finding::Finding;
 use super::sample::{HOUR, Sample, median, period, to_probability};
@@ -266,6 +267,14 @@ pub(super) fn is_part_of_episode(outage: Period, findings: &[Finding]) -> bool {
                 && episode.period.overlap(outage) == outage.length()
                 && 5 * outage.length() < episode.period.length()
         })
+}
+
+/// Returns `true` if `loss` is confined to the rounds in which an outage began and ended.
+pub(super) fn is_edge_of_outage(loss: Period, outages: &[Finding], one_round: Duration) -> bool {
+    outages.iter().any(|outage| {
+        loss.start >= outage.period.start.saturating_sub(one_round)
+            && loss.end <= outage.period.end.saturating_add(one_round)
+    })
 }
 
 /// Returns the mean loss in each ninth of the recording, without outages.

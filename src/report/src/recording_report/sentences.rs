@@ -25,6 +25,10 @@ pub(super) fn period(history: &History) -> String {
 pub(super) fn size(history: &History) -> String {
     let nodes = counted(history.names.len(), "node");
     let paths = counted(history.paths.len(), "path");
+    if let Some(range) = history.interval_range.filter(|_| history.is_measured) {
+        let [shortest, longest] = range.map(duration_text);
+        return format!("{nodes}, {paths}, measured at intervals from {shortest} to {longest}");
+    }
     match history.interval.filter(|_| history.is_measured) {
         Some(interval) => format!(
             "{nodes}, {paths}, measured every {}",
@@ -102,8 +106,32 @@ pub(super) fn difference(before: Delay, after: Delay) -> String {
     ))
 }
 
-fn delay_change(incident: &Incident, before: Delay, after: Delay) -> String {
-    let verb = if after > before { "rose" } else { "fell" };
+/// Returns `true` if the incident starts during an earlier or longer rise in the same place.
+fn starts_during_rise(history: &History, incident: &Incident) -> bool {
+    let own = incident.period;
+    history.incidents.iter().any(|other| {
+        other.subject == incident.subject
+            && (other.period.start..other.period.end).contains(&own.start)
+            && (other.period.start < own.start || other.period.end > own.end)
+            && match other.kind {
+                IncidentKind::TemporaryChange { usual, during } => during > usual,
+                IncidentKind::LastingChange { before, after } => {
+                    after > before && is_final_level(history, other)
+                }
+                _ => false,
+            }
+    })
+}
+
+fn delay_change(history: &History, incident: &Incident, before: Delay, after: Delay) -> String {
+    let is_further = after > before && starts_during_rise(history, incident);
+    let verb = if is_further {
+        "rose further"
+    } else if after > before {
+        "rose"
+    } else {
+        "fell"
+    };
     if let Some([low, high]) = incident.shift_range {
         format!(
             "delay {verb} by between {} and {}",
@@ -116,6 +144,8 @@ fn delay_change(incident: &Incident, before: Delay, after: Delay) -> String {
             delay_text(before),
             delay_text(after)
         )
+    } else if is_further {
+        format!("delay rose by a further {}", difference(before, after))
     } else {
         // The paths of a node have different delays, and share only the change.
         format!("delay {verb} by {}", difference(before, after))
@@ -148,7 +178,7 @@ pub(super) fn incident(history: &History, incident: &Incident) -> String {
     };
     let event = match incident.kind {
         IncidentKind::LastingChange { before, after } => {
-            let change = delay_change(incident, before, after);
+            let change = delay_change(history, incident, before, after);
             if is_final_level(history, incident) {
                 format!("{change} at {start} and stayed there")
             } else {
@@ -156,12 +186,15 @@ pub(super) fn incident(history: &History, incident: &Incident) -> String {
             }
         }
         IncidentKind::TemporaryChange { usual, during } => {
-            format!("{}, {period}", delay_change(incident, usual, during))
+            format!(
+                "{}, {period}",
+                delay_change(history, incident, usual, during)
+            )
         }
         IncidentKind::Drift { before, after } => {
             format!(
                 "{} gradually, {period}",
-                delay_change(incident, before, after)
+                delay_change(history, incident, before, after)
             )
         }
         IncidentKind::Loss { loss } => format!("{} loss, {period}", loss_text(loss)),

@@ -81,6 +81,51 @@ fn missing_lines_interrupt_the_median() {
 }
 
 #[test]
+fn changed_interval_is_stated_as_a_range() {
+    let rounds = (0..120).chain((120..480).step_by(12));
+    let text = summary(
+        &history(2, rounds.map(|round| sample(round, 20))),
+        "day.csv",
+    );
+    assert!(text.contains("at intervals from 5 min to 1 h"), "{text}");
+}
+
+#[test]
+fn rise_on_top_of_another_is_a_further_one() {
+    let samples = (0..192).flat_map(|round| {
+        let millis = match round {
+            40..56 => 80,
+            56..104 => 30,
+            _ => 20,
+        };
+        [1, 2].map(|to| TraceSample {
+            to,
+            ..sample(round, millis)
+        })
+    });
+    let text = summary(&history(3, samples), "day.csv");
+    assert!(text.contains("rose by a further 50.0 ms"), "{text}");
+    assert!(text.contains("rose by 10.0 ms"), "{text}");
+}
+
+#[test]
+fn only_loss_that_outlasts_an_outage_by_several_rounds_is_an_incident() {
+    for (end, incidents) in [(45, 1), (50, 2)] {
+        let samples = (0..100).map(|round| {
+            let mut sample = sample(round, 20);
+            if (40..44).contains(&round) {
+                sample.delay = None;
+                sample.loss = Some(Probability::ONE);
+            } else if (44..end).contains(&round) {
+                sample.loss = Some("50%".parse().expect("a probability"));
+            }
+            sample
+        });
+        assert_eq!(history(2, samples).incidents.len(), incidents, "{end}");
+    }
+}
+
+#[test]
 fn spike_is_clipped_and_marked() {
     let samples = (0..30).map(|round| sample(round, if round == 9 { 3_000 } else { 20 }));
     let svg = picture(&history(2, samples), "Delay", "day");

@@ -37,6 +37,15 @@ pub enum SelectionError {
         first: String,
         last: String,
     },
+    #[error(
+        "nothing was recorded {period}, although the trace runs from {first} to {last}; choose \
+         another period with --since and --until"
+    )]
+    Gap {
+        period: String,
+        first: String,
+        last: String,
+    },
     #[error("the trace has no lines for paths; only `longhaul replay` takes it")]
     NoPaths,
     #[error("--since cannot skip this change of a link; replay the trace from its start")]

@@ -189,6 +189,17 @@ impl<'a> Selector<'a> {
     }
 
     fn nothing_selected(&self) -> TraceError {
+        if self.covered().is_some_and(|covered| !covered.is_empty()) {
+            let mut period = self.window();
+            if !self.options.selection.paths.is_empty() {
+                period.push_str(" on the selected paths");
+            }
+            return self.error(SelectionError::Gap {
+                period,
+                first: self.shown(self.earliest),
+                last: self.shown(self.latest),
+            });
+        }
         self.error(SelectionError::Nothing {
             window: self.window(),
             first: self.shown(self.earliest),
