@@ -4,21 +4,21 @@
 # Services have affinities but no processes, so a migration is complete once it is committed.
 apiVersion: longhaul/v1
 name: dreams-example
-question: Do three managers lower the cost of a placement from 630 to 395 if their leader fails halfway?
+question: Do three managers lower the cross-domain affinity from 630 to the paper's 395 if their leader fails halfway?
 mainFigure: cut
 testbed: lab
 seed: 1
 repetitions: 3
 
 topologies:
-  - {name: clouds, matrix: regions.csv}    # Virginia, Frankfurt and Singapore
+  - {name: clouds, matrix: regions.csv}
 
 # The paper does not say which leader fails. The managers lead in turns, and in these orders each
-# of them has the second turn once. Virginia never starts, as it has nothing to propose.
+# of them has the second turn once. us-east4 never starts, as it has nothing to propose.
 strategies:
-  - {name: Virginia fails, policy: dreams, parameters: {first: 3}}
-  - {name: Frankfurt fails, policy: dreams, parameters: {first: 3, backwards: true}}
-  - {name: Singapore fails, policy: dreams, parameters: {first: 2}}
+  - {name: us-east4 fails, policy: dreams, parameters: {first: 3}}
+  - {name: europe-west3 fails, policy: dreams, parameters: {first: 3, backwards: true}}
+  - {name: asia-southeast1 fails, policy: dreams, parameters: {first: 2}}
 
 domains:
   application: {file: services.yml}        # figure 2
@@ -31,39 +31,40 @@ timeline:
   - {at: 6s, do: {fail: leader}}
   - {at: 16s, do: {restart: leader}}
 
+# The final affinity shows a recovery only if the claims on `interruptions` hold too.
 claims:
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cost falls from 630 to the paper's 395 or below, although the leader in Virginia fails"
+    says: "the cross-domain affinity ends at the paper's 395 or below (case us-east4)"
     metric: cut
-    of: Virginia fails
+    of: us-east4 fails
     atMost: 395
     invariant: true
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cost falls from 630 to the paper's 395 or below, although the leader in Frankfurt fails"
+    says: "the cross-domain affinity ends at the paper's 395 or below (case europe-west3)"
     metric: cut
-    of: Frankfurt fails
+    of: europe-west3 fails
     atMost: 395
     invariant: true
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cost falls from 630 to the paper's 395 or below, although the leader in Singapore fails"
+    says: "the cross-domain affinity ends at the paper's 395 or below (case asia-southeast1)"
     metric: cut
-    of: Singapore fails
+    of: asia-southeast1 fails
     atMost: 395
     invariant: true
   - id: D2
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "395 is the global optimum"
+    says: "no trial ends below 395, which the paper calls the global optimum"
     deviation: "a domain may be emptied, as the paper's text names no minimum size"
     metric: cut
-    of: Frankfurt fails
+    of: europe-west3 fails
     atLeast: 395
     invariant: true
-  - {says: the leader in Virginia fails between two migrations, metric: interruptions, of: Virginia fails, atLeast: 1, invariant: true}
-  - {says: the leader in Frankfurt fails between two migrations, metric: interruptions, of: Frankfurt fails, atLeast: 1, invariant: true}
-  - {says: the leader in Singapore fails between two migrations, metric: interruptions, of: Singapore fails, atLeast: 1, invariant: true}
-  - {says: no migration is lost with the leader in Virginia, metric: lost, of: Virginia fails, atMost: 0, invariant: true}
-  - {says: no migration is lost with the leader in Frankfurt, metric: lost, of: Frankfurt fails, atMost: 0, invariant: true}
-  - {says: no migration is lost with the leader in Singapore, metric: lost, of: Singapore fails, atMost: 0, invariant: true}
+  - {says: the leader fails between two migrations (case us-east4), metric: interruptions, of: us-east4 fails, atLeast: 1, invariant: true}
+  - {says: the leader fails between two migrations (case europe-west3), metric: interruptions, of: europe-west3 fails, atLeast: 1, invariant: true}
+  - {says: the leader fails between two migrations (case asia-southeast1), metric: interruptions, of: asia-southeast1 fails, atLeast: 1, invariant: true}
+  - {says: no migration is lost (case us-east4), metric: lost, of: us-east4 fails, atMost: 0, invariant: true}
+  - {says: no migration is lost (case europe-west3), metric: lost, of: europe-west3 fails, atMost: 0, invariant: true}
+  - {says: no migration is lost (case asia-southeast1), metric: lost, of: asia-southeast1 fails, atMost: 0, invariant: true}

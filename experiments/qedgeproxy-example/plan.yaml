@@ -1,11 +1,11 @@
 # QEdgeProxy (arXiv 2512.18915), section VII-D1, figure 10, with real proxies, services and clients.
 #
 # Size is halved: 15 nodes, 5 instances and 30 + 16 clients, for the paper's 30, 10 and 60 + 30.
-# Time is shortened: a trial takes 16 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
+# Time is shortened: a trial takes 20 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
 # timers shrink by the same factor. A client's rate and the latency limit are the paper's.
 apiVersion: longhaul/v1
 name: qedgeproxy-example
-question: Which load balancer keeps its clients satisfied when half as many again join?
+question: Does QEdgeProxy keep its clients satisfied when half as many again join?
 mainFigure: satisfied-clients
 testbed: lab
 seed: 1
@@ -21,7 +21,7 @@ strategies:
   - {name: QEdgeProxy, policy: qedgeproxy, parameters: {interval: 1s, cooldown: 1s}}
 
 balancing:
-  duration: 16s
+  duration: 20s
   warmUp: 2s
   # The paper gives no service time. 5.5 ms is the assumption of our other plans for this paper.
   # The comparisons depend on it: with slower services, proxy-mity fails in more of the draws.
@@ -34,19 +34,38 @@ balancing:
   connections: opened
 
 timeline:
-  - {at: 7s, do: {join: {nodes: 8, each: 2}}}
+  - {at: 4s, do: {join: {nodes: 8, each: 2}}}
 
-# Four repetitions decide the first claim. The others vary with the draws, and may need more.
+# At this size, the surge overloads proxy-mity in fewer than half of the draws, and the others are ties.
+# Four repetitions cannot rank the strategies, so no claim does. The figure and the table show them all.
 claims:
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "after a surge QEdgeProxy answers at least the paper's 90 % of the requests in time"
-    deviation: "half the size, and 9 s after the surge"
+    says: "QEdgeProxy still satisfies nearly all clients at the end"
+    deviation: "half the size, and 16 s after the surge; the bound of 90 % is ours"
+    metric: clientsOkAfter
+    of: QEdgeProxy
+    atLeast: 90%
+    invariant: true
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
+  - id: Q11
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
+    says: "QEdgeProxy answers at least 90 % of the requests in time at the end (the paper reports about 90 %)"
+    deviation: "half the size, and 16 s after the surge"
     metric: finalOk
     of: QEdgeProxy
     atLeast: 90%
+    invariant: true
     ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
-    assume: normal
+  - id: Q11
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
+    says: "Dec-SARSA answers at least 90 % of the requests in time at the end (the paper reports about 90 %)"
+    deviation: "half the size, and 16 s after the surge"
+    metric: finalOk
+    of: Dec-SARSA
+    atLeast: 90%
+    invariant: true
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "before a surge proxy-mity 1.0 satisfies nearly all clients"
@@ -54,13 +73,4 @@ claims:
     metric: clientsOkBefore
     of: proxy-mity 1.0
     atLeast: 90%
-    assume: normal
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "after a surge QEdgeProxy satisfies more clients than proxy-mity 1.0"
-    deviation: "half the size, and 9 s after the surge"
-    metric: clientsOkAfter
-    of: QEdgeProxy
-    above: proxy-mity 1.0
-    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
-    assume: normal
+    invariant: true

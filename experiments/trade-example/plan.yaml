@@ -46,15 +46,16 @@ figures:
   - {name: goodput, x: strategy, y: goodput}          # figure 13
 
 # Six repetitions decide the comparisons only if their differences are assumed to be normally distributed.
+# Bounds include their ends, so those of the ratios lie 1 % from a tie.
 claims:
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "compose-post takes less time with TraDE than with NetMARKS (up to 12.3 % less, or 0.877 times)"
-    deviation: "the mean of 16 s in which the delays change three times; only the direction is judged"
+    says: "compose-post takes less time with TraDE than with NetMARKS (the paper reports 0.877 times as long, at best)"
+    deviation: "the mean of 16 s in which the delays change three times; any gain of 1 % or more counts"
     metric: meanTime
     of: TraDE
     over: NetMARKS
-    atMost: 1
+    atMost: 0.99
     assume: normal
     ours: ["the synthetic services, their load and the trigger's timing"]
   - id: T15
@@ -68,17 +69,17 @@ claims:
     ours: ["the synthetic services, their load and the trigger's timing"]
   - id: T13
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
-    says: "throughput is higher with TraDE than with NetMARKS (up to 1.5 times)"
-    deviation: "four requests at a time, at up to 30/s; only the direction is judged"
+    says: "throughput is higher with TraDE than with NetMARKS (the paper reports up to 1.5 times)"
+    deviation: "four requests at a time, at up to 30/s; any gain of 1 % or more counts"
     metric: throughput
     of: TraDE
     over: NetMARKS
-    atLeast: 1
+    atLeast: 1.01
     assume: normal
     ours: ["the synthetic services, their load and the trigger's timing"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
-    says: "more requests succeed with TraDE than with NetMARKS (95.35 % against 71.99 %)"
+    says: "more requests of the load test succeed with TraDE than with NetMARKS (the paper reports 95.35 % against 71.99 %)"
     deviation: "four requests at a time, at up to 30/s; only the direction is judged"
     metric: goodput
     of: TraDE
@@ -87,9 +88,10 @@ claims:
     ours: ["the synthetic services, their load and the trigger's timing"]
   - id: T8
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 7.4"}
-    says: "services move without downtime"
-    deviation: "judged by lost requests before the load test, with stateless services"
+    says: "TraDE loses no request before the load test"
+    deviation: "stateless services; this shows moves without downtime only if the next claim holds too"
     metric: lost
     of: TraDE
     atMost: 0
     invariant: true
+  - {says: TraDE moves services in every trial, metric: moves, of: TraDE, atLeast: 1, invariant: true}
