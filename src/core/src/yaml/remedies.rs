@@ -69,6 +69,15 @@ pub(super) fn remedy(error: &Error, bytes: &[u8]) -> Option<String> {
         Error::SerdeUnknownField {
             field, expected, ..
         } => return unknown_field_remedy(field, expected),
+        Error::SerdeUnknownVariant {
+            variant, expected, ..
+        } => match variant.as_str() {
+            "kill" if expected.contains(&"fail") => "use `fail` instead",
+            "partition" if expected.contains(&"cut") => "use `cut` to isolate a node",
+            "heal" if expected.contains(&"rejoin") => "use `rejoin` instead",
+            "partition" if expected.contains(&"link") => "use `link` with `loss: 100%`",
+            _ => return None,
+        },
         Error::Eof { .. } if bytes.trim_ascii().is_empty() => {
             "it is empty, so start from a file that `longhaul example DIR` writes"
         }
@@ -116,6 +125,9 @@ pub fn unknown_field_remedy(field: &str, known: &[&str]) -> Option<String> {
     }
     if known == ["at", "matrix"] && lookup::suggest(field, known.iter().copied()).is_none() {
         return Some("a schedule switches whole files; change single paths with a trace, `longhaul set` or `longhaul partition`".to_owned());
+    }
+    if field == "profile" && known.contains(&"between") {
+        return Some("`profile` belongs to a node or a plan's topology; here, set `delay`, `jitter`, `loss` and `rate`".to_owned());
     }
     let synonym = SYNONYMS
         .iter()

@@ -275,7 +275,8 @@ pub enum PlanErrorKind {
         problem: Box<ImpairmentFileErrorKind>,
     },
     #[error(
-        "the path from {from} to {to} has {what}, but simulation supports only delay, jitter and loss"
+        "the path from {from} to {to} has {what}, but simulation supports only delay, jitter and \
+         loss; set `testbed: lab`, or remove the field or the `profile` that adds this"
     )]
     NotSimulated {
         from: NodeName,

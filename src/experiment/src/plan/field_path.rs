@@ -49,6 +49,28 @@ pub(super) fn set(tree: &mut DocumentTree, path: &str, value: &Value) -> Result<
     set_below(tree, &parts, 0, value).map_err(|part| MissingField::new(tree, path, part))
 }
 
+/// Returns `true` if the mapping named `parent` can have only one of two fields.
+fn are_alternatives(parent: &str, first: &str, second: &str) -> bool {
+    let fields: &[&str] = match parent {
+        "uniform" | "link" => &["delay", "rtt"],
+        "time" => &["fixed", "logNormal", "exponential", "measured"],
+        _ => &[],
+    };
+    first != second && fields.contains(&first) && fields.contains(&second)
+}
+
+/// Returns `true` if setting one path discards the value of the other.
+pub(super) fn replaces(first: &str, second: &str) -> bool {
+    let mut parent = "";
+    for (own, other) in first.split('.').zip(second.split('.')) {
+        if own != other {
+            return are_alternatives(parent, own, other);
+        }
+        parent = own;
+    }
+    first == second
+}
+
 /// Maximum number of parts in a path, which bounds the recursion.
 const MAX_DEPTH: usize = 64;
 
@@ -89,6 +111,11 @@ fn set_below<'a>(
         return entries
             .iter_mut()
             .try_for_each(|entry| set_below(entry, path, depth + 1, value));
+    }
+    if let DocumentTree::Fields(fields) = node
+        && let Some(parent) = path[..depth].last()
+    {
+        fields.retain(|(name, _)| !are_alternatives(parent, name, part));
     }
     set_below(child(node, part).ok_or(part)?, path, depth + 1, value)
 }

@@ -124,7 +124,7 @@ pub(crate) fn applied_with_note(
     for (number, plan_override) in overrides.iter().enumerate() {
         if overrides[..number]
             .iter()
-            .any(|earlier| earlier.path == plan_override.path)
+            .any(|earlier| field_path::replaces(&earlier.path, &plan_override.path))
         {
             return Err(PlanErrorKind::SetTwice(plan_override.path.clone()));
         }

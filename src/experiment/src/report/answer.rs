@@ -15,6 +15,14 @@ use crate::run::occurrences;
 /// Maximum number of claims besides the main one that fit on the first screen.
 const MAX_OTHER_CLAIMS: usize = 4;
 
+/// Tells the intervals of verdicts from the ranges in tables, which look alike.
+pub(super) const INTERVAL_LEGEND: &str =
+    "in verdicts, ± and ranges in brackets are 95 % confidence intervals";
+
+pub(super) fn has_interval(claim: &JudgedClaim) -> bool {
+    claim.points.iter().any(|point| point.interval.is_some())
+}
+
 /// Returns the plan's question on one line, or derives one from the dimensions that vary.
 pub(super) fn question(results: &RunResults) -> String {
     let description = results.description;
@@ -78,7 +86,7 @@ pub(super) fn section(
             .map_or_else(String::new, |source| format!(" ({source})"));
         blocks.push(Block::Heading(headline(claim)));
         blocks.push(Block::Text(format!("Expected{source}: {}", claim.expected)));
-        blocks.push(Block::Text(format!("Observed: {}", claim.evidence())));
+        blocks.extend(observed(claim));
         blocks.extend(values.map(Block::Text));
     } else if let Some(values) = values {
         blocks.push(Block::Heading(values));
@@ -91,10 +99,10 @@ pub(super) fn section(
     let caveats: Vec<String> = occurrences(noted.map(String::as_str))
         .into_iter()
         .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
-        .chain(results.metadata.busy.clone())
         .collect();
     blocks.extend(caution(&caveats, "under “Caveats”"));
-    blocks.extend(other_claims(&others));
+    blocks.extend(results.busy_caveat(&main.metrics).map(Block::Notice));
+    blocks.extend(other_claims(others));
     let mut tables = main.tables().into_iter().map(Block::Table);
     blocks.extend(tables.next());
     let further: Vec<Block> = tables.collect();
@@ -102,6 +110,31 @@ pub(super) fn section(
         blocks.push(Block::Fold("Further metrics".to_owned(), further));
     }
     titled(ANSWER_SECTION, blocks)
+}
+
+/// States the evidence for a verdict. Findings that disagree get a line each.
+fn observed(claim: &JudgedClaim) -> Vec<Block> {
+    let label = if has_interval(claim) {
+        "Observed, with 95 % confidence intervals:"
+    } else {
+        "Observed:"
+    };
+    let mut evidence = claim.evidence();
+    if claim.verdict != Verdict::Depends {
+        return vec![Block::Text(format!("{label} {evidence}"))];
+    }
+    for verdict in [Verdict::Held, Verdict::Exceeded, Verdict::NotHeld] {
+        let word = verdict.word();
+        evidence = evidence.replace(
+            &format!("; {word} "),
+            &format!("\n{} {word} ", verdict.sign()),
+        );
+    }
+    let evidence = evidence.replacen("; assumes ", "\nassumes ", 1);
+    vec![
+        Block::Text(label.to_owned()),
+        Block::List(evidence.lines().map(str::to_owned).collect()),
+    ]
 }
 
 fn headline(claim: &JudgedClaim) -> String {
@@ -122,17 +155,23 @@ fn caution(caveats: &[String], place: &str) -> Option<Block> {
     }))
 }
 
-/// Lists a few claims, or counts the verdicts of many.
-fn other_claims(claims: &[&JudgedClaim]) -> Option<Block> {
-    if claims.len() <= MAX_OTHER_CLAIMS {
-        let headlines = claims.iter().copied().map(headline);
-        return (!claims.is_empty()).then(|| Block::List(headlines.collect()));
+/// Lists a few claims. Of many, it counts the verdicts and lists the first that are refuted.
+fn other_claims(mut claims: Vec<&JudgedClaim>) -> Vec<Block> {
+    let mut blocks = Vec::new();
+    if claims.len() > MAX_OTHER_CLAIMS {
+        let counts: Vec<String> = occurrences(claims.iter().map(|claim| claim.verdict.word()))
+            .into_iter()
+            .map(|(verdict, count)| format!("{count} {verdict}"))
+            .collect();
+        blocks.push(Block::Text(format!("Other claims: {}.", counts.join(", "))));
+        claims.retain(|claim| matches!(claim.verdict, Verdict::NotHeld | Verdict::Depends));
+        claims.sort_by_key(|claim| claim.verdict != Verdict::NotHeld);
+        claims.truncate(MAX_OTHER_CLAIMS);
     }
-    let counts: Vec<String> = occurrences(claims.iter().map(|claim| claim.verdict.word()))
-        .into_iter()
-        .map(|(verdict, count)| format!("{count} {verdict}"))
-        .collect();
-    Some(Block::Text(format!("Other claims: {}.", counts.join(", "))))
+    if !claims.is_empty() {
+        blocks.push(Block::List(claims.into_iter().map(headline).collect()));
+    }
+    blocks
 }
 
 /// Returns lines that set the main claim beside its result, if it is from a publication.

@@ -12,7 +12,7 @@ pub(super) fn caveats(results: &RunResults) -> Vec<String> {
         points.push(format!("The run is not finished: {text}."));
     }
     points.extend(left_out(results));
-    points.extend(results.metadata.busy.clone());
+    points.extend(results.busy_caveat(&description.metrics));
     let written = results.written();
     if let Some(caveat) = written.facts.report().caveat() {
         points.push(caveat.to_owned());

@@ -7,6 +7,7 @@ use super::JudgedClaim;
 use super::answer::main_claim;
 use super::main_results::MainResults;
 use super::results::RunResults;
+use crate::plan::ExpectedResult;
 
 #[derive(Debug)]
 pub(super) struct MainFigure {
@@ -29,6 +30,16 @@ impl MainFigure {
         let plan = &results.metadata.metadata;
         let mut names: Vec<String> = plan.main_figure.iter().cloned().collect();
         names.extend(plan.figures.iter().map(|figure| figure.name.clone()));
+        // Only a claim's own figure shows its bounds.
+        let bounded = main_claim(judged).filter(|index| {
+            let claim = results.description.claims.get(*index);
+            results.description.points.len() == 1
+                && results.written().strategies.len() == 1
+                && claim.is_some_and(|claim| {
+                    matches!(claim.expectation, ExpectedResult::Between { .. })
+                })
+        });
+        names.extend(bounded.map(|index| format!("claim-{}", index + 1)));
         for metric in &main.metrics {
             let name = &metric.name;
             names.extend([

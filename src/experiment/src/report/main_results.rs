@@ -215,7 +215,18 @@ impl<'a> MainResults<'a> {
         } else if low == high {
             format!("{low} in all {} cases", means.len())
         } else {
-            format!("from {low}{low_context} to {high}{high_context}")
+            let [low, high] = [(low, low_context), (high, high_context)].map(|(value, context)| {
+                // Naming one of several equal cases would suggest that its settings are the cause.
+                match means
+                    .iter()
+                    .filter(|(mean, _)| metric.value(*mean) == value)
+                    .count()
+                {
+                    1 => format!("{value}{context}"),
+                    ties => format!("{value} ({ties} of {} cases)", means.len()),
+                }
+            });
+            format!("from {low} to {high}")
         };
         let missing = match observations.len() - means.len() {
             0 => String::new(),
@@ -229,8 +240,10 @@ impl<'a> MainResults<'a> {
         let mut caveats = Vec::new();
         for metric in &self.metrics {
             for observation in self.observations(metric) {
-                if observation.caveat.is_some() {
-                    caveats.push(format!("{}{}", metric.what, observation.context()));
+                if let Some(caveat) = observation.caveat {
+                    let mut subject = vec![format!("“{}”", metric.what)];
+                    subject.extend(observation.labels);
+                    caveats.push(format!("{caveat} for {}", subject.join(", ")));
                 }
             }
         }

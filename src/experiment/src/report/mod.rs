@@ -167,9 +167,9 @@ fn results<'a>(
     }
     description.points[0].facts.report().compare(&mut records);
     add_metrics_by_request(directory, description, &mut records)?;
-    let is_timed = records.iter().any(|record| directory.is_timed(record));
+    let timed = directory.timed_metrics(&records)?;
     let tcp = directory.tcp_states(&records)?;
-    let mut metadata = RunMetadata::new(record, is_timed, directory.metadata().clone(), tcp);
+    let mut metadata = RunMetadata::new(record, timed, directory.metadata().clone(), tcp);
     metadata.retried = records
         .iter()
         .map(TrialRecord::trial_id)

@@ -1,6 +1,6 @@
 //! A run's results by sweep point, strategy and metric.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde_json::Value;
@@ -40,8 +40,10 @@ pub struct RunMetadata {
     pub(super) left: Option<u64>,
     /// The only trial that the plan asks for. It is read only if exactly one trial has failed.
     pub(super) selected_trial: Option<String>,
-    /// A caveat if computing times were measured on a busy machine.
-    pub(super) busy: Option<String>,
+    /// A caveat if the machine was busy.
+    busy: Option<String>,
+    /// The metrics that are wall-clock times even in a simulation.
+    timed: BTreeSet<String>,
     pub(super) metadata: CampaignMetadata,
     /// The trials whose last attempt failed.
     pub(super) failed: Vec<TrialId>,
@@ -57,14 +59,15 @@ pub struct RunMetadata {
 impl RunMetadata {
     pub(super) fn new(
         record: Option<&Value>,
-        is_timed: bool,
+        timed: BTreeSet<String>,
         metadata: CampaignMetadata,
         tcp: Vec<(TcpRecord, usize)>,
     ) -> Self {
         Self {
             left: record.and_then(|record| record["left"].as_u64()),
             selected_trial: None,
-            busy: record.filter(|_| is_timed).and_then(busy),
+            busy: record.and_then(busy),
+            timed,
             metadata,
             failed: Vec::new(),
             retried: Vec::new(),
@@ -87,7 +90,7 @@ fn busy(record: &Value) -> Option<String> {
     (load > processors || stolen > MAX_STEAL).then(|| {
         format!(
             "The machine was busy: the load average was {} on {processors} CPUs at the end, and \
-             CPU steal time was {} %. Computation times may be too long, and verdicts on them may \
+             CPU steal time was {} %. Measured times may be too long, and verdicts on them may \
              be wrong.",
             number(load, 1, false),
             number(stolen * 100.0, 0, false)
@@ -341,6 +344,15 @@ impl RunResults<'_> {
             .chain(self.metadata.metadata.notes.iter().cloned())
             .chain(self.loss_notes())
             .chain(self.idle_axes())
+    }
+
+    /// Returns a caveat if a busy machine may have changed any of `metrics`.
+    pub(super) fn busy_caveat(&self, metrics: &[MetricDescription]) -> Option<String> {
+        let is_affected = TestbedKind::named(&self.description.testbed) == Some(TestbedKind::Lab)
+            || metrics
+                .iter()
+                .any(|metric| self.metadata.timed.contains(&metric.name));
+        self.metadata.busy.as_ref().filter(|_| is_affected).cloned()
     }
 
     /// Describes the TCP settings with which the trials ran.

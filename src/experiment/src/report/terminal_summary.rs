@@ -195,6 +195,12 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         let all = counted(results.description.metrics.len(), "metric");
         text = format!("\n\n{}; report.html has {all}\n", main.legend());
     }
+    if judged.iter().any(answer::has_interval) {
+        let _ = writeln!(text, "{}", answer::INTERVAL_LEGEND);
+    }
+    if let Some(line) = shared_trials(results) {
+        let _ = writeln!(text, "{line}");
+    }
     if results.metadata.metadata.look > 0 {
         let _ = writeln!(
             text,
@@ -208,6 +214,9 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     for tcp in results.tcp() {
         let _ = writeln!(text, "TCP: {}", OneLine(tcp));
     }
+    if let Some(caveat) = results.busy_caveat(&main.metrics) {
+        let _ = writeln!(text, "caution: {caveat}");
+    }
     for caveat in results.caveats() {
         let _ = writeln!(text, "note: {}", OneLine(&caveat));
     }
@@ -216,6 +225,20 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         tables,
         after: text,
     }
+}
+
+/// Explains why a sweep runs fewer trials than it has.
+fn shared_trials(results: &RunResults) -> Option<String> {
+    let ids = results.records.iter().map(TrialRecord::trial_id);
+    let count = ids
+        .filter(|id| results.metadata.metadata.original(*id) != *id)
+        .count();
+    (count > 0).then(|| {
+        format!(
+            "the sweep reuses {} of the plan as written",
+            counted(count, "trial")
+        )
+    })
 }
 
 #[cfg(test)]

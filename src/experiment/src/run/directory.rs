@@ -14,6 +14,7 @@
 //! virtual.json    the kernel of virtual time, and its settings
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -308,10 +309,19 @@ impl RunDirectory {
         Ok(records)
     }
 
-    /// Returns `true` if a trial has wall-clock metrics.
-    pub(crate) fn is_timed(&self, record: &TrialRecord) -> bool {
-        let trial = self.path.join(TRIALS).join(&record.id);
-        trial.join(CLOCK).exists()
+    /// Returns the names of the trials' wall-clock metrics.
+    pub(crate) fn timed_metrics(
+        &self,
+        records: &[TrialRecord],
+    ) -> Result<BTreeSet<String>, DirectoryError> {
+        let mut names = BTreeSet::new();
+        for record in records {
+            let file = self.path.join(TRIALS).join(&record.id).join(CLOCK);
+            if file.exists() {
+                names.extend(read_json::<BTreeMap<String, Option<f64>>>(&file)?.into_keys());
+            }
+        }
+        Ok(names)
     }
 
     pub fn table(&self, record: &TrialRecord, name: &str) -> Result<ResultTable, DirectoryError> {

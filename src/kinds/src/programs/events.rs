@@ -86,8 +86,8 @@ impl fmt::Display for ActionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Kill => "kill",
-            Self::Stop => "stop",
-            Self::Continue => "continue",
+            Self::Stop => "pause",
+            Self::Continue => "resume",
             Self::Start => "start",
             Self::Restart => "restart",
         })
@@ -152,7 +152,7 @@ impl ExpectedProgramState {
     const fn words(self) -> &'static str {
         match self {
             Self::Running => "is running",
-            Self::Stopped => "is stopped",
+            Self::Stopped => "is paused",
             Self::Killed => "is killed",
         }
     }
@@ -205,7 +205,14 @@ pub(super) fn impossible(
             let state = states.entry((action.program, node)).or_default();
             if !before.contains(state) {
                 let is = state.words();
-                let message = format!("cannot {kind} {name} on {node_name}: it {is} at that time");
+                let remedy = if *state == ExpectedProgramState::Stopped {
+                    "; `pause` and `stop` only freeze a program, so follow them with `resume`, or \
+                     use `kill` before `start`"
+                } else {
+                    ""
+                };
+                let message =
+                    format!("cannot {kind} {name} on {node_name}: it {is} at that time{remedy}");
                 return Some((*at, message));
             }
             *state = after;
@@ -251,7 +258,34 @@ fn without_program(programs: &[LongRunningProgram], fault: &Fault) -> Option<Str
     })
 }
 
+/// The beginnings of events as they are shown, and as a run's report parameters store them. A run
+/// resumes only if those parameters are unchanged.
+const STORED_VERBS: [(&str, &str); 3] = [
+    ("pause ", "stop "),
+    ("end of pause ", "end of stop "),
+    ("resume ", "continue "),
+];
+
+/// Reverses [`TimelineEvent::stored_words`].
+pub(super) fn shown_words(words: &str) -> String {
+    STORED_VERBS
+        .iter()
+        .find_map(|(shown, stored)| Some(format!("{shown}{}", words.strip_prefix(*stored)?)))
+        .unwrap_or_else(|| words.to_owned())
+}
+
 impl TimelineEvent {
+    pub(super) fn stored_words(&self, plan: &ProgramsScenario) -> String {
+        let words = self.words(plan);
+        if matches!(self, Self::Run(..)) {
+            return words;
+        }
+        let renamed = STORED_VERBS
+            .iter()
+            .find_map(|(shown, stored)| Some(format!("{stored}{}", words.strip_prefix(*shown)?)));
+        renamed.unwrap_or(words)
+    }
+
     pub(super) fn words(&self, plan: &ProgramsScenario) -> String {
         let programs = &plan.start;
         match self {

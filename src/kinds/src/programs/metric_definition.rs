@@ -227,6 +227,30 @@ impl ResultFileColumn {
         }))
     }
 
+    /// Returns a caveat if the filter matches no row, which a count of 0 would hide. A Boolean
+    /// filter on Boolean cells needs none, as it cannot be misspelt.
+    pub(super) fn unmatched_filter(
+        &self,
+        tables: &[ResultTable],
+    ) -> Result<Option<String>, ColumnError> {
+        let file = &self.file;
+        if !self.only.is_empty() && tables.iter().all(|table| table.rows.is_empty()) {
+            return Ok(Some(format!("{file} has no rows")));
+        }
+        let mut is_boolean = true;
+        for table in tables {
+            if !self.cells(table, &self.name)?.is_empty() {
+                return Ok(None);
+            }
+            for (name, value) in &self.only {
+                let index = self.column_index(table, name)?;
+                is_boolean &= boolean(value).is_some()
+                    && table.rows.iter().all(|row| boolean(&row[index]).is_some());
+            }
+        }
+        Ok((!is_boolean).then(|| format!("no row of {file} matches its `where`")))
+    }
+
     /// Returns the mean and count of the values in each second of the load that has any.
     pub(super) fn seconds(
         &self,
@@ -328,11 +352,21 @@ impl ResultFileColumn {
     }
 }
 
-/// Returns `true` if a cell equals `value`, either as text or as a number.
+/// Returns `true` if a cell equals `value`, as text, as a Boolean or as a number.
 fn is_same(cell: &str, value: &str) -> bool {
     let cell = cell.trim();
     cell == value
+        || boolean(cell).is_some_and(|cell| boolean(value) == Some(cell))
         || matches!((cell.parse::<f64>(), value.parse::<f64>()), (Ok(a), Ok(b)) if a.total_cmp(&b).is_eq())
+}
+
+/// Parses a Boolean, which languages print as `true`, `True`, `TRUE` or `1`.
+fn boolean(text: &str) -> Option<bool> {
+    match text.trim() {
+        "true" | "True" | "TRUE" | "1" => Some(true),
+        "false" | "False" | "FALSE" | "0" => Some(false),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -380,6 +414,8 @@ mod tests {
             ("latency_ms", &[], "median", 20.0),
             ("ok", &[], "share", 0.25),
             ("ok", &[("ok", "1")], "count", 3.0),
+            ("ok", &[("ok", "false")], "count", 1.0),
+            ("ok", &[("ok", "True")], "count", 3.0),
             // The longest gap is from the last good row to the end of the load.
             ("at_s", &[("ok", "1")], "longestGap", 16.0),
             ("at_s", &[], "longestGap", 11.0),
@@ -410,6 +446,19 @@ mod tests {
                 .excluded_rows("put", &take, &tables)
                 .expect("columns");
             assert_eq!(found.map(|count| (count.excluded, count.rows)), expected);
+        }
+        for (text, expected) in [
+            ("ms,ok\n", Some("put.csv has no rows")),
+            (
+                "ms,ok\n1,yes\n",
+                Some("no row of put.csv matches its `where`"),
+            ),
+            ("ms,ok\n1,False\n", None),
+            ("ms,ok\n1,True\n1,error\n", None),
+        ] {
+            let table = ResultTable::from_csv("put", text).expect("a table");
+            let found = column.unmatched_filter(&[table]).expect("columns");
+            assert_eq!(found.as_deref(), expected, "{text}");
         }
     }
 

@@ -131,7 +131,20 @@ fn omitted_fields_are_added_and_mistakes_refused() {
             "the plan has no `x`",
         ),
         (&["topologies.0.profile.n3=lte"], "no node `n3`"),
-        (&["topologies.0.profile=lte"], "simulation supports only"),
+        (&["topologies.0.profile=lte"], "set `testbed: lab`"),
+        (&["timeline=[{at: 1s, do: {kill: i1}}]"], "use `fail`"),
+        (&["timeline=[{at: 1s, do: {partition: n1}}]"], "use `cut`"),
+        (
+            &["timeline=[{at: 1s, do: {link: {profile: lte}}}]"],
+            "`profile` belongs to",
+        ),
+        (
+            &[
+                "balancing.service.time.fixed=1ms",
+                "balancing.service.time.exponential=1ms",
+            ],
+            "is set twice",
+        ),
         (
             &["timeline=[{at: 0s, do: {link: {rtt: 4ms, delay: 1ms}}}]"],
             "remove one",
@@ -207,4 +220,15 @@ fn simulated_managers_meet_the_loss_of_their_topology() {
         result.unwrap().events
     });
     assert!(lossy < plain, "{lossy} of {plain} events");
+}
+
+#[test]
+fn field_replaces_its_alternative() {
+    let body = BALANCING.replace("fixed: 2ms", "exponential: 2ms");
+    let settings = [
+        "topologies.0={uniform: {nodes: 2, rtt: 40ms}}",
+        "topologies.0.uniform.delay=5ms",
+        "balancing.service.time.fixed=20ms",
+    ];
+    assert_medians(&load(&body, &settings), &[30.0]);
 }

@@ -40,6 +40,9 @@ pub fn html_with(page: &Page, figures: &[SectionFigure]) -> String {
     writer.text
 }
 
+/// Maximum length of a mean with its range. A longer cell has remarks, and may wrap.
+const MAX_UNBROKEN: usize = 28;
+
 struct HtmlWriter {
     text: String,
     /// Number of figures rendered so far, used to give each figure's SVG elements unique IDs.
@@ -181,6 +184,9 @@ impl HtmlWriter {
                 let class = class(cell.tone);
                 if index == 0 {
                     self.put(format_args!("<th scope=\"row\"{class}>{text}</th>"));
+                } else if cell.tone == CellStyle::Number && cell.text.chars().count() > MAX_UNBROKEN
+                {
+                    self.put(format_args!("<td{class} data-long=\"\">{text}</td>"));
                 } else {
                     self.put(format_args!("<td{class}>{text}</td>"));
                 }

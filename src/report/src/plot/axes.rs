@@ -89,6 +89,20 @@ impl Axis {
         }
     }
 
+    /// Extends a percent axis, so that the frame does not hide a curve at 0 or 100 %.
+    pub(super) fn padded(&self) -> Self {
+        let (low, high) = self.ends;
+        let margin = if self.spacing == AxisScale::Percent {
+            0.03 * (high - low)
+        } else {
+            0.0
+        };
+        Self {
+            ends: (low - margin, high + margin),
+            ..self.clone()
+        }
+    }
+
     /// Returns the position of `value` along the axis, clamped to 0 to 1.
     pub(super) fn share(&self, value: f64) -> f64 {
         let (low, high) = self.ends;
@@ -310,6 +324,9 @@ mod tests {
             ["a", "b"]
         );
         assert_eq!(Axis::over("", [4.0, 6.0, f64::NAN]).ends, (4.0, 6.0));
+        let padded = Axis::percent("").padded();
+        assert!(padded.share(0.0) > 0.02 && padded.share(1.0) < 0.98);
+        assert_eq!(padded.marks(Y_TICKS), Axis::percent("").marks(Y_TICKS));
         assert_eq!(Axis::over("", [4.0]).ends, (3.5, 4.5));
         assert_eq!(Axis::from_zero("", [], true).ends, (0.0, 1.0));
     }

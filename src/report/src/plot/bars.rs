@@ -145,6 +145,16 @@ fn draw_vertical_label(svg: &mut SvgWriter, area: &PlotArea, (middle, y): Point,
         area.bottom - LABEL_GAP
     };
     let text = cut(text, TICK_SIZE, start - area.top);
+    if !fits_above {
+        // A halo alone is hard to read on the bar's colour.
+        let length = width(&text, TICK_SIZE);
+        let corner = (middle - TICK_SIZE * 0.6, start - length - 2.0);
+        svg.rect(
+            corner,
+            (TICK_SIZE * 1.2, length + 4.0),
+            "fill=\"#ffffff\" fill-opacity=\"0.85\"",
+        );
+    }
     let baseline = middle + TICK_SIZE * 0.36;
     svg.text_with_halo((baseline, start), TICK.rotated(-90.0), &text);
 }

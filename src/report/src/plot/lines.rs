@@ -95,9 +95,10 @@ impl LineChart {
 
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let height = format.height(PLOT_HEIGHT);
+        let y = self.y.padded();
         let draws_events = self.events.len() <= MAX_EVENTS;
         let events = if draws_events { &self.events[..] } else { &[] };
-        let names = place_events(events, &self.x, sides(&self.y, height, format));
+        let names = place_events(events, &self.x, sides(&y, height, format));
         let shown = names.iter().flatten().count();
         let mut subtitle = self.subtitle.clone();
         if !draws_events {
@@ -117,7 +118,7 @@ impl LineChart {
             title,
             subtitle: &subtitle,
             x: &self.x,
-            y: &self.y,
+            y: &y,
             symbols: plain
                 .iter()
                 .filter(|line| !line.name.is_empty())
@@ -160,8 +161,11 @@ impl LineChart {
         for line in &invalid {
             draw_invalid_line(&mut svg, &area, line);
         }
-        for line in &plain {
-            draw_line(&mut svg, &area, line, self.signs);
+        for (index, line) in plain.iter().enumerate() {
+            let is_covered =
+                self.signs && plain[index + 1..].iter().any(|later| covers(later, line));
+            let thickness = if is_covered { 5 } else { 2 };
+            draw_line(&mut svg, &area, line, self.signs, thickness);
         }
         area.draw_ticks(&mut svg);
         area.draw_x_labels(&mut svg);
@@ -274,7 +278,14 @@ fn draw_invalid_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
     }
 }
 
-fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool) {
+/// Returns `true` if lines of different colours share a segment.
+fn covers(upper: &Line, lower: &Line) -> bool {
+    let mut segments = upper.points.windows(2).zip(lower.points.windows(2));
+    category(upper.category) != category(lower.category)
+        && segments.any(|(a, b)| a[0].at == b[0].at && a[1].at == b[1].at)
+}
+
+fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool, thickness: u8) {
     let colour = category(line.category);
     let dash = dash(line.category);
     for run in runs(line) {
@@ -283,8 +294,8 @@ fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool) {
             .map(|point| (area.x(point.at.0), area.y(point.at.1)));
         let data = path(points.clone());
         svg.raw(format_args!(
-            "<path class=\"line\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" \
-             stroke-linejoin=\"round\" {dash}/>"
+            "<path class=\"line\" d=\"{data}\" fill=\"none\" stroke=\"{colour}\" \
+             stroke-width=\"{thickness}\" stroke-linejoin=\"round\" {dash}/>"
         ));
         for at in points.filter(|_| signs) {
             draw_marker(svg, line.category, at);

@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use super::environment::TrialEnvironment;
-use crate::programs::metric_definition::{LoadPeriod, MetricSource, ResultFileColumn};
+use crate::programs::metric_definition::{LoadPeriod, MetricSource, ResultFileColumn, Statistic};
 use crate::programs::printed_metrics;
 use crate::programs::{ProgramsScenario, json_columns};
 use longhaul_core::sanitize::excerpt;
@@ -41,6 +41,13 @@ pub(super) fn outcome(
                 )?),
                 MetricSource::Column(column) => {
                     excluded.extend(column.excluded_rows(&metric.name, take, &tables)?);
+                    if *take == Statistic::Count
+                        && let Some(reason) = column.unmatched_filter(&tables)?
+                    {
+                        outcome
+                            .caveats
+                            .push(format!("`{}` is 0 because {reason}.", metric.name));
+                    }
                     column.metric(take, metric.unit, &tables, period)?
                 }
             };

@@ -95,3 +95,30 @@ fn setup_has_the_values_of_impairments() {
     let (_, page) = outputs("  - {name: lossy, uniform: {nodes: 2, delay: 5ms}, loss: 1%}\n");
     assert_has(&page, &["2 paths with loss 1%", "one-way delays of lossy"]);
 }
+
+#[test]
+fn tied_extremes_are_counted() {
+    let (terminal, _) = outputs(
+        "sweep:
+  - {label: delay, vary: topologies.0.uniform.delay, over: [20ms, 70ms]}
+  - {label: target, vary: balancing.qos.within, over: [500ms, 600ms]}
+",
+    );
+    assert_has(
+        &terminal,
+        &[
+            "from 42.0 ms (2 of 4 cases) to 142.0 ms (2 of 4 cases)",
+            "the sweep reuses ",
+        ],
+    );
+}
+
+#[test]
+fn refuted_claim_is_named_among_many() {
+    let claims = [900, 800, 700, 600, 500, 1].map(|ms| {
+        format!("{{says: under {ms} ms, metric: p50, of: only, atMost: {ms}ms, invariant: true}}")
+    });
+    let (_, page) = outputs(&format!("claims: [{}]\n", claims.join(", ")));
+    let (top, _) = page.split_once("<nav").expect("contents");
+    assert_has(top, &["✗ not held: under 1 ms", "figures/claim-1.svg"]);
+}
