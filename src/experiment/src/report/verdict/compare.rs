@@ -15,6 +15,9 @@ use longhaul_report::statistics::{
     ConfidenceInterval, DistributionAssumption, IntervalMethod, RatioOfMeans, TrialValues,
 };
 
+/// Number of tied pairs of trials from which `assume: normal` refutes a claimed difference.
+const MIN_TIES: f64 = 10.0;
+
 /// Judges a claim at one sweep point, where 0 is the plan as written. Claims that two curves cross
 /// use all points.
 pub(super) fn compare(
@@ -322,6 +325,18 @@ impl ClaimEvaluator<'_> {
         }
     }
 
+    /// Returns `true` if a few pairs of trials are all tied. Strategies that differ only in some
+    /// draws give such samples, which have no variance for Student's interval.
+    fn has_only_few_ties(&self, first: &TrialValues, second: &TrialValues) -> bool {
+        let pairs = first.paired_with(second).trials() as f64 * self.method.weight;
+        self.method.assume == Some(DistributionAssumption::Normal)
+            && pairs.round() < MIN_TIES
+            && self
+                .method
+                .difference(first, second)
+                .is_some_and(|interval| interval.ends == (0.0, 0.0))
+    }
+
     fn difference(
         &self,
         first: &TrialValues,
@@ -334,7 +349,10 @@ impl ClaimEvaluator<'_> {
                 "no pair of matching trials has values to compare".to_owned(),
             );
         };
-        let interval = self.method.difference(first, second);
+        let interval = self
+            .method
+            .difference(first, second)
+            .filter(|_| !self.has_only_few_ties(first, second));
         let pairs = count(estimate.n, &differences, interval);
         let difference = self.metric.difference_with(estimate.mean, interval);
         let means = self.means(first, second);
@@ -379,7 +397,11 @@ impl ClaimEvaluator<'_> {
                 "no pair of matching trials has values to compare",
             );
         };
-        let interval = self.method.ratio(first, second);
+        let allows_tie = (bounds.0..=bounds.1).contains(&1.0);
+        let interval = self
+            .method
+            .ratio(first, second)
+            .filter(|_| allows_tie || !self.has_only_few_ties(first, second));
         let ratio = RatioOfMeans {
             interval: interval.map(|interval| interval.ends),
             ..ratio
@@ -560,6 +582,26 @@ mod tests {
         }
     }
 
+    #[test]
+    fn few_ties_do_not_refute_a_lead() {
+        let metric = metric();
+        for (assume, pairs, verdict) in [
+            (DistributionAssumption::Normal, 9, Unclear),
+            (DistributionAssumption::Normal, 10, NotHeld),
+            (DistributionAssumption::Deterministic, 2, NotHeld),
+        ] {
+            let mut judge = student(&metric);
+            judge.method.assume = Some(assume);
+            let tied = on(0, &vec![0.5; pairs]);
+            assert_eq!(
+                judge.difference(&tied, &tied).0.is_none(),
+                verdict == Unclear
+            );
+            assert_eq!(judge.times((0.0, 0.99), &tied, &tied).verdict, verdict);
+            assert_eq!(judge.times((0.9, 1.1), &tied, &tied).verdict, Held);
+        }
+    }
+
     /// Repetitions vary widely while the strategies differ slightly but consistently. Only a paired
     /// comparison detects the difference.
     #[test]
@@ -572,7 +614,7 @@ mod tests {
         assert_eq!(seen, expected);
         for (case, first, second, verdict) in [
             ("less", &second, &first, NotHeld),
-            ("equal", &first, &first, NotHeld),
+            ("equal", &first, &first, Unclear),
             ("mixed", &first, &on(0, &[0.6, 0.6, 0.9]), Unclear),
             ("alone", &first, &TrialValues::default(), Unclear),
         ] {

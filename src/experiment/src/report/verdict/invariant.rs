@@ -97,10 +97,14 @@ pub(super) fn judge(
             total.trials = total.trials + tally.trials;
         }
     }
+    let seen = match checker.observed(&total.values) {
+        Some(values) => format!("{values}; {}", total.text()),
+        None => total.text(),
+    };
     VerdictWithEvidence {
         trials: total.trials,
         points,
-        ..VerdictWithEvidence::new(total.verdict(), total.text())
+        ..VerdictWithEvidence::new(total.verdict(), seen)
     }
 }
 
@@ -209,6 +213,32 @@ impl<'a> InvariantChecker<'a> {
         let corrected = value + biases.stall_correction(self.metric);
         (low <= value.max(corrected) && value.min(corrected) <= high)
             .then(|| Flaw::late_requests(biases.share(OverloadSymptom::LateRequests)))
+    }
+
+    /// Formats the range of the values, differences or ratios, if there are any.
+    fn observed(&self, values: &[f64]) -> Option<String> {
+        let low = self.format(values.iter().copied().reduce(f64::min)?);
+        let high = self.format(values.iter().copied().reduce(f64::max)?);
+        let range = if low == high {
+            format!("always {low}")
+        } else {
+            format!("from {low} to {high}")
+        };
+        Some(match self.claim.expectation {
+            ExpectedResult::Between { .. } => range,
+            ExpectedResult::Ratio { .. } => format!("ratio {range}"),
+            _ => format!("difference {range}"),
+        })
+    }
+
+    fn format(&self, value: f64) -> String {
+        match self.claim.expectation {
+            _ if value.is_infinite() && value < 0.0 => "−∞".to_owned(),
+            _ if value.is_infinite() => "∞".to_owned(),
+            ExpectedResult::Between { .. } => self.metric.value(value),
+            ExpectedResult::Ratio { .. } => format!("{value:.2}"),
+            _ => self.metric.difference_with(value, None),
+        }
     }
 
     fn violation(&self, record: &TrialRecord, values: &[f64]) -> String {
