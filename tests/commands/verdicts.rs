@@ -477,10 +477,17 @@ fn invariant_needs_every_trial_and_names_violations() {
     );
     run.set(0, 0, "p99", &[20.0; 4]);
     run.set(0, 1, "p99", &[21.0, 21.0, 20.0, 90.0]);
-    run.assert_claim("capped", &["✓ held", "0 violations in 4 trials"]);
+    run.assert_claim(
+        "capped",
+        &["✓ held", "always 20.0 ms; 0 violations in 4 trials"],
+    );
     run.assert_claim(
         "speedy",
-        &["✗ not held", "1 violation in 4 trials: p0-t0-r2-s0"],
+        &[
+            "✗ not held",
+            "difference from",
+            "1 violation in 4 trials: p0-t0-r2-s0",
+        ],
     );
     run.set(0, 0, "p99", &[f64::NAN]);
     run.assert_claim("capped", &["? unclear", "1 of 4 trials had no value"]);

@@ -45,7 +45,10 @@ pub(crate) static METRICS: [MetricSpec; 15] = [
         "good",
         "share of requests answered before the client timeout",
     ),
-    Count.less("lost", "requests that failed or timed out"),
+    Count.less(
+        "lost",
+        "requests that failed or timed out before any load test",
+    ),
     Share.more(
         "onTarget",
         "share of time in which the mean response time meets its target",
