@@ -86,8 +86,8 @@ impl fmt::Display for ActionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Kill => "kill",
-            Self::Stop => "pause",
-            Self::Continue => "resume",
+            Self::Stop => "stop",
+            Self::Continue => "continue",
             Self::Start => "start",
             Self::Restart => "restart",
         })
@@ -152,7 +152,7 @@ impl ExpectedProgramState {
     const fn words(self) -> &'static str {
         match self {
             Self::Running => "is running",
-            Self::Stopped => "is paused",
+            Self::Stopped => "is stopped",
             Self::Killed => "is killed",
         }
     }
@@ -258,34 +258,7 @@ fn without_program(programs: &[LongRunningProgram], fault: &Fault) -> Option<Str
     })
 }
 
-/// The beginnings of events as they are shown, and as a run's report parameters store them. A run
-/// resumes only if those parameters are unchanged.
-const STORED_VERBS: [(&str, &str); 3] = [
-    ("pause ", "stop "),
-    ("end of pause ", "end of stop "),
-    ("resume ", "continue "),
-];
-
-/// Reverses [`TimelineEvent::stored_words`].
-pub(super) fn shown_words(words: &str) -> String {
-    STORED_VERBS
-        .iter()
-        .find_map(|(shown, stored)| Some(format!("{shown}{}", words.strip_prefix(*stored)?)))
-        .unwrap_or_else(|| words.to_owned())
-}
-
 impl TimelineEvent {
-    pub(super) fn stored_words(&self, plan: &ProgramsScenario) -> String {
-        let words = self.words(plan);
-        if matches!(self, Self::Run(..)) {
-            return words;
-        }
-        let renamed = STORED_VERBS
-            .iter()
-            .find_map(|(shown, stored)| Some(format!("{stored}{}", words.strip_prefix(*shown)?)));
-        renamed.unwrap_or(words)
-    }
-
     pub(super) fn words(&self, plan: &ProgramsScenario) -> String {
         let programs = &plan.start;
         match self {

@@ -103,7 +103,7 @@ impl Scenario for ProgramsScenario {
         let facts = ProgramsReportParameters {
             duration: self.duration,
             events: events
-                .map(|(at, change)| (*at, change.stored_words(self)))
+                .map(|(at, change)| (*at, change.words(self)))
                 .collect(),
             headlines: headlines.map(|metric| metric.name.to_string()).collect(),
             drawn: drawn.collect(),

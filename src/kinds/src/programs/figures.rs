@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::events::shown_words;
 use super::lab::{TimeSeriesRow, UnexpectedExitRow};
 use crate::strategy_curves::StrategyCurves;
 use longhaul_core::units::{Moment, Span};
@@ -86,7 +85,7 @@ fn over_time(
             picture.events = facts
                 .events
                 .iter()
-                .map(|(at, what)| (at.as_secs_f64(), shown_words(what)))
+                .map(|(at, what)| (at.as_secs_f64(), what.clone()))
                 .collect();
             figure(&format!("{name}-{metric}"), caption.to_owned(), picture)
         })
