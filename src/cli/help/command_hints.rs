@@ -80,7 +80,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
             "delays come from a matrix file; to change one path, use `longhaul set FROM TO --delay 50ms`, or to slow down one command, `longhaul wrap`"
         }
         (["ci" | "replay", ..], "--loss" | "--jitter" | "--rate")
-        | (["apply" | "verify", ..] | ["lab", "up" | "run"], "--queue") => {
+        | (["apply" | "verify", ..] | ["lab", "up" | "run"], "--queue" | "--per-packet") => {
             "put it into an impairment file, or change a running testbed with `longhaul set`"
         }
         (["set" | "partition" | "heal", ..], "--from" | "--to" | "--src" | "--dst") => {

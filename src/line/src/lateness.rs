@@ -52,20 +52,16 @@ impl Lateness {
         Span::from_nanos((self.total_micros / self.late.max(1)).saturating_mul(1_000))
     }
 
-    /// Adds the lateness of another stage that the same packets pass. A packet that was late in
-    /// both counts twice, up to the number of packets.
+    /// Adds the lateness of a `stage` that the same packets pass before and after the lines.
+    ///
+    /// Packets are not followed through the stages, so `late` is a lower bound and `max` an upper one.
     #[must_use]
-    pub fn in_series(self, stage: Self) -> Self {
-        let sum = self + stage;
-        let packets = if self.packets > 0 {
-            self.packets
-        } else {
-            stage.packets
-        };
+    pub fn enclosed_by(self, stage: Self) -> Self {
         Self {
-            packets,
-            late: sum.late.min(packets),
-            ..sum
+            packets: self.packets.max(stage.packets.div_ceil(2)),
+            late: self.late.max(stage.late.div_ceil(2)),
+            max: self.max + stage.max + stage.max,
+            ..self + stage
         }
     }
 

@@ -14,6 +14,7 @@ use longhaul_shaping::Corruption;
 const TCP_CHECKSUM: usize = 16;
 const TCP_LENGTH: usize = 12;
 const UDP_HEADER: usize = 8;
+const HARDWARE_ADDRESSES: usize = 12;
 const IPV6_HEADER: usize = 40;
 
 /// Returns the length on the wire of a frame with an offload header. Each segment of a large frame
@@ -45,7 +46,8 @@ fn frames_and_headers(bytes: &[u8]) -> (usize, usize) {
 }
 
 /// Flips one bit of a frame. A pending checksum is completed first, as it would otherwise hide the
-/// damage.
+/// damage. The hardware addresses stay intact: a virtual link has no frame check, so a bridge would
+/// learn a wrong sender, or deliver the frame to another node.
 ///
 /// Returns `None` for a large segment, whose checksums the interface computes later. Such a segment
 /// is dropped here, just as the receiver would drop a corrupted one.
@@ -62,7 +64,7 @@ pub(crate) fn damaged(mut bytes: Vec<u8>, corruption: Corruption) -> Option<Vec<
         complete(&mut bytes)?;
     }
     let frame = bytes
-        .get_mut(OFFLOAD_HEADER..)
+        .get_mut(OFFLOAD_HEADER + HARDWARE_ADDRESSES..)
         .filter(|frame| !frame.is_empty())?;
     let index = corruption.byte as usize % frame.len();
     frame[index] ^= 1 << corruption.bit;
@@ -216,7 +218,7 @@ mod tests {
             let whole = packet([1, 0], 0, 34, 6, &frame);
             let found = damaged(whole, Corruption { byte, bit }).unwrap();
             prop_assert_eq!(found[0], 0, "the checksum is no longer pending");
-            let index = byte as usize % frame.len();
+            let index = 12 + byte as usize % (frame.len() - 12);
             let mut restored = found[OFFLOAD_HEADER..].to_vec();
             restored[index] ^= 1 << bit;
             prop_assert_eq!(&restored[..40], &frame[..40]);

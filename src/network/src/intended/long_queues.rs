@@ -49,7 +49,7 @@ pub fn long_queue_remark(
     let seconds = wait.as_nanos() / 1_000_000_000;
     Some(format!(
         "packets from {} to {} may wait for {seconds} s in the queue of the {rate} rate \
-         limit{more}; set a shorter `queue`, as with `--queue 50ms`",
+         limit{more}; set a shorter `queue` in a file, or `--queue 50ms` in `set` or `wrap`",
         names[*from], names[*to]
     ))
 }

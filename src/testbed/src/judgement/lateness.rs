@@ -70,7 +70,7 @@ fn priority_remedy(priority: Option<CpuPriority>) -> &'static str {
              reduce the load"
         }
         Some(CpuPriority::RealTime) | None => {
-            "send less traffic, or use more CPUs (a lab's central line uses only one; see `--line`)"
+            "send less traffic, or use more CPUs (each line uses only one)"
         }
     }
 }
