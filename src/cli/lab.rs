@@ -205,9 +205,8 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         (false, None) => vec![lab::find_running(None)?.info().name.clone()],
     };
     for name in names {
-        let running = Lab::connect(&name)?;
         print_notes(lab::final_lateness_note(&name));
-        running.stop()?;
+        Lab::connect(&name)?.stop()?;
         writeln!(out, "lab `{name}` is down")?;
     }
     Ok(ExitCode::SUCCESS)

@@ -448,7 +448,7 @@ fn figures_have_limits_and_name_what_they_cut_off() {
 
 #[test]
 fn each_topology_is_judged() {
-    let run = Run::planned("claims: [{says: speedy, metric: p99, of: a, below: b}]\n");
+    let run = Run::planned("claims: [{id: speedy, says: speedy, metric: p99, of: a, below: b}]\n");
     let topologies = ["lan", "metro", "wan"]
         .map(|name| format!("{{name: {name}, uniform: {{nodes: 2, delay: 5ms}}}}"));
     let plan = run
@@ -471,8 +471,8 @@ fn each_topology_is_judged() {
 fn invariant_needs_every_trial_and_names_violations() {
     let run = Run::new(
         "claims:
-  - {says: capped, metric: p99, of: a, atMost: 20ms, invariant: true}
-  - {says: speedy, metric: p99, of: a, below: b, invariant: true}
+  - {id: capped, says: capped, metric: p99, of: a, atMost: 20ms, invariant: true}
+  - {id: speedy, says: speedy, metric: p99, of: a, below: b, invariant: true}
 ",
     );
     run.set(0, 0, "p99", &[20.0; 4]);
@@ -535,8 +535,8 @@ fn undecidable_claims_are_noted_before_the_run() {
 fn overload_withdraws_only_verdicts_that_it_could_change() {
     let run = Run::new(
         "claims:
-  - {says: lenient, metric: requestsOk, of: a, atLeast: 90%, assume: normal}
-  - {says: demanding, metric: requestsOk, of: a, atLeast: 99%, assume: normal}
+  - {id: lenient, says: lenient, metric: requestsOk, of: a, atLeast: 90%, assume: normal}
+  - {id: demanding, says: demanding, metric: requestsOk, of: a, atLeast: 99%, assume: normal}
 ",
     );
     run.set(0, 0, "requestsOk", &[0.97; 4]);
@@ -557,7 +557,7 @@ fn overload_withdraws_only_verdicts_that_it_could_change() {
 
 #[test]
 fn excluded_rows_are_counted_in_the_verdict_and_the_table() {
-    let run = Run::new("claims: [{says: capped, metric: p99, of: a, atMost: 9s}]\n");
+    let run = Run::new("claims: [{id: capped, says: capped, metric: p99, of: a, atMost: 9s}]\n");
     run.add_table("excluded-rows", "metric,rows,excluded\np99,100,79\n");
     run.longhaul("report run", 0);
     for file in ["run/verdicts.json", "run/tables/results.tex"] {

@@ -207,4 +207,20 @@ mod tests {
     fn lasting_lateness_of_sparse_traffic_is_an_overload() {
         assert_eq!(measure(30, 1_000, |_| 10).overloads, 1);
     }
+
+    #[test]
+    fn lateness_of_stages_adds_up_for_each_packet() {
+        let [line, bridge] = [(1, 3), (2, 5)].map(|(passes, late_ms)| {
+            let mut meter = LatenessMeter::default();
+            let due = MonotonicTime::START;
+            for _ in 0..passes {
+                meter.record(due, due);
+                meter.record(due, due.plus(Span::from_millis(late_ms)));
+            }
+            meter.take()
+        });
+        let total = line.enclosed_by(bridge);
+        assert_eq!((total.packets, total.late), (2, 1));
+        assert_eq!([total.mean(), total.max], [Span::from_millis(13); 2]);
+    }
 }

@@ -8,8 +8,9 @@ use nix::time::{ClockId, clock_gettime};
 use super::monotonic_time::MonotonicTime;
 use longhaul_core::units::Span;
 
-/// Maximum plausible age of a captured packet. Older timestamps come from another clock: before
-/// Linux 5.18, a packet can carry TCP's monotonic departure time instead.
+/// Maximum plausible age of a timestamp from before the last change of the clock offset. Older ones
+/// precede a step, or come from another clock: before Linux 5.18, a packet can carry TCP's monotonic
+/// departure time instead.
 const MAX_STAMP_AGE: Span = Span::from_millis(1_000);
 /// Time limit for reading the real-time and monotonic clocks. A slower reading was interrupted and
 /// is retried.
@@ -51,6 +52,8 @@ impl ClockReading {
 #[derive(Debug)]
 pub(crate) struct TimestampConverter {
     offset: i128,
+    /// The time since which `offset` has not changed.
+    stable_since: MonotonicTime,
     /// The latest time returned so far.
     latest: MonotonicTime,
     /// Lower bound on converted times. It is raised when the clock offset changes, so that packets
@@ -62,6 +65,7 @@ impl TimestampConverter {
     pub(crate) fn new(reading: ClockReading) -> Self {
         Self {
             offset: reading.offset(),
+            stable_since: reading.before,
             latest: MonotonicTime::START,
             floor: MonotonicTime::START,
         }
@@ -71,6 +75,7 @@ impl TimestampConverter {
         let offset = reading.offset();
         if offset.abs_diff(self.offset) > u128::from(NOISE_NS.max(reading.width().as_nanos())) {
             self.offset = offset;
+            self.stable_since = reading.before;
             self.floor = self.latest;
         }
     }
@@ -81,6 +86,7 @@ impl TimestampConverter {
         let converted =
             u64::try_from(i128::from(stamp.0) - self.offset).map(MonotonicTime::from_nanos);
         let moment = match converted {
+            Ok(moment) if (self.stable_since..=now).contains(&moment) => moment,
             Ok(moment) if moment <= now && now.since(moment) <= MAX_STAMP_AGE => moment,
             _ => now,
         };
@@ -158,7 +164,8 @@ mod tests {
             (now + AHEAD - 5, now - 5),
             (now + AHEAD, now),
             (now + AHEAD - SECOND, now - SECOND),
-            (now + AHEAD - SECOND - 1, now),
+            (now + AHEAD - 100 * SECOND, now - 100 * SECOND),
+            (now + AHEAD - 101 * SECOND, now),
             (now + AHEAD + 1, now),
             (0, now),
             (now - 5, now),

@@ -148,7 +148,7 @@ fn check(text: &str) {
 
 #[test]
 fn report_is_self_contained() {
-    for (sweep, trials, figures) in [("", 8, 12), (ONE_AXIS, 24, 16), (TWO_AXES, 56, 20)] {
+    for (sweep, trials, figures) in [("", 8, 13), (ONE_AXIS, 24, 17), (TWO_AXES, 56, 21)] {
         let folder = tempfile::tempdir().expect("a folder");
         assert_eq!(run_and_report(sweep, trials, folder.path()), figures);
         let text = page(folder.path());
@@ -167,7 +167,7 @@ fn report_is_self_contained() {
             .expect("metrics")
             .lines()
             .count();
-        assert_eq!(rows, 1 + 16 * trials);
+        assert_eq!(rows, 1 + 18 * trials);
     }
 }
 
@@ -430,7 +430,7 @@ fn placement_report_matches_snapshot() {
                 strategies: [{policy: kubernetes}, {policy: random}]\nplacement:\n\
                 \x20 services: {alike: {count: [4, 8], cpu: 1000, memory: 1024}}\n\
                 \x20 nodes: {cpu: 4000, memory: 8192}\n  start: nowhere\n\
-                claims:\n  - {says: farther, metric: latency, of: kubernetes, topology: large, relativeTo: small, between: [1, 9], assume: deterministic}\n";
+                redraw: false\nclaims:\n  - {says: farther, metric: latency, of: kubernetes, topology: large, relativeTo: small, between: [1, 9], assume: deterministic}\n";
     run_plan(text, usize::MAX, folder.path());
     write_report(folder.path(), folder.path());
     let judged = compose(folder.path()).0;

@@ -127,7 +127,8 @@ mod tests {
             LatenessReport(lateness(30, 1)).note().as_deref(),
             Some(
                 "note: the emulation could not keep up: 30 of 120 packets were late, by 12.5 ms on \
-                 average and 80.0 ms at most; send less traffic, or use more CPUs"
+                 average and 80.0 ms at most; send less traffic, or use more CPUs (each line \
+                 uses only one)"
             )
         );
         let unprivileged = Lateness {

@@ -238,7 +238,8 @@ fn the_nearest_times_outside_the_window_are_kept() {
         .chain(25..33)
         .map(Duration::from_secs)
         .collect();
-    assert_eq!(scanned.times_outside.len(), 1);
+    // The earlier value of `old` still holds in the window.
+    assert_eq!(scanned.times_outside[&(2, 1)], [Duration::ZERO]);
     assert_eq!(scanned.times_outside[&(0, 1)], expected);
 }
 
