@@ -52,15 +52,15 @@ impl Lateness {
         Span::from_nanos((self.total_micros / self.late.max(1)).saturating_mul(1_000))
     }
 
-    /// Adds the lateness of a `stage` that the same packets pass before and after the lines.
+    /// Adds the lateness of another `stage` that the same packets pass.
     ///
     /// Packets are not followed through the stages, so `late` is a lower bound and `max` an upper one.
     #[must_use]
-    pub fn enclosed_by(self, stage: Self) -> Self {
+    pub fn in_series(self, stage: Self) -> Self {
         Self {
-            packets: self.packets.max(stage.packets.div_ceil(2)),
-            late: self.late.max(stage.late.div_ceil(2)),
-            max: self.max + stage.max + stage.max,
+            packets: self.packets.max(stage.packets),
+            late: self.late.max(stage.late),
+            max: self.max + stage.max,
             ..self + stage
         }
     }
@@ -210,16 +210,14 @@ mod tests {
 
     #[test]
     fn lateness_of_stages_adds_up_for_each_packet() {
-        let [line, bridge] = [(1, 3), (2, 5)].map(|(passes, late_ms)| {
+        let [line, bridge] = [3, 10].map(|late_ms| {
             let mut meter = LatenessMeter::default();
             let due = MonotonicTime::START;
-            for _ in 0..passes {
-                meter.record(due, due);
-                meter.record(due, due.plus(Span::from_millis(late_ms)));
-            }
+            meter.record(due, due);
+            meter.record(due, due.plus(Span::from_millis(late_ms)));
             meter.take()
         });
-        let total = line.enclosed_by(bridge);
+        let total = line.in_series(bridge);
         assert_eq!((total.packets, total.late), (2, 1));
         assert_eq!([total.mean(), total.max], [Span::from_millis(13); 2]);
     }

@@ -141,7 +141,8 @@ impl LoopbackBridge {
         let mut pool = BufferPool::default();
         let mut buffers = ReceiveBuffers::new(&mut pool)?;
         let mut flows = FlowTable::default();
-        let mut meter = LatenessMeter::default();
+        let mut departures = LatenessMeter::default();
+        let mut arrivals = LatenessMeter::default();
         let mut converter = TimestampConverter::new(timestamp_conversion::read());
         let mut inputs = Vec::new();
         for (side, end) in self.ends.iter().enumerate() {
@@ -186,6 +187,11 @@ impl LoopbackBridge {
             converter.update(timestamp_conversion::read());
             for (at, side, is_outgoing, packet) in frames.drain(..) {
                 let now = timestamp_conversion::now();
+                let meter = if is_outgoing {
+                    &mut departures
+                } else {
+                    &mut arrivals
+                };
                 meter.record(converter.moment(at, now), now);
                 let sent = if is_outgoing {
                     let leg = match side {
@@ -209,7 +215,7 @@ impl LoopbackBridge {
         let mut activity = lock(activity);
         activity.lateness = Lateness {
             priority: Some(priority.priority),
-            ..meter.take()
+            ..departures.take().in_series(arrivals.take())
         };
         activity.dropped += sources.map(CaptureSockets::drops).sum::<u64>();
         Ok(())

@@ -252,7 +252,7 @@ impl WrappedNetwork {
         let activity = *lock(&self.activity);
         let [client, server] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
         let LatenessReport(mut lateness) = LatenessReport::from_statuses(&statuses);
-        lateness = lateness.enclosed_by(activity.lateness);
+        lateness = lateness.in_series(activity.lateness);
         // The backends' counts include the drops of their devices, but do not outlast `clear`.
         lateness.dropped = lateness.dropped.max(client.dropped + server.dropped) + activity.dropped;
         Ok(WrapSummary {
