@@ -118,7 +118,8 @@ fn refuted_claim_is_named_among_many() {
     let claims = [900, 800, 700, 600, 500, 1].map(|ms| {
         format!("{{says: under {ms} ms, metric: p50, of: only, atMost: {ms}ms, invariant: true}}")
     });
-    let (_, page) = outputs(&format!("claims: [{}]\n", claims.join(", ")));
+    let (terminal, page) = outputs(&format!("claims: [{}]\n", claims.join(", ")));
     let (top, _) = page.split_once("<nav").expect("contents");
-    assert_has(top, &["✗ not held: under 1 ms", "figures/claim-1.svg"]);
+    assert_has(top, &["✗ not held: under 1 ms"]);
+    assert_has(&terminal, &["figures/claim-1.svg"]);
 }
