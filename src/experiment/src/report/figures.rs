@@ -110,7 +110,7 @@ fn by_topology(results: &RunResults, figure: &CustomFigure) -> Option<CustomFigu
     Some(split)
 }
 
-/// Returns `true` if the lines of a figure can be told apart.
+/// Returns `true` if the lines of a figure are distinguishable.
 fn fits(results: &RunResults, figure: &CustomFigure) -> bool {
     let groups = samples(results, figure);
     let series = series(figure, &groups);

@@ -20,7 +20,7 @@ pub fn trial_marks(trials: usize) -> String {
     }
 }
 
-/// Returns `true` if lines in every combination of colour and dash pattern can be told apart.
+/// Returns `true` if lines in every combination of colour and dash pattern are distinguishable.
 pub fn fits_one_chart(colours: usize, dashes: usize) -> bool {
     const MAX_LINES: usize = 12;
     const DASH_PATTERNS: usize = 5;

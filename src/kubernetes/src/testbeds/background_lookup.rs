@@ -30,7 +30,7 @@ impl<T: Send + 'static> BackgroundLookup<T> {
         }
     }
 
-    /// Returns the result of the pending query. Starts `query` if there is none, or it has failed.
+    /// Returns the result of the pending query. Starts `query` in place of a missing or failed one.
     pub(super) fn poll(
         &mut self,
         kubectl: &Kubectl,

@@ -24,7 +24,7 @@ pub(super) enum SimulationEvent {
     Failed(ServiceInstanceId),
 }
 
-/// Whether a packet carries a call or its response.
+/// The content of a packet: a call or its response.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PacketDirection {
     Request,
