@@ -228,13 +228,6 @@ fn rescheduling_program_gets_one_way_delays() {
     fs::write(folder.join("listen.sh"), LISTENER).expect("written");
     let output = longhaul(folder, &["run", "plan.yaml", "--output", "run"]);
     assert!(output.status.success(), "{}", text(&output));
-    let question = first_question(folder);
-    // The rows follow `nodes`, whose order each repetition draws.
-    let line = fs::read_to_string(folder.join("question")).expect("asked");
-    let expected = if line.contains(r#""nodes":{"a""#) {
-        "[[0,10],[20,0]]"
-    } else {
-        "[[0,20],[10,0]]"
-    };
-    assert_eq!(question["oneWayMs"].to_string(), expected);
+    let delays = &first_question(folder)["oneWayMs"];
+    assert_eq!(delays.to_string(), "[[0,10],[20,0]]");
 }

@@ -16,6 +16,8 @@ pub(crate) enum TrialOrder {
     /// The order of the plan and its files.
     Listed,
     Drawn(RandomStreams),
+    /// The same order of services as `Drawn`, but the listed order of nodes.
+    DrawnServices(RandomStreams),
 }
 
 impl TrialOrder {
@@ -29,6 +31,17 @@ impl TrialOrder {
         }
     }
 
+    /// Returns the order in which the trial's policy sees a problem. Programs get the nodes as
+    /// listed, because they may index `oneWayMs` by the order of their own matrix.
+    pub(crate) fn for_policy(self, trial: &Trial) -> Self {
+        match self {
+            Self::Drawn(streams) if trial.strategy.program.is_some() => {
+                Self::DrawnServices(streams)
+            }
+            _ => self,
+        }
+    }
+
     /// Returns the position of each service in this order.
     pub(crate) fn service_positions<'a>(self, names: impl Iterator<Item = &'a str>) -> Vec<usize> {
         inverse(&self.sorted("service order", names))
@@ -36,12 +49,15 @@ impl TrialOrder {
 
     /// Returns the indices of `names` in this order.
     pub(crate) fn nodes<'a>(self, names: impl Iterator<Item = &'a NodeName>) -> Vec<NodeIndex> {
-        self.sorted("node order", names.map(NodeName::as_str))
+        match self {
+            Self::Drawn(_) => self.sorted("node order", names.map(NodeName::as_str)),
+            Self::Listed | Self::DrawnServices(_) => (0..names.count()).collect(),
+        }
     }
 
     fn sorted<'a>(self, purpose: &str, names: impl Iterator<Item = &'a str>) -> Vec<usize> {
         let mut entries: Vec<(usize, &str)> = names.enumerate().collect();
-        if let Self::Drawn(streams) = self {
+        if let Self::Drawn(streams) | Self::DrawnServices(streams) = self {
             let streams = streams.below(purpose, 0);
             entries.sort_by_cached_key(|(_, name)| streams.below(name, 0).seed());
         }
@@ -58,7 +74,7 @@ impl TrialOrder {
         let nodes = self.nodes(listed.hosts().iter().map(|host| &host.name));
         let problem = match self {
             Self::Listed => Cow::Borrowed(listed),
-            Self::Drawn(_) => {
+            Self::Drawn(_) | Self::DrawnServices(_) => {
                 Cow::Owned(Problem::new(renumber(listed.draft(), &positions, &nodes))?)
             }
         };

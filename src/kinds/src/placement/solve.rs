@@ -45,7 +45,7 @@ pub(super) fn solve_with(
     placer: &mut dyn Placer,
 ) -> Result<TrialOutcome, ProblemError> {
     let problem = problem(scenario, trial, order)?;
-    let ordered = order.apply(&problem)?;
+    let ordered = order.for_policy(trial).apply(&problem)?;
     let begun = clock();
     let elapsed = || clock().elapsed.saturating_sub(begun.elapsed);
     let time_up = || scenario.time.is_some_and(|time| elapsed() >= time);
@@ -71,7 +71,9 @@ pub(super) fn solve_with(
         elapsed: ended.elapsed.saturating_sub(begun.elapsed),
         processor: ended.processor.saturating_sub(begun.processor),
     };
-    let mut outcome = metrics::outcome(scenario, &problem, &ordered, &found, took);
+    // All strategies are compared with the same initial placement.
+    let shared = order.apply(&problem)?;
+    let mut outcome = metrics::outcome(scenario, &problem, &shared, &found, took);
     if tracks_progress {
         let mut series = series.into_inner().unwrap_or_default();
         let rank = Evaluator::new(&problem, found.placement).rank();

@@ -48,20 +48,24 @@ pub(super) struct ServicesAndNodes<'a> {
     pub nodes: &'a [NodeName],
     pub capacities: &'a NodeCapacities,
     pub replicas: Vec<Replica>,
+    /// The order for the initial placement, which all strategies share.
     pub order: TrialOrder,
+    pub policy_order: TrialOrder,
 }
 
 impl<'a> ServicesAndNodes<'a> {
     pub(super) fn new(plan: &'a ReschedulingScenario, trial: &Trial<'a>) -> Self {
         let services = &plan.application.services;
         let nodes = trial.topology.matrix.names();
+        let order = TrialOrder::new(plan.draws_order, trial);
         Self {
             services,
             pinned: &plan.pinned,
             nodes,
             capacities: &plan.capacities,
             replicas: plan.layout.replicas(services.len(), nodes),
-            order: TrialOrder::new(plan.draws_order, trial),
+            order,
+            policy_order: order.for_policy(trial),
         }
     }
 
@@ -108,7 +112,7 @@ impl<'a> ServicesAndNodes<'a> {
             .map(|replica| self.service(replica, None).name)
             .collect();
         let positions = self
-            .order
+            .policy_order
             .service_positions(names.iter().map(String::as_str));
         let mut split = BTreeMap::new();
         for ((from, to), calls) in calls {
@@ -290,7 +294,7 @@ impl Rescheduler {
         placer: &mut dyn Placer,
     ) -> Result<PlacementDecision, ProblemError> {
         let problem = problem(services_and_nodes, running, &self.traffic(), delays)?;
-        let ordered = services_and_nodes.order.apply(&problem)?;
+        let ordered = services_and_nodes.policy_order.apply(&problem)?;
         let rescheduling_decision::ReschedulingDecision {
             placement: found,
             before,
@@ -453,6 +457,7 @@ mod tests {
                 capacities: &capacities,
                 replicas: crate::rescheduling::ServiceLayout::default().replicas(2, &nodes),
                 order: TrialOrder::Listed,
+                policy_order: TrialOrder::Listed,
             };
             let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
             let found =
