@@ -41,6 +41,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             args,
             &project.identity.name,
             from.or(Some("here")),
+            true,
             &forwards,
             out,
         )?;
@@ -53,7 +54,8 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     let mut lab = lab::find_running(args.name.as_deref())?;
     let name = lab.info().name.clone();
     let forwards = port_forward::start(&mut lab, &args.ports, from, print_error)?;
-    announce(args, &name, from, &forwards, out)?;
+    let is_delayed = from.is_some() || port_forward::impairs_loopback(&lab);
+    announce(args, &name, from, is_delayed, &forwards, out)?;
     lab.wait_for_end();
     anyhow::bail!("lab `{name}` has stopped")
 }
@@ -62,6 +64,7 @@ fn announce(
     args: &ForwardArgs,
     name: &str,
     from: Option<&str>,
+    is_delayed: bool,
     forwards: &[PortForward],
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -79,7 +82,7 @@ fn announce(
         for PortForward { listen, node, port } in forwards {
             writeln!(out, "forwarding {listen} to port {port} of {node}{path}")?;
         }
-        if from.is_none() {
+        if !is_delayed {
             writeln!(
                 out,
                 "note: these connections are not delayed; add --client NODE to delay them"

@@ -22,6 +22,7 @@ mod ping;
 mod recording;
 mod refusals;
 mod reject;
+mod relays;
 mod replay;
 mod results;
 mod run;

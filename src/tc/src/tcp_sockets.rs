@@ -24,6 +24,9 @@ type SocketId = [u8; 48];
 
 /// The offset of that number, in which all bits are set to match any socket.
 const ANY_SOCKET: usize = 40;
+/// The offset of the interface's index.
+const INTERFACE: usize = 36;
+const LOOPBACK_INDEX: u32 = 1;
 
 #[derive(Debug, Clone, Copy)]
 pub struct TcpSocket {
@@ -67,7 +70,7 @@ impl TcpSockets {
     }
 
     /// Returns `true` if a socket accepts TCP connections or UDP datagrams from `client` at
-    /// `server`.
+    /// `server`, if they arrive on the loopback interface.
     pub fn has_server(
         &self,
         protocol: TransportProtocol,
@@ -87,6 +90,9 @@ impl TcpSockets {
                 IpAddr::V6(ip) => id[address..][..16].copy_from_slice(&ip.octets()),
             }
         }
+        // Without an interface, the lookup misses a socket that is bound to one, as that of
+        // systemd-resolved is.
+        id[INTERFACE..ANY_SOCKET].copy_from_slice(&LOOPBACK_INDEX.to_ne_bytes());
         id[ANY_SOCKET..].fill(0xff);
         let mut request = query(if server.is_ipv4() { IPV4 } else { IPV6 }, u32::MAX, &id);
         request[1] = protocol.number();

@@ -15,7 +15,7 @@ const UDP: u8 = 17;
 /// The protocol number and type of an echo request in ICMP and in ICMP for IPv6.
 const ECHO_REQUESTS: [(u8, u16); 2] = [(1, 8), (58, 128)];
 const SYN: u8 = 0x02;
-const ACK: u8 = 0x10;
+pub(super) const ACK: u8 = 0x10;
 
 /// The way of a packet between the two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,24 +140,41 @@ impl Leg {
 }
 
 /// Returns the TCP header of a frame, followed by its data.
-fn tcp_header(frame: &[u8]) -> Option<&[u8]> {
+pub(super) fn tcp_header(frame: &[u8]) -> Option<&[u8]> {
     let flow = frame_parser::flow(frame, LinkLayer::Ethernet)?;
     let ip_length = if flow.source.is_ipv4() { 20 } else { 40 };
     let segment = frame.get(LinkLayer::Ethernet.header_length() + ip_length..)?;
     (flow.protocol == TCP && segment.len() >= 20).then_some(segment)
 }
 
-/// Returns `false` for a TCP segment that only acknowledges, opens or closes.
-pub(super) fn has_data(frame: &[u8]) -> bool {
-    tcp_header(frame).is_none_or(|segment| segment.len() > usize::from(segment[12] >> 4) * 4)
+/// Returns the connection of a TCP or UDP packet, unless it is a later fragment.
+pub(super) fn endpoints(flow: &Flow, is_upstream: bool) -> Option<Endpoints> {
+    let protocol = match flow.protocol {
+        TCP => TransportProtocol::Tcp,
+        UDP => TransportProtocol::Udp,
+        _ => return None,
+    };
+    let ports = flow.ports?;
+    let source = SocketAddr::new(flow.source, ports.source);
+    let destination = SocketAddr::new(flow.destination, ports.destination);
+    Some(Endpoints {
+        protocol,
+        client: if is_upstream { source } else { destination },
+        server: if is_upstream { destination } else { source },
+    })
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     /// Builds an IPv4 frame between two ports of 127.0.0.1. `fragment` is the header's field.
-    fn frame(protocol: u8, [from, to]: [u16; 2], flags: u8, fragment: u16) -> Vec<u8> {
+    pub(in crate::loopback) fn frame(
+        protocol: u8,
+        [from, to]: [u16; 2],
+        flags: u8,
+        fragment: u16,
+    ) -> Vec<u8> {
         let mut frame = vec![0; 54];
         frame[12..15].copy_from_slice(&[0x08, 0, 0x45]);
         frame[20..22].copy_from_slice(&fragment.to_be_bytes());

@@ -8,6 +8,7 @@
 //! Both are then delivered on the first node's loopback interface, unless the server is on that of
 //! the second. A frame's source address tells its receiver which of these applies.
 
+mod activity;
 mod flows;
 
 use std::io::{self, IoSlice};
@@ -19,8 +20,9 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{LinkAddr, MsgFlags, sendmsg};
 
+pub use self::activity::{BridgeActivity, ServerAddress, delivery_timeout};
 pub use self::flows::Endpoints;
-use self::flows::{FlowTable, Leg, has_data};
+use self::flows::{FlowTable, Leg};
 use crate::capture::{CaptureSockets, ReceiveBuffers};
 use crate::counters::lock;
 use crate::frame_parser::LinkLayer;
@@ -108,20 +110,6 @@ fn sender(interface: &str, bypasses_filters: bool) -> Result<OwnedFd, LineError>
     open().map_err(|source: io::Error| LineError::kernel("send packets on", interface, source))
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-pub struct BridgeActivity {
-    /// Frames that were sent over a path.
-    pub carried: u64,
-    /// Frames that were lost because the bridge could not keep up.
-    pub dropped: u64,
-    /// The time that frames have waited for the bridge, which adds to their delay.
-    pub lateness: Lateness,
-    /// Frames with data for relayed servers that have not arrived.
-    pub undelivered: u64,
-    /// The last time at which such data was sent or delivered, unless data has come back since.
-    pub unanswered_since: Option<Instant>,
-}
-
 #[derive(Debug)]
 pub struct LoopbackBridge {
     /// The node of the clients, and that of the relayed servers.
@@ -203,7 +191,7 @@ impl LoopbackBridge {
                     };
                     self.depart(&packet, leg, &mut activity)
                 } else {
-                    self.arrive(&packet, &mut activity)
+                    self.arrive(&packet, side, &mut activity)
                 };
                 activity.dropped += u64::from(sent.is_err());
                 pool.recycle(packet);
@@ -223,9 +211,11 @@ impl LoopbackBridge {
 
     fn depart(&self, packet: &Packet, leg: Leg, activity: &mut BridgeActivity) -> nix::Result<()> {
         activity.carried += 1;
-        if leg.is_relayed && has_data(packet.frame()) {
-            activity.undelivered += u64::from(leg.is_upstream);
-            activity.unanswered_since = leg.is_upstream.then(Instant::now);
+        activity.count(packet.frame(), leg.is_upstream);
+        if leg.is_relayed && leg.is_upstream {
+            activity.sent_to_relay(packet.frame(), Instant::now());
+        } else if leg.is_relayed {
+            activity.sent_by_relay(packet.frame());
         }
         let [first, second] = &self.ends;
         let (from, to) = if leg.is_upstream {
@@ -242,19 +232,24 @@ impl LoopbackBridge {
     }
 
     /// Delivers a frame from the link. Those that the bridge has not sent are the node's own.
-    fn arrive(&self, packet: &Packet, activity: &mut BridgeActivity) -> nix::Result<()> {
-        let source = packet
-            .frame()
-            .get(6..12)
-            .and_then(|source| source.strip_prefix(&TAG));
-        let Some(&[is_upstream, is_relayed]) = source else {
+    fn arrive(
+        &self,
+        packet: &Packet,
+        side: usize,
+        activity: &mut BridgeActivity,
+    ) -> nix::Result<()> {
+        let source = packet.frame().get(6..12).unwrap_or_default();
+        let Some(&[is_upstream, is_relayed]) = source.strip_prefix(&TAG) else {
+            // The second node also receives each answer from the gateway, before it forwards it.
+            if source == self.ends[1 - side].hardware {
+                activity.count(packet.frame(), side == 1);
+            }
             return Ok(());
         };
         let [is_upstream, is_relayed] = [is_upstream, is_relayed].map(|flag| flag != 0);
         let is_for_relay = is_upstream && is_relayed;
-        if is_for_relay && has_data(packet.frame()) {
-            activity.undelivered = activity.undelivered.saturating_sub(1);
-            activity.unanswered_since = Some(Instant::now());
+        if is_for_relay {
+            activity.arrived_at_relay(packet.frame(), Instant::now());
         }
         let end = &self.ends[usize::from(is_for_relay)];
         send(

@@ -50,6 +50,7 @@ pub mod program_control;
 mod proxy_exceptions;
 pub(crate) mod registry;
 mod request_relay;
+mod socket_relay;
 mod stop_relay;
 mod tcp_settings;
 mod unix_connections;

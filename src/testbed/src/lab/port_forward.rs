@@ -1,25 +1,19 @@
 //! Forwards local TCP ports to ports of nodes.
 
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
 use std::str::FromStr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
-use std::thread;
-use std::time::Duration;
+use std::sync::Arc;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use nix::sys::socket::{setsockopt, sockopt};
-
-use super::{Lab, NodeNamespaces, enter_network, enter_user, system};
+use super::lab_process::raise_file_limit;
+use super::socket_relay::{self, RelayError, RelayLoop, TargetChoice, TcpRoute};
+use super::wrap::is_wrapper_lab;
+use super::{Lab, NodeNamespaces, enter_user, system};
 use crate::network_namespace::{own_addresses, run_in};
 use crate::port::{ConnectedTestbed, mismatch};
 use crate::{Reachability, Testbed, TestbedError};
-use longhaul_core::log::OrLog;
 use longhaul_tc::tcp_sockets::TcpSockets;
-
-/// Pause after a failed `accept`, which would fail again at once if no descriptor is free.
-pub(super) const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A port forwarding, written as `8080:n1:80` or `0.0.0.0:8080:n1:80`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +53,7 @@ impl FromStr for PortForward {
 /// Receives the error of each connection that cannot be forwarded.
 pub type ErrorHandler = fn(&PortForward, &io::Error);
 
-/// Serves `forwards` on background threads, and returns them with their bound addresses.
+/// Serves `forwards` in the background, and returns them with their bound addresses.
 ///
 /// Connections start in the node `from`, or else in their destination. The calling process must be
 /// single-threaded, as it enters the lab's user namespace.
@@ -69,10 +63,6 @@ pub fn start(
     from: Option<&str>,
     on_error: ErrorHandler,
 ) -> Result<Vec<PortForward>, TestbedError> {
-    // Each connection takes two descriptors. If this fails, fewer connections fit.
-    getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard))
-        .or_log("cannot raise the limit of open files");
     let tunnels = forwards
         .iter()
         .map(|forward| PortForwarder::bind(lab, forward, from))
@@ -83,10 +73,35 @@ pub fn start(
     {
         enter_user(user)?;
     }
+    let relay = start_loop()?;
+    let local_ports: Vec<u16> = tunnels
+        .iter()
+        .map(|tunnel| tunnel.forward.listen.port())
+        .collect();
+    let is_wrapped = impairs_loopback(lab);
     tunnels
         .into_iter()
-        .map(|tunnel| tunnel.spawn(on_error))
+        .map(|tunnel| {
+            let choice = if !is_wrapped || !tunnel.is_within_node() {
+                TargetChoice::All
+            } else if local_ports.contains(&tunnel.forward.port) {
+                TargetChoice::Listening
+            } else {
+                TargetChoice::PreferListening
+            };
+            tunnel.serve(&relay, choice, on_error)
+        })
         .collect()
+}
+
+/// Returns `true` if connections are impaired even if they start in their destination.
+pub fn impairs_loopback(lab: &Lab) -> bool {
+    is_wrapper_lab(lab)
+}
+
+fn start_loop() -> Result<RelayLoop, TestbedError> {
+    raise_file_limit();
+    RelayLoop::start().map_err(system("cannot start the relay"))
 }
 
 /// Like [`start`], for a Compose project. Connections start where this process runs, which must be
@@ -114,6 +129,7 @@ pub fn start_in_project(
         let name = node.service.as_deref().unwrap_or(node.name.as_str());
         return Err(format!("connections from here take the paths of `{name}`, not of `{from}`; name `{name}` as the client").into());
     }
+    let relay = start_loop()?;
     forwards
         .iter()
         .map(|forward| {
@@ -129,7 +145,11 @@ pub fn start_in_project(
                 _ => scope.nodes[server].addresses().next(),
             };
             let targets = address.map(|address| SocketAddr::new(address, forward.port));
-            PortForwarder::listen(forward, None, Vec::from_iter(targets))?.spawn(on_error)
+            PortForwarder::listen(forward, None, Vec::from_iter(targets))?.serve(
+                &relay,
+                TargetChoice::All,
+                on_error,
+            )
         })
         .collect()
 }
@@ -173,22 +193,8 @@ impl PortForwarder {
         )
     }
 
-    /// Adds the cause to the error of a connection whose server listens on a loopback address.
-    fn explain(&self, error: io::Error) -> io::Error {
-        let servers = self
-            .ends
-            .iter()
-            .flat_map(|[_, server]| run_in(&server.net, || TcpSockets::open()?.loopback_servers()));
-        match servers
-            .flatten()
-            .find(|server| server.port() == self.forward.port)
-        {
-            Some(server) => io::Error::new(
-                error.kind(),
-                format!("{error}; the server {}", describe_loopback(server)),
-            ),
-            None => error,
-        }
+    fn is_within_node(&self) -> bool {
+        self.targets.iter().any(|target| target.ip().is_loopback())
     }
 
     fn listen(
@@ -196,7 +202,7 @@ impl PortForwarder {
         ends: Option<[NodeNamespaces; 2]>,
         targets: Vec<SocketAddr>,
     ) -> Result<Self, TestbedError> {
-        let listener = TcpListener::bind(forward.listen).map_err(|error| {
+        let listener = socket_relay::listen(forward.listen).map_err(|error| {
             format!(
                 "cannot listen on {}: {error}; choose another port, or 0 for any free port",
                 forward.listen
@@ -216,98 +222,57 @@ impl PortForwarder {
         })
     }
 
-    /// Starts serving on a thread in the source node. The listener stays in its own namespace.
-    fn spawn(self, on_error: ErrorHandler) -> Result<PortForward, TestbedError> {
-        let forward = self.forward.clone();
-        let (sender, failure) = mpsc::channel();
-        thread::Builder::new()
-            .spawn(move || {
-                match self
-                    .ends
-                    .iter()
-                    .try_for_each(|[client, _]| enter_network(&client.net))
-                {
-                    Ok(()) => {
-                        drop(sender);
-                        self.serve(on_error);
-                    }
-                    Err(error) => _ = sender.send(error),
-                }
-            })
-            .map_err(system("cannot start a thread"))?;
-        failure.recv().map_or(Ok(forward), Err)
-    }
-
-    fn serve(&self, on_error: ErrorHandler) {
-        thread::scope(|scope| {
-            for client in self.listener.incoming() {
-                // A thread inherits the network namespace of the thread that spawns it.
-                let spawned = client.and_then(|client| {
-                    thread::Builder::new().spawn_scoped(scope, move || {
-                        if let Err(error) = relay(&client, &self.targets) {
-                            reset_on_close(&client);
-                            on_error(&self.forward, &self.explain(error));
-                        }
-                    })
-                });
-                if let Err(error) = spawned {
-                    on_error(&self.forward, &error);
-                    thread::sleep(ACCEPT_BACKOFF);
-                }
-            }
-        });
-    }
-}
-
-/// Connects to the first reachable target, and copies data in both directions until both end.
-pub(super) fn relay(client: &TcpStream, targets: &[SocketAddr]) -> io::Result<()> {
-    // There is no timeout but the kernel's, so that a partition looks like silence to the client.
-    let server = TcpStream::connect(targets)?;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    let is_broken = AtomicBool::new(false);
-    thread::scope(|scope| {
-        thread::Builder::new().spawn_scoped(scope, || copy(client, &server, &is_broken))?;
-        copy(&server, client, &is_broken);
-        Ok(())
-    })
-}
-
-/// Copies one direction of a connection, including its end: a close stays a close, and a reset
-/// stays a reset.
-fn copy(mut from: &TcpStream, mut to: &TcpStream, is_broken: &AtomicBool) {
-    let mut buffer = vec![0; 64 << 10];
-    loop {
-        match from.read(&mut buffer) {
-            Ok(0) if !is_broken.load(Ordering::SeqCst) => {
-                let _ = to.shutdown(Shutdown::Write);
-                return;
-            }
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Ok(0) | Err(_) => {
-                reset_on_close(to);
-                // Wakes the thread of the other direction without sending anything.
-                let _ = to.shutdown(Shutdown::Read);
-                return;
-            }
-            Ok(length) => {
-                if to.write_all(&buffer[..length]).is_err() {
-                    // The other direction still delivers what it has received. It then reads a
-                    // normal end, because a socket reports its error only once.
-                    is_broken.store(true, Ordering::SeqCst);
-                    return;
-                }
-            }
+    fn serve(
+        self,
+        relay: &RelayLoop,
+        choice: TargetChoice,
+        on_error: ErrorHandler,
+    ) -> Result<PortForward, TestbedError> {
+        let (client, server) = self
+            .ends
+            .map(|[client, server]| (client.net, server.net))
+            .unzip();
+        if let Some(client) = &client {
+            // Missing privileges must show now, and not at the first connection.
+            run_in(client, || Ok(())).map_err(system("cannot enter the network namespace"))?;
         }
+        let forward = self.forward.clone();
+        let route = TcpRoute {
+            node: client.map(Arc::new),
+            targets: self.targets,
+            choice,
+            uploads: Arc::default(),
+            downloads: Arc::default(),
+            on_error: Arc::new(move |error: RelayError| {
+                on_error(&forward, &explain(error, server.as_ref(), forward.port));
+            }),
+        };
+        relay
+            .serve_tcp(self.listener, route)
+            .map_err(system("cannot start the relay"))?;
+        Ok(self.forward)
     }
 }
 
-pub(super) fn reset_on_close(stream: &TcpStream) {
-    let linger = libc::linger {
-        l_onoff: 1,
-        l_linger: 0,
+/// Adds the cause to the error of a connection whose server listens on a loopback address.
+fn explain(error: RelayError, node: Option<&OwnedFd>, port: u16) -> io::Error {
+    let error = match error {
+        RelayError::Io(error) => error,
+        other => return io::Error::other(other),
     };
-    let _ = setsockopt(stream, sockopt::Linger, &linger);
+    let servers =
+        node.and_then(|node| run_in(node, || TcpSockets::open()?.loopback_servers()).ok());
+    match servers
+        .into_iter()
+        .flatten()
+        .find(|server| server.port() == port)
+    {
+        Some(server) => io::Error::new(
+            error.kind(),
+            format!("{error}; the server {}", describe_loopback(server)),
+        ),
+        None => error,
+    }
 }
 
 #[cfg(test)]
