@@ -46,6 +46,7 @@ mod reject;
 mod replay;
 mod report;
 mod run;
+mod selector_options;
 mod set_impairments;
 mod shared_args;
 mod shell_completion;

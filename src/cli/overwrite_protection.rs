@@ -17,7 +17,8 @@ use overwrite_policy::OutputKind;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the
 /// command's subcommands.
-const OUTPUTS: [(&str, &str, OutputKind); 14] = [
+const OUTPUTS: [(&str, &str, OutputKind); 15] = [
+    ("wrap", "capture", OutputKind::Binary(capture::FILE_HEADER)),
     (
         "lab capture",
         "output",

@@ -11,11 +11,14 @@ use serde_json::json;
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
+use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, print_end};
 use longhaul_core::formats;
+use longhaul_core::units::Span;
 use longhaul_network::intended::{Partition, RuleChange, Rules};
+use longhaul_shaping::{Protocol, ProtocolPorts};
 use longhaul_testbed::lab::wrap::{CLIENT, is_wrapper};
 use longhaul_testbed::port::{CutState, PartitionCheck, RuleEditOutcome};
 
@@ -30,6 +33,7 @@ Examples:
   longhaul partition oslo --for 10s                # from everyone else
   longhaul partition paris,oslo tokyo --one-way    # tokyo still reaches them
   longhaul partition --hosts edge.yaml paris
+  longhaul partition paris oslo --only 5432        # one port
 
 Returns once probes have confirmed the partition and the packets in flight have arrived. The
 partition also applies to containers and pods that start later, and lasts until `longhaul heal` or
@@ -48,6 +52,8 @@ pub(super) struct PartitionArgs {
     #[arg(long)]
     one_way: bool,
     #[command(flatten)]
+    selectors: SelectorOptions,
+    #[command(flatten)]
     duration: ChangeDurationArgs,
     #[command(flatten)]
     target: TestbedSelectionArgs,
@@ -63,7 +69,8 @@ Examples:
   longhaul heal                                    # all partitions
   longhaul heal --hosts edge.yaml
 
-A path that several partitions cut stays cut until all of them are removed.
+A path that several partitions cut stays cut until all of them are removed. Naming two sides removes
+their partitions of single ports too.
 
 Exit code: 0 removed, 1 a host that is unreachable or not named may still hold
 a partition, 2 an input or system error.")]
@@ -98,6 +105,7 @@ fn names(side: &str) -> Vec<String> {
 
 /// Runs `longhaul partition`.
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let ports = args.selectors.ports()?;
     let mut testbed = args.target.connect_to_change()?;
     let side = args
         .a
@@ -105,30 +113,34 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
         .or(is_wrapper(testbed.nodes()).then_some(CLIENT));
     let side = side.context("name the nodes to cut off, as in `longhaul partition oslo`")?;
     let partition = parse(side, args.b.as_deref(), args.one_way);
-    let (cut, regions) = (
-        vec![RuleChange::Partition(partition.clone())],
-        testbed.regions(),
-    );
-    let (outcome, end) =
-        args.duration
-            .change(&args.target, &mut testbed, cut, &regions, Some("partition"))?;
-    let check = testbed.prove_partition(&outcome)?;
+    let cut = vec![RuleChange::Partition(partition.clone()).for_ports(&ports)];
+    let regions = testbed.regions();
+    let (outcome, end) = args
+        .duration
+        .change(&args.target, &mut testbed, cut, &regions, Some("partition"))
+        .map_err(|error| with_duration_hint(error, args))?;
+    let check = if ports.selects(ProtocolPorts::Protocol(Protocol::Icmp)) {
+        testbed.prove_partition(&outcome)?
+    } else {
+        testbed.await_partition(&outcome)?
+    };
     let code = yes_or_no(check.holds());
     if json_instead(
         &args.json,
         out,
         formats::PARTITION,
-        || json!({ testbed.identity.kind: testbed.identity.name, "partition": partition, "paths": check.paths, "leaks": check.leaks, "notes": check.notes, "changes": outcome.changes(testbed.scope()), "until": end.time().map(|time| time.to_string()) }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partition": partition.document(&ports), "paths": check.paths, "leaks": check.leaks, "notes": check.notes, "changes": outcome.changes(testbed.scope()), "until": end.time().map(|time| time.to_string()) }),
     )? {
         return Ok(code);
     }
     let summary = match (check.count(&CutState::Cut), check.holds()) {
+        (0, true) if !ports.is_empty() => "applied".to_owned(),
         (0, true) => "applied, but no path can be probed now".to_owned(),
         (1, true) => "probes show that 1 path is cut".to_owned(),
         (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "applied, but packets can still cross it".to_owned(),
     };
-    writeln!(out, "partition {partition} on {testbed}: {summary}")?;
+    writeln!(out, "partition {partition}{ports} on {testbed}: {summary}")?;
     for line in exceptions(&check) {
         writeln!(out, "{line}")?;
     }
@@ -140,6 +152,19 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     }
     print_end(end, out)?;
     Ok(code)
+}
+
+/// Adds advice if a side looks like a duration.
+fn with_duration_hint(error: anyhow::Error, args: &PartitionArgs) -> anyhow::Error {
+    match args
+        .a
+        .iter()
+        .chain(&args.b)
+        .find(|side| side.parse::<Span>().is_ok())
+    {
+        Some(time) => anyhow::anyhow!("{error:#}; for a duration, use --for {time}"),
+        None => error,
+    }
 }
 
 /// Describes the paths that are not proven to be cut, with one line for each reason.
@@ -186,7 +211,7 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         &args.json,
         out,
         formats::HEAL,
-        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes, "unhealed": leaks, "changes": changes }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partition_documents(), "notes": notes, "unhealed": leaks, "changes": changes }),
     )? {
         return Ok(code);
     }

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
 use super::path_options::PathOptions;
+use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, print_end};
@@ -39,6 +40,7 @@ const SHOWN_PATHS: usize = 12;
 Examples:
   longhaul set paris tokyo --delay 60ms --loss 1%
   longhaul set --hosts web1,db1 web1 db1 --delay 50ms --for 10m
+  longhaul set paris tokyo --only 5432 --rtt 80ms     # one port
   longhaul set paris --profile lte                    # a typical mobile link
   longhaul set paris oslo,tokyo --delay +20ms --both  # 20 ms more, both ways
   longhaul set 'par*' '*' --rate 10mbit               # a pattern, all nodes
@@ -68,6 +70,8 @@ pub(super) struct SetArgs {
     both: bool,
     #[command(flatten)]
     options: PathOptions,
+    #[command(flatten)]
+    selectors: SelectorOptions,
     #[command(flatten)]
     duration: ChangeDurationArgs,
     /// Name of the topology link to change; if FROM is given, only the direction away from that
@@ -127,6 +131,21 @@ impl SetArgs {
     }
 
     fn changes(&self) -> anyhow::Result<Vec<RuleChange>> {
+        let ports = self.selectors.ports()?;
+        ensure!(
+            ports.is_empty() || !self.clear,
+            "--clear restores all ports of a path; remove --only and --except"
+        );
+        ensure!(
+            ports.except.is_empty() || !(self.options.has("rate") || self.options.has_links()),
+            "all ports share the bandwidth of their path, so --except cannot spare one; name the \
+             ports to limit with --only"
+        );
+        let changes = self.changes_of_all_ports()?.into_iter();
+        Ok(changes.map(|change| change.for_ports(&ports)).collect())
+    }
+
+    fn changes_of_all_ports(&self) -> anyhow::Result<Vec<RuleChange>> {
         let (from, to) = (self.from.as_deref(), self.to.as_deref());
         let rule = if let Some(name) = &self.link {
             self.options.link_rule()?.for_link(name, from, self.state())
@@ -143,7 +162,7 @@ impl SetArgs {
                 to.is_some() || !self.options.needs_receivers(),
                 "TO is missing; name the receiving nodes, or '*' for all{}",
                 if from.contains(':') {
-                    "; for one port, apply a file with a rule such as `service: tcp:80`"
+                    "; for one port, add `--only 80`"
                 } else {
                     ""
                 }
@@ -277,6 +296,9 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
             "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
         );
     }
+    if args.selectors.only.len() > 1 && args.options.has("rate") {
+        eprintln!("note: each entry of --only gets this rate for itself");
+    }
     if args.options.has("burst_length") && !has_loss(args, outcome) {
         eprintln!("note: --burst-length has no effect without loss; give it with --loss");
     }
@@ -309,7 +331,12 @@ fn has_loss(args: &SetArgs, outcome: &RuleEditOutcome) -> bool {
         Some((name, [_, now])) => {
             (now.hops.iter()).any(|hop| hop.link == *name && hop.impairment.expected_loss() > 0.0)
         }
-        None => (outcome.paths.iter()).any(|path| path.now.all.expected_loss() > 0.0),
+        None => (outcome.paths.iter()).any(|path| {
+            let services = path.now.ports.iter().map(|(_, impairment)| impairment);
+            services
+                .chain([&path.now.all])
+                .any(|impairment| impairment.expected_loss() > 0.0)
+        }),
     }
 }
 

@@ -50,7 +50,7 @@ pub(super) struct StatusArgs {
 }
 
 fn add_rules(rules: &Rules, status: &mut Value) {
-    status["partitions"] = json!(rules.partitions().collect::<Vec<_>>());
+    status["partitions"] = json!(rules.partition_documents());
     status["rules"] = json!(rules.overrides());
     if let Some(next) = rules.next_expiry() {
         status["next_expiry"] = json!(next.to_string());

@@ -28,6 +28,11 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
                 .and_then(|rules| rules.is_required.then_some(8)),
         )
         .chain(row.topology.is_some().then_some(9))
+        .chain(
+            row.rules
+                .as_ref()
+                .and_then(|rules| rules.has_port_filters.then_some(10)),
+        )
         .chain(downlink)
         .chain(has_one_sided_port.then_some(6))
         .chain(row.applied.as_deref().map(row_protocol))

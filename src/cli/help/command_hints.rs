@@ -11,6 +11,8 @@ use crate::cli::Cli;
 use longhaul_core::units::Span;
 
 const START_LAB: &str = "to start a lab, use `longhaul lab up`";
+const OFFLINE: &str = "to go offline, use `longhaul partition --for 5s`, or from the start, \
+                       `longhaul wrap --loss 100%`";
 const STOP_LAB: &str = "to stop a lab, use `longhaul lab down`";
 
 /// Returns a hint for an unknown command, given the first argument and the unknown word.
@@ -39,6 +41,7 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
         }
         "capture" | "tcpdump" => "to capture the packets of a node, use `longhaul lab capture`",
         "regions" | "profiles" => "`longhaul networks` lists the built-in regions and profiles",
+        "offline" | "disconnect" => OFFLINE,
         "ping" => "to probe every path, use `longhaul measure`",
         "list" | "ls" => "to list the running labs, use `longhaul lab list`",
         "check" => "to check a file, use `longhaul matrix check` or `longhaul plan check`",
@@ -71,9 +74,13 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         (["set" | "wrap" | "apply" | "verify", ..] | ["lab", "up" | "run"], "--packet-loss") => {
             "use --loss, such as --loss 1%"
         }
-        (["set", ..], "--port" | "--service") => {
-            "to impair one port, apply an impairment file with a rule such as `service: tcp:5432`, or use `longhaul reject`"
+        (["set" | "partition", ..], "--port" | "--service") => {
+            "to impair one port, use --only 5432; to refuse its connections, `longhaul reject`"
         }
+        (["wrap", ..], "--port" | "--host" | "--expose") => {
+            "--only 5432 impairs one port or host, and --publish 5173 opens a server to the machine"
+        }
+        (["wrap" | "set", ..], "--offline") => OFFLINE,
         // There, clap suggests `--latency-unit`.
         (["matrix", ..], _) => return None,
         (_, "--latency" | "--delay" | "--rtt") => {
@@ -130,6 +137,9 @@ fn surplus_hint(words: &[&str], word: &str) -> Option<&'static str> {
         }
         (["partition" | "heal", ..], _) => {
             "a partition has two sides; join the nodes of a side with commas, as in `paris,oslo tokyo`"
+        }
+        (["lab", "capture", ..], _) => {
+            "a capture takes one node and no filter; filter later, as in `tcpdump -r FILE port 80`"
         }
         (["clear"], _) => {
             "to undo the changes to one path, use `longhaul set FROM TO --clear`; to choose a lab, --name"

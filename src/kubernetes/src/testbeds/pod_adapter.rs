@@ -348,6 +348,11 @@ impl TestbedAdapter for PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
+        if change.selects_ports() {
+            let message = "pods do not support --only and --except, as their rules for ports \
+                           serve cluster IPs; select the pods of that port instead";
+            return Err(TestbedError::new(ErrorKind::Unsupported, message));
+        }
         let mut outcome = match self.active_object()? {
             None => self.change_rows(testbed, identity, change, regions)?,
             Some(OverlappingPodDelays {

@@ -43,7 +43,7 @@ impl NetworkState {
     pub fn from_rows(scope: &NameScope, rows: &[Row]) -> Self {
         let rules = Rules::newest(rows).unwrap_or_default();
         let cut: BTreeSet<NodePair> = rules.cut_paths(scope).into_iter().collect();
-        let network = if cut.is_empty() {
+        let network = if cut.is_empty() && !rules.has_port_filters() {
             network_of(scope, rows)
         } else {
             network_of(scope, &rules.without_partitions().rows(scope, rows))
@@ -51,7 +51,7 @@ impl NetworkState {
         Self {
             network,
             cut,
-            partitions: rules.partitions().map(ToString::to_string).collect(),
+            partitions: rules.partition_names().collect(),
             overrides: rules.overrides().into_iter().collect(),
         }
     }

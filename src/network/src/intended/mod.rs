@@ -37,6 +37,7 @@ mod rules;
 mod setting_warnings;
 mod shared_links;
 mod tcp_settings;
+mod traffic_selector;
 pub(crate) mod unused_burst_length;
 mod whole_segments;
 
@@ -67,13 +68,14 @@ pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
 pub use rules::{
     ActiveFault, AffectedServices, Expiry, FaultCommand, NameScope, NodeRules, PacketClass,
-    Partition, RuleChange, RuleError, Rules,
+    Partition, PortFilter, RuleChange, RuleError, Rules,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]
 pub use shared_links::{LinkState, link_notes};
 #[doc(hidden)]
 pub use tcp_settings::{BufferSize, CongestionControl, InvalidTcpSetting, TcpSettings};
+pub use traffic_selector::{TrafficSelector, TrafficSelectorError};
 
 use file_loader::{NetworkFileLoader, display_name};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};

@@ -12,6 +12,9 @@ pub struct StoredRules {
     pub json: String,
     /// True if the row must not go to an older agent, which would forget the rules.
     pub is_required: bool,
+    /// True if an agent before protocol 10 would apply a rule for some ports to all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_port_filters: bool,
     /// The testbed's nodes, if the agent is to apply the rules to the steps of a replay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,

@@ -1,10 +1,12 @@
 //! Runs a program in a node, with the calling process as its stand-in outside of the lab.
 
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 
 use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, SigSet, Signal, raise, signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
@@ -153,6 +155,19 @@ impl SignalForwarder {
                 stop.thread_block()?;
             }
         }
+    }
+
+    /// Takes the waiting signals, and returns `true` if one asks this process to end.
+    pub fn is_interrupted(&self) -> bool {
+        let mut files = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+        while poll(&mut files, PollTimeout::ZERO) == Ok(1)
+            && let Ok(Some(received)) = self.0.read_signal()
+        {
+            if [libc::SIGINT, libc::SIGTERM].contains(&received.ssi_signo.cast_signed()) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Ends this process with the signal that has ended a child, if any. A shell leaves a loop only

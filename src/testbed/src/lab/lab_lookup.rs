@@ -6,8 +6,11 @@ use crate::{ErrorKind, TestbedError};
 /// Environment variable that selects the lab for commands without `--name`.
 pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
 
+/// The start of the default name of a `wrap`. Older versions take it for a temporary lab too.
+const WRAPPER_PREFIX: &str = "run-wrap-";
+
 /// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, then to the lab on
-/// whose node this process runs, and then to the only running lab.
+/// whose node this process runs, then to the only running lab, and then to the only `wrap`.
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     let default = std::env::var(LAB_VARIABLE)
         .ok()
@@ -27,13 +30,31 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
         .partition(|name| is_temporary(name));
     match labs.as_slice() {
         [only] => connect(only, "it is the only one"),
-        [] => Err(TestbedError::new(
-            ErrorKind::NoSuchLab,
-            no_default(&temporary),
-        )),
+        [] => only_wrapper(&temporary),
         _ => Err(format!(
             "cannot tell which lab to use ({}); choose one with --name",
             running_labs()
+        )
+        .into()),
+    }
+}
+
+/// Connects to the only lab of a `wrap` among the `temporary` ones.
+fn only_wrapper(temporary: &[String]) -> Result<Lab, TestbedError> {
+    let wrappers: Vec<&str> = temporary
+        .iter()
+        .map(String::as_str)
+        .filter(|name| name.starts_with(WRAPPER_PREFIX))
+        .collect();
+    match wrappers.as_slice() {
+        [only] => connect(only, "it belongs to the only running `wrap`"),
+        [] => Err(TestbedError::new(
+            ErrorKind::NoSuchLab,
+            no_default(temporary),
+        )),
+        _ => Err(format!(
+            "several `wrap` commands are running ({}); choose one with --name",
+            wrappers.join(", ")
         )
         .into()),
     }
@@ -70,8 +91,12 @@ pub fn temporary_name() -> String {
     format!("run-{}-{nanos:08x}", std::process::id())
 }
 
-/// Returns `true` if a command created this lab for its own use. Such labs are never selected by
-/// default.
+/// Returns a unique name for the lab of a `wrap`.
+pub fn wrapper_name() -> String {
+    temporary_name().replacen("run-", WRAPPER_PREFIX, 1)
+}
+
+/// Returns `true` if a command created this lab for its own use.
 fn is_temporary(name: &str) -> bool {
     ["verify-", "bench-", "replay-", "run-"]
         .iter()

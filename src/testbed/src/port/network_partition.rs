@@ -1,5 +1,7 @@
 //! Sets a partition and proves it.
 
+use std::time::Instant;
+
 use super::{ConnectedTestbed, CutState, PartitionCheck, PathCutCheck, RuleEditOutcome};
 use crate::{Testbed, TestbedError};
 use longhaul_network::intended::{Partition, PathOverride, RuleChange};
@@ -9,6 +11,31 @@ impl ConnectedTestbed {
     pub fn partition(&mut self, partition: &Partition) -> Result<PartitionCheck, TestbedError> {
         let outcome = self.change(&RuleChange::Partition(partition.clone()), &self.regions())?;
         self.prove_partition(&outcome)
+    }
+
+    /// Waits for the packets in flight across a new partition that lets the probes pass.
+    pub fn await_partition(
+        &mut self,
+        outcome: &RuleEditOutcome,
+    ) -> Result<PartitionCheck, TestbedError> {
+        if outcome.nodes == self.nodes() {
+            super::proof::drain(self.testbed(), &outcome.paths, Instant::now())?;
+        }
+        let paths = outcome.paths.iter().map(|path| PathCutCheck {
+            from: outcome.nodes[path.from].name.to_string(),
+            to: outcome.nodes[path.to].name.to_string(),
+            state: CutState::NotProbed("probes use ICMP, which stays open".to_owned()),
+        });
+        Ok(PartitionCheck {
+            paths: paths.collect(),
+            leaks: outcome.leaks.clone(),
+            notes: outcome
+                .notes
+                .iter()
+                .chain(&outcome.backend_note)
+                .cloned()
+                .collect(),
+        })
     }
 
     /// Probes the paths that a new partition has cut.

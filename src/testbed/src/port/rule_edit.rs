@@ -128,6 +128,7 @@ impl<'a> RuleEdit<'a> {
             | RuleChange::Heal(Some(_))
             | RuleChange::Profile { .. }
             | RuleChange::Several { .. }
+            | RuleChange::Selected(..)
             | RuleChange::Tagged(..)
             | RuleChange::RemoveTagged(_) => {
                 let message = "this testbed has changes that an older longhaul made with `set`; update the \

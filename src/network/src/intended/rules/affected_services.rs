@@ -39,6 +39,21 @@ impl AffectedServices {
         Self([(ProtocolPorts::All, true)].into())
     }
 
+    pub(super) fn filtered(ports: &super::PortFilter) -> Self {
+        let mut services = Self::all();
+        services.0.extend(
+            ports
+                .only
+                .iter()
+                .chain(&ports.except)
+                .map(|service| (*service, true)),
+        );
+        for (service, is_affected) in &mut services.0 {
+            *is_affected = ports.selects(*service);
+        }
+        services
+    }
+
     /// Selects among the services from the node of `row` to `receiver`.
     pub(super) fn select(
         row: &Row,

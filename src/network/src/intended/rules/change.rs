@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameScope, Partition, Rules, serialization};
+use super::{NameScope, Partition, PortFilter, Rules, serialization};
 use crate::intended::{AccessProfile, PathRule, Regions};
 
 /// A command that changes the rules.
@@ -37,13 +37,41 @@ pub enum RuleChange {
     /// Changes paths under a tag, by which [`Self::RemoveTagged`] undoes exactly that.
     Tagged(u64, Box<Self>),
     RemoveTagged(u64),
+    /// Restricts a change of paths, a profile or a partition to some ports.
+    Selected(PortFilter, Box<Self>),
 }
 
 impl RuleChange {
+    #[must_use]
+    pub fn for_ports(self, ports: &PortFilter) -> Self {
+        if ports.is_empty() {
+            self
+        } else {
+            Self::Selected(ports.clone(), Box::new(self))
+        }
+    }
+
+    /// Returns `true` if any part of the change is restricted to some ports.
+    pub fn selects_ports(&self) -> bool {
+        match self {
+            Self::Several { changes, .. } => changes.iter().any(Self::selects_ports),
+            Self::Tagged(_, change) => change.selects_ports(),
+            other => matches!(other, Self::Selected(..)),
+        }
+    }
+
+    pub(super) fn accepts_ports(&self) -> bool {
+        match self {
+            Self::Set(rule) => rule.link().is_none() && !rule.changes_links() && !rule.puts_back(),
+            other => matches!(other, Self::Profile { .. } | Self::Partition(_)),
+        }
+    }
+
     /// Returns `true` if the change adds a partition.
     pub fn cuts(&self) -> bool {
         match self {
             Self::Several { changes, .. } => changes.iter().any(Self::cuts),
+            Self::Selected(_, change) => change.cuts(),
             other => matches!(other, Self::Partition(_)),
         }
     }
@@ -54,7 +82,9 @@ impl RuleChange {
             Self::Set(rule) => rule.puts_back(),
             Self::Several { changes, .. } => changes.iter().all(Self::only_removes),
             Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => true,
-            Self::Profile { .. } | Self::Partition(_) | Self::Tagged(..) => false,
+            Self::Profile { .. } | Self::Partition(_) | Self::Tagged(..) | Self::Selected(..) => {
+                false
+            }
         }
     }
 
@@ -73,7 +103,7 @@ impl RuleChange {
             Self::Several { changes, .. } => {
                 changes.iter().flat_map(Self::required_names).collect()
             }
-            Self::Tagged(_, change) => change.required_names(),
+            Self::Tagged(_, change) | Self::Selected(_, change) => change.required_names(),
             Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => {
                 Vec::new()
             }

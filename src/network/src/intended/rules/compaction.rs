@@ -13,7 +13,9 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
         SettingEffect::Profile(_) | SettingEffect::Reset | SettingEffect::Shift(_)
             if new.until.is_some() => {}
         SettingEffect::Profile(_) | SettingEffect::WithoutProfile(_) => settings.retain(|old| {
-            !(matches!(old.effect, SettingEffect::Profile(_)) && old.paths == new.paths)
+            !(matches!(old.effect, SettingEffect::Profile(_))
+                && old.paths == new.paths
+                && new.replaces_profile(old))
         }),
         SettingEffect::Reset => settings.retain(|old| !new.paths.covers(&old.paths)),
         SettingEffect::Delay(_) => settings.retain(|old| {
@@ -33,7 +35,7 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
 
 impl PathSetting {
     fn covers(&self, other: &Self) -> bool {
-        self.service == other.service && self.paths.covers(&other.paths)
+        self.has_same_ports(other) && self.paths.covers(&other.paths)
     }
 
     fn replaces(&self, other: &Self) -> bool {
@@ -50,7 +52,7 @@ fn push_shift(settings: &mut Vec<PathSetting>, new: &PathSetting) {
     let mut sum: Option<&mut i64> = None;
     for setting in settings.iter_mut() {
         let is_same = setting.paths == new.paths
-            && setting.service == new.service
+            && setting.has_same_ports(new)
             && setting.until.is_none()
             && setting.tag.is_none();
         match &mut setting.effect {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::link_rules::routes;
+use super::port_filter::{PortFilter, cut_ports, exempt_services, is_covered, set_path};
 use super::profiles;
 use super::{NameScope, PathSetting, Rules, SettingEffect, signed};
 use crate::intended::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
@@ -68,11 +69,18 @@ impl Rules {
         let mut row = base.clone();
         for to in scope.peers(from) {
             if let Some(intent) = sender.intent(to) {
-                row.set_to_node(&scope.nodes, (from, to), &intent);
+                set_path(&mut row, scope, (from, to), &intent);
             }
-            let mut cuts = self.cuts.iter();
-            if cuts.any(|cut| cut.paths.separates(scope, (from, to))) {
+            let cuts: Vec<&PortFilter> = self
+                .cuts
+                .iter()
+                .filter(|cut| cut.paths.separates(scope, (from, to)))
+                .map(|cut| &cut.ports)
+                .collect();
+            if cuts.iter().copied().any(PortFilter::is_empty) {
                 row.cut(&scope.nodes, (from, to), &base);
+            } else if !cuts.is_empty() {
+                cut_ports(&mut row, scope, (from, to), &cuts);
             }
         }
         if sender.links[1] != sender.base_links[1] {
@@ -221,6 +229,11 @@ impl SenderSettings<'_> {
         for service in settings.iter().filter_map(|setting| setting.service) {
             intent.set_apart(service);
         }
+        for service in settings.iter().flat_map(|setting| &setting.except) {
+            if !is_covered(*service, &exempt_services(self.base, self.scope, to)) {
+                intent.set_apart(*service);
+            }
+        }
         intent.all = impair(intent.all, effects_on(ProtocolPorts::All, settings));
         for (ports, impairment) in &mut intent.ports {
             *impairment = impair(impairment.clone(), effects_on(*ports, settings));
@@ -237,6 +250,7 @@ fn effects_on<'a>(
     settings
         .iter()
         .filter(move |setting| setting.service.is_none_or(|own| own.covers(&ports)))
+        .filter(move |setting| !is_covered(ports, &setting.except))
         .map(|setting| &setting.effect)
 }
 

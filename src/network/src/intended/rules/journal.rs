@@ -79,7 +79,7 @@ impl Operation {
         match (self, earlier) {
             (Self::Set(new), Self::Set(old)) => {
                 new.effect == SettingEffect::Reset && new.paths.covers(&old.paths)
-                    || new.service == old.service
+                    || new.has_same_ports(old)
                         && new.paths == old.paths
                         && new.until.is_none()
                         && matches!(

@@ -19,6 +19,7 @@ mod link_faults;
 mod link_rules;
 mod node_selection;
 mod partition;
+mod port_filter;
 mod profiles;
 mod serialization;
 mod setting;
@@ -39,6 +40,8 @@ use self::link_rules::{LinkRules, rerouted_paths};
 pub use self::node_selection::NameScope;
 use self::node_selection::{PathSelection, RuleEndpoint};
 pub use self::partition::Partition;
+use self::partition::ResolvedPartition;
+pub use self::port_filter::PortFilter;
 pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
@@ -53,6 +56,8 @@ pub enum RuleError {
     Invalid(#[from] ImpairmentFileErrorKind),
     #[error("a partition {0} cuts no path; name two different sides")]
     CutsNothing(Partition),
+    #[error("a link carries all ports; remove --only and --except, or limit a path with --rate")]
+    NotForPorts,
     #[error("the partition {0} exists already and lasts longer; end it with `longhaul heal` first")]
     LastsLonger(Partition),
     #[error("there is no partition {0}; {known}", known = list(.1))]
@@ -87,21 +92,6 @@ pub struct Rules {
     members: BTreeSet<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     journal: Option<Journal>,
-}
-
-/// A partition with its names resolved.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct ResolvedPartition {
-    stated: Partition,
-    paths: PathSelection,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    until: Option<Expiry>,
-}
-
-impl ResolvedPartition {
-    fn is_same(&self, other: &Self) -> bool {
-        self.stated.is_same(&other.stated) && self.paths.among == other.paths.among
-    }
 }
 
 fn list(partitions: &[Partition]) -> String {
@@ -175,7 +165,7 @@ impl Rules {
 
     /// Describes each partition, with its end if it has one.
     pub fn partition_list(&self) -> impl Iterator<Item = String> {
-        (self.cuts.iter()).map(|cut| format!("{}{}", cut.stated, until_suffix(cut.until)))
+        (self.cuts.iter()).map(|cut| format!("{cut}{}", until_suffix(cut.until)))
     }
 
     /// Returns `true` if no network is applied beneath the rules.
@@ -212,9 +202,11 @@ impl Rules {
             .collect())
     }
 
-    /// Returns the paths between the nodes of `scope` that partitions cut.
+    /// Returns the paths between the nodes of `scope` that partitions cut for all ports.
     pub fn cut_paths(&self, scope: &NameScope) -> Vec<NodePair> {
-        paths_cut_by(&self.cuts, scope)
+        let mut whole = self.cuts.clone();
+        whole.retain(|cut| cut.ports.is_empty());
+        paths_cut_by(&whole, scope)
     }
 
     /// Records a change, and returns the paths that it selects among the nodes of `scope`. Leaves
@@ -248,7 +240,13 @@ impl Rules {
             .iter()
             .find_map(|row| row.as_applied().topology.as_deref());
         let links_before = topology.map(|base| self.links.on(base));
+        let all_ports = PortFilter::default();
+        let (ports, change) = match change {
+            RuleChange::Selected(ports, inner) if inner.accepts_ports() => (ports, &**inner),
+            other => (&all_ports, other),
+        };
         let mut paths = match change {
+            RuleChange::Selected(..) => return Err(RuleError::NotForPorts),
             RuleChange::Set(rule) if rule.link().is_some() => {
                 match until {
                     Some(until) => self.links.set_until(rule, until, topology)?,
@@ -288,14 +286,13 @@ impl Rules {
             } => {
                 let paths = self.both_ways(nodes, peers.as_deref(), scope, regions)?;
                 let selected = select(&paths, scope)?;
-                let effect = SettingEffect::Profile(*profile);
-                self.perform(Operation::Set(PathSetting {
-                    paths,
-                    service: None,
-                    effect,
+                self.add_settings(
+                    &paths,
+                    ports,
+                    None,
+                    &SettingEffect::Profile(*profile),
                     until,
-                    tag: None,
-                }));
+                );
                 selected
             }
             RuleChange::Converge(names) => {
@@ -303,7 +300,7 @@ impl Rules {
                 Vec::new()
             }
             RuleChange::Set(rule) => {
-                let paths = self.set(rule, until, scope, regions, base)?;
+                let paths = self.set(rule, ports, until, scope, regions, base)?;
                 let is_reset =
                     rule.puts_back() && rule.0.names().iter().all(|names| names == &["*"]);
                 if let Some(topology) = topology.filter(|_| is_reset) {
@@ -311,7 +308,9 @@ impl Rules {
                 }
                 paths
             }
-            RuleChange::Partition(partition) => self.partition(partition, until, scope, regions)?,
+            RuleChange::Partition(partition) => {
+                self.partition(partition, ports, until, scope, regions)?
+            }
             RuleChange::Heal(partition) => {
                 let stated = partition
                     .as_ref()
@@ -332,6 +331,7 @@ impl Rules {
     fn set(
         &mut self,
         rule: &PathRule,
+        ports: &PortFilter,
         until: Option<Expiry>,
         scope: &NameScope,
         regions: &Regions,
@@ -348,16 +348,14 @@ impl Rules {
         };
         let paths = self.confined(paths, scope);
         let selected = select(&paths, scope)?;
-        self.check(rule, &selected, scope, base)?;
+        let own = rule.0.service.map(|service| service.value);
+        for service in ports.services(own) {
+            let mut narrowed = rule.clone();
+            narrowed.0.service = service.map(super::path_rule::at);
+            self.check(&narrowed, &selected, scope, base)?;
+        }
         for effect in effects(rule) {
-            let setting = PathSetting {
-                paths: paths.clone(),
-                service: rule.0.service.map(|service| service.value),
-                effect,
-                until,
-                tag: None,
-            };
-            self.perform(Operation::Set(setting));
+            self.add_settings(&paths, ports, own, &effect, until);
         }
         Ok(selected)
     }
@@ -365,6 +363,7 @@ impl Rules {
     fn partition(
         &mut self,
         partition: &Partition,
+        ports: &PortFilter,
         until: Option<Expiry>,
         scope: &NameScope,
         regions: &Regions,
@@ -373,6 +372,7 @@ impl Rules {
         let may_cut_later = paths.from != paths.to && scope.may_gain(&paths);
         let cut = ResolvedPartition {
             stated: partition.clone(),
+            ports: ports.clone(),
             paths,
             until,
         };

@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::node_selection::PathSelection;
+use super::{Expiry, PortFilter};
 use longhaul_core::sanitize::OneLine;
 
 /// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
@@ -18,6 +20,15 @@ pub struct Partition {
 }
 
 impl Partition {
+    /// Describes the partition as JSON, with its `ports` unless it cuts all.
+    pub fn document(&self, ports: &PortFilter) -> serde_json::Value {
+        let mut document = serde_json::json!(self);
+        if !ports.is_empty() {
+            document["ports"] = serde_json::json!(ports);
+        }
+        document
+    }
+
     /// Returns `true` if both partitions name the same sides, in any order that means the same.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         let [(a, b), theirs] = [self, other].map(|partition| {
@@ -40,5 +51,30 @@ impl fmt::Display for Partition {
         } else {
             write!(f, "between {a} and {b}")
         }
+    }
+}
+
+/// A partition with its names resolved.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ResolvedPartition {
+    pub(super) stated: Partition,
+    pub(super) paths: PathSelection,
+    #[serde(default, skip_serializing_if = "PortFilter::is_empty")]
+    pub(super) ports: PortFilter,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) until: Option<Expiry>,
+}
+
+impl ResolvedPartition {
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.stated.is_same(&other.stated)
+            && self.paths.among == other.paths.among
+            && self.ports == other.ports
+    }
+}
+
+impl fmt::Display for ResolvedPartition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.stated, self.ports)
     }
 }

@@ -22,7 +22,7 @@ impl PathSetting {
     /// Returns the profile, if this setting gives it to `node` for all its paths.
     fn whole_profile_of(&self, scope: &NameScope, node: NodeIndex) -> Option<AccessProfile> {
         self.profile_of(scope, node)
-            .filter(|_| self.paths.to.is_everyone())
+            .filter(|_| self.paths.to.is_everyone() && self.service.is_none())
     }
 
     /// Returns the changes of the uplink and downlink of `node` that a profile makes.
@@ -59,14 +59,18 @@ pub(super) fn expand(
             expanded.push((*setting).clone());
         }
         for (direction, end) in [from, to].into_iter().enumerate() {
-            let mut later = settings[index + 1..].iter();
+            let mut later = settings[index + 1..]
+                .iter()
+                .filter(|later| later.replaces_profile(setting));
             let profile = setting.profile_of(scope, end);
             let Some(profile) =
                 profile.filter(|_| later.all(|later| later.profile_of(scope, end).is_none()))
             else {
                 continue;
             };
-            if let Some(replaced) = in_base.get(scope.members[end].name.as_str()) {
+            if let Some(replaced) = in_base.get(scope.members[end].name.as_str())
+                && setting.service.is_none()
+            {
                 // It must leave the base, and not a value that a setting has put in its place.
                 let effect = SettingEffect::WithoutProfile(*replaced);
                 expanded.insert(
@@ -78,7 +82,7 @@ pub(super) fn expand(
                 );
             }
             let mut effects = vec![SettingEffect::Profile(profile)];
-            if !setting.paths.to.is_everyone() {
+            if setting.whole_profile_of(scope, end).is_none() {
                 effects.push(SettingEffect::Fields(Box::new(rule(&PathChanges {
                     rate: Some(RateOrNone(Some(profile.rates()[direction]))),
                     ..PathChanges::default()

@@ -77,6 +77,7 @@ impl Rules {
             version: self.version,
             json: serde_json::json!(self).to_string(),
             is_required: !self.cuts.is_empty() || !self.links.is_empty(),
+            has_port_filters: self.has_port_filters(),
             scope: None,
             schedule: None,
         }

@@ -5,16 +5,21 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::change::until_suffix;
+use super::journal::Operation;
 use super::node_selection::PathSelection;
-use super::{Expiry, serialization};
+use super::{Expiry, PortFilter, Rules, serialization};
 use crate::intended::rule_fields::Rule;
 use crate::intended::{AccessProfile, DelayChange, PathRule};
 use longhaul_core::units::Delay;
+use longhaul_shaping::ProtocolPorts;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PathSetting {
     pub(super) paths: PathSelection,
-    pub(super) service: Option<longhaul_shaping::ProtocolPorts>,
+    pub(super) service: Option<ProtocolPorts>,
+    /// The services that stay as they are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) except: Vec<ProtocolPorts>,
     pub(super) effect: SettingEffect,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) until: Option<Expiry>,
@@ -39,12 +44,49 @@ pub(super) enum SettingEffect {
     WithoutProfile(AccessProfile),
 }
 
+impl PathSetting {
+    pub(super) fn has_same_ports(&self, other: &Self) -> bool {
+        self.service == other.service && self.except == other.except
+    }
+
+    /// Returns `true` if this profile takes the place of an `earlier` one of the same node.
+    pub(super) fn replaces_profile(&self, earlier: &Self) -> bool {
+        self.service.is_none() || self.has_same_ports(earlier)
+    }
+}
+
+impl Rules {
+    /// Adds `effect` for each service that `ports` selects, or else for the rule's `own`.
+    pub(super) fn add_settings(
+        &mut self,
+        paths: &PathSelection,
+        ports: &PortFilter,
+        own: Option<ProtocolPorts>,
+        effect: &SettingEffect,
+        until: Option<Expiry>,
+    ) {
+        for service in ports.services(own) {
+            self.perform(Operation::Set(PathSetting {
+                paths: paths.clone(),
+                service,
+                except: ports.except.clone(),
+                effect: effect.clone(),
+                until,
+                tag: None,
+            }));
+        }
+    }
+}
+
 /// Formats the setting, as in `from a to b: delay +5ms`.
 impl fmt::Display for PathSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.paths)?;
         if let Some(service) = self.service {
             write!(f, "for {service}, ")?;
+        }
+        for service in &self.except {
+            write!(f, "except {service}, ")?;
         }
         write!(f, "{}{}", self.effect, until_suffix(self.until))
     }

@@ -18,6 +18,7 @@ impl Rules {
     ) -> Result<Vec<NodePair>, RuleError> {
         let is_setting = match change {
             RuleChange::Set(rule) => rule.link().is_none(),
+            RuleChange::Selected(_, inner) => !inner.cuts(),
             other => matches!(other, RuleChange::Profile { .. }),
         };
         let paths = self.record_until(

@@ -363,7 +363,7 @@ fn probe_here(order: &ProbeRequest) -> Result<ProbeReport, ProbeError> {
 }
 
 /// Waits until the packets that entered `paths` before `cut_at` have left the emulated network.
-fn drain(
+pub(super) fn drain(
     testbed: &mut dyn Testbed,
     paths: &[PathOverride],
     cut_at: Instant,

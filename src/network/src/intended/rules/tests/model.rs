@@ -166,3 +166,75 @@ fn seeded_sequences_agree_with_model() {
         }
     }
 }
+
+/// Returns the impairment of a TCP port from the first node to the second.
+fn port_impairment(row: &Row, scope: &NameScope, port: ProtocolPorts) -> Impairment {
+    if row
+        .exclusions
+        .iter()
+        .any(|selector| selector.service == port)
+    {
+        return Impairment::default();
+    }
+    let path = row.to_node(&scope.nodes[1]);
+    let own = path.ports.into_iter().find(|(known, _)| *known == port);
+    own.map_or(path.all, |(_, impairment)| impairment)
+}
+
+#[test]
+fn seeded_changes_of_ports_agree_with_model() {
+    let services: [ProtocolPorts; 3] =
+        ["tcp:1", "tcp:2", "tcp:3"].map(|text| text.parse().unwrap());
+    let scope = scope(&[2, 3]);
+    for seed in 0..20 {
+        let mut dice = Dice(seed);
+        let initial = dice.pick(&[0, 10]);
+        let base = base(&scope, initial);
+        let mut rules = Rules::default();
+        let mut model = [(initial, false); 3];
+        for step in 0..40 {
+            let named = dice.pick(&services[..2]);
+            let action = dice.below(6);
+            let mode = if action < 4 { dice.below(3) } else { 0 };
+            let ports = PortFilter {
+                only: Vec::from_iter((mode == 1).then_some(named)),
+                except: Vec::from_iter((mode == 2).then_some(named)),
+            };
+            let fields = ["delay=0ms", "delay=7ms", "delay=+3ms"]
+                .get(action)
+                .copied();
+            let change = match action {
+                3 => RuleChange::Partition(partition("db", None, false)),
+                4 => RuleChange::Heal(None),
+                _ => RuleChange::Set(rule(["db", "cache"], false, fields.unwrap_or_default())),
+            };
+            rules
+                .record(
+                    &change.for_ports(&ports),
+                    &scope,
+                    &Regions::default(),
+                    &base,
+                )
+                .unwrap();
+            let rows = rules.rows(&scope, &base);
+            for (service, (millis, is_cut)) in services.into_iter().zip(&mut model) {
+                match action {
+                    _ if mode != 0 && (service == named) != (mode == 1) => {}
+                    0 => *millis = 0,
+                    1 => *millis = 7,
+                    2 => *millis += 3,
+                    3 => *is_cut = true,
+                    4 => *is_cut = false,
+                    _ => *millis = initial,
+                }
+                let actual = port_impairment(&rows[0], &scope, service);
+                assert_eq!(
+                    (actual.delay, actual.expected_loss() > 0.5),
+                    (delay(*millis).delay, *is_cut),
+                    "seed {seed}, step {step}, {service}"
+                );
+            }
+            assert_eq!(Rules::newest(&rows).unwrap(), rules);
+        }
+    }
+}
