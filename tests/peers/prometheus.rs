@@ -1,5 +1,5 @@
-//! Tests of `longhaul traffic` against a real Prometheus with synthetic series. No service mesh is
-//! run.
+//! Tests of traffic and of the queries for verdicts, against a real Prometheus with synthetic
+//! series. No service mesh is run.
 
 use std::fmt::Write;
 use std::fs;
@@ -8,6 +8,8 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
+use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_rescheduler::traffic::prometheus::{MetricQueries, PrometheusClient};
 use serde_json::Value;
 
 /// A counter: its name, its labels, and its growth per second.
@@ -96,6 +98,10 @@ fn series() -> Vec<Series> {
             100,
         ),
         ("traces_service_graph_request_total", spans, 2),
+        ("seconds_bucket", r#"le="0.1""#.to_owned(), 90),
+        ("seconds_bucket", r#"le="0.3""#.to_owned(), 100),
+        ("seconds_bucket", r#"le="+Inf""#.to_owned(), 100),
+        ("idle_total", r#"job="a""#.to_owned(), 0),
     ]);
     all
 }
@@ -113,6 +119,7 @@ fn open_metrics() -> String {
             writeln!(text, "{name}{{{labels}}} {value} {}", now - 300 + 5 * step).unwrap();
         }
     }
+    writeln!(text, "stopped_seconds 0.1 {}", now - 90).unwrap();
     text + "# EOF\n"
 }
 
@@ -267,4 +274,47 @@ fn each_metrics_source_yields_call_graph_edges() {
         "{output:?}"
     );
     assert_eq!(fs::read(folder.join("edges.csv")).unwrap(), before);
+}
+
+#[test]
+fn only_fresh_single_values_of_queries_are_evidence() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(server) = Prometheus::start(folder.path()) else {
+        return;
+    };
+    let client = PrometheusClient::new(server.url.parse().unwrap(), Vec::new());
+    let errors = r#"sum(rate(response_total{classification="failure"}[1m]))
+        / sum(rate(response_total{namespace="$namespace",direction="outbound"}[$window]))"#;
+    for (latency, expected) in [
+        (
+            "histogram_quantile(0.95, rate(seconds_bucket[$window]))",
+            "200 ms",
+        ),
+        ("missing_seconds", "has no data"),
+        ("rate(idle_total[$window]) / 0", "has no data"),
+        ("avg_over_time(stopped_seconds[$window])", "has no data"),
+        ("stopped_seconds", "is stale"),
+        ("max(stopped_seconds)", "hides the age"),
+        ("avg_over_time(stopped_seconds[5m])", "use [$window]"),
+        ("rate(seconds_bucket[$window])", "returns 3 series"),
+        ("vector(-1)", "returns -1"),
+        ("rate(", "parse error"),
+    ] {
+        let queries = MetricQueries {
+            latency: Some(latency.to_owned()),
+            errors: Some(errors.to_owned()),
+        };
+        let readings = queries.read(
+            &Kubectl::default(),
+            Some(&client),
+            "books",
+            Duration::from_secs(60),
+        );
+        let found = match readings.latency_ms {
+            Some(ms) => format!("{ms:.0} ms"),
+            None => readings.problem().unwrap(),
+        };
+        assert!(found.contains(expected), "{latency}: {found}");
+        assert!((readings.error_share.unwrap() - 0.1).abs() < 1e-6);
+    }
 }

@@ -34,6 +34,7 @@ use longhaul_core::sanitize::shown_path;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::measured_delays;
+use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::traffic::observe;
 
 /// The time for which probes and traffic are observed. Prometheus needs four scrapes.
@@ -41,7 +42,8 @@ const WINDOW: Duration = Duration::from_secs(30);
 const PROMETHEUS_WINDOW: Duration = Duration::from_secs(60);
 
 /// The options that compute a new recommendation.
-const RECOMMENDING: [&str; 10] = [
+const RECOMMENDING: [&str; 11] = [
+    "allow_trade_offs",
     "over",
     "by",
     "pin",
@@ -164,6 +166,8 @@ pub(super) struct MovePlan {
     pub(super) gain_range: Option<[f64; 2]>,
     /// True if recommended moves were left out for lack of traffic data.
     is_withheld: bool,
+    /// The delays of `--matrix`.
+    matrix: Option<DelayMatrix>,
 }
 
 impl MoveArgs {
@@ -205,14 +209,15 @@ impl MoveArgs {
                 .collect(),
             gain_range,
             is_withheld: false,
+            matrix: None,
         }
     }
 
     fn plan(&self, kubectl: &Kubectl, out: &mut dyn Write) -> anyhow::Result<MovePlan> {
         let is_given = self.recommendation.is_some() || self.workload.is_some();
         anyhow::ensure!(
-            !is_given || self.namespace.prometheus.is_none() || !self.probes.probe.is_empty(),
-            "--prometheus has no effect on given moves, unless --probe judges them; add --probe"
+            !is_given || self.namespace.prometheus.is_none() || self.probes.wants_verdict(),
+            "--prometheus has no effect on given moves, unless they are judged; add --probe or --judge"
         );
         if let Some(file) = &self.recommendation {
             let saved = SavedRecommendation::parse(read_text(file)?.as_bytes())
@@ -242,6 +247,7 @@ impl MoveArgs {
             gains_ms: Vec::new(),
             gain_range: None,
             is_withheld: false,
+            matrix: None,
         };
         if self.delays.is_none() {
             self.split.check_selection_used()?;
@@ -258,11 +264,13 @@ impl MoveArgs {
                 .as_deref()
                 .map(|file| self.split.load(file))
                 .transpose()?,
+            policy: &self.policy,
             placer: place::placer(&self.policy, &self.set, self.seed)?,
             max_moves: self.max_moves,
             within: self.within,
             is_rollout: false,
         };
+        let matrix = options.delays.clone();
         let advice = PlacementAdvice::new(&self.namespace, kubectl, options)?;
         advice.print(out)?;
         let found = &advice.recommendation;
@@ -276,12 +284,15 @@ impl MoveArgs {
             plan.is_withheld = true;
             return Ok(plan);
         }
-        Ok(self.recommended(
-            plan.namespace,
-            &found.moves,
-            found.unit.symbol(),
-            Some([found.gain.low, found.gain.high]),
-        ))
+        Ok(MovePlan {
+            matrix,
+            ..self.recommended(
+                plan.namespace,
+                &found.moves,
+                found.unit.symbol(),
+                Some([found.gain.low, found.gain.high]),
+            )
+        })
     }
 
     fn check(&self, kubectl: &Kubectl, plan: &MovePlan) -> anyhow::Result<Vec<PreflightResult>> {
@@ -295,7 +306,7 @@ impl MoveArgs {
         match ClusterSnapshot::read(kubectl, &plan.namespace) {
             // The right to create a `PodMove` is enough for a plain move.
             Err(ApiError::Forbidden(_))
-                if self.workload.is_some() && !self.dry_run && self.probes.probe.is_empty() =>
+                if self.workload.is_some() && !self.dry_run && !self.probes.wants_verdict() =>
             {
                 print_note(
                     "cannot show which data the move discards; that requires the role \
@@ -306,9 +317,21 @@ impl MoveArgs {
             snapshot => {
                 let snapshot = snapshot?;
                 // The output says so if the connections could not be counted.
-                let traffic = (!self.rollback)
+                let mut traffic = (!self.rollback)
                     .then(|| observe(kubectl, None, &snapshot, 2 * WINDOW, None).ok())
                     .flatten();
+                if let Some(traffic) = &mut traffic {
+                    traffic.resolve(&snapshot);
+                    let safety = client::assess(
+                        &snapshot,
+                        traffic,
+                        plan.delays(kubectl).as_ref(),
+                        &plan.moves,
+                    );
+                    if !safety.is_safe() {
+                        print_note(&safety.to_string());
+                    }
+                }
                 Ok(client::check(snapshot, traffic.as_ref(), &plan.moves))
             }
         }
@@ -345,14 +368,24 @@ impl MoveArgs {
         let sensors = BatchSensors {
             probes: probes.iter().map(ExternalProbe::series).collect(),
             traffic: &|snapshot, window, sent| {
-                observe(kubectl, prometheus.as_ref(), snapshot, window, Some(sent))
+                observe(
+                    kubectl,
+                    prometheus.as_ref(),
+                    snapshot,
+                    window,
+                    (!probes.is_empty()).then_some(sent),
+                )
             },
-            // Without measured delays, the round trips of the sockets count.
-            delays: if probes.is_empty() {
-                None
-            } else {
-                measured_delays(kubectl).unwrap_or_default()
+            metrics: &|window| {
+                self.probes
+                    .queries()
+                    .read(kubectl, prometheus.as_ref(), &plan.namespace, window)
             },
+            delays: self
+                .probes
+                .wants_verdict()
+                .then(|| plan.delays(kubectl))
+                .flatten(),
             window: if prometheus.is_some() {
                 PROMETHEUS_WINDOW
             } else {
@@ -369,11 +402,20 @@ impl MoveArgs {
                 let _ = out.flush();
             },
         };
-        Ok(batch.run(&plan.moves, (!probes.is_empty()).then_some(&sensors)))
+        Ok(batch.run(&plan.moves, self.probes.wants_verdict().then_some(&sensors)))
     }
 }
 
 impl MovePlan {
+    fn delays(&self, kubectl: &Kubectl) -> Option<DelayMatrix> {
+        self.matrix.clone().or_else(|| {
+            measured_delays(kubectl).unwrap_or_else(|error| {
+                print_note(&format!("cannot tell whether an edge gets longer: {error}"));
+                None
+            })
+        })
+    }
+
     /// Returns the predicted gain of the moves that were carried out.
     pub(super) fn predicted_ms(&self, report: &BatchReport) -> Option<f64> {
         let gains = self.gains_ms.iter().take(done(report).count());

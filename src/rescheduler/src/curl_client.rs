@@ -22,8 +22,26 @@ const UNTRUSTED_CERTIFICATE: i32 = 60;
 const TRAILER: &str = "\n%{http_code} %{time_namelookup} %{time_connect} %{time_pretransfer} \
                        %{time_total} %{redirect_url}";
 
-/// Fetches a URL. Secrets go to standard input, because other users can read a command line.
 pub(crate) fn get(
+    url: &str,
+    credentials: &Credentials,
+    timeout: Duration,
+) -> Result<Response, HttpError> {
+    fetch(&[], url, credentials, timeout)
+}
+
+/// Like [`get`], but ignores `~/.curlrc`, whose retries or redirects would hide failures.
+pub(crate) fn probe(
+    url: &str,
+    credentials: &Credentials,
+    timeout: Duration,
+) -> Result<Response, HttpError> {
+    fetch(&["-q"], url, credentials, timeout)
+}
+
+/// Fetches a URL. Secrets go to standard input, because other users can read a command line.
+fn fetch(
+    first_options: &[&str],
     url: &str,
     credentials: &Credentials,
     timeout: Duration,
@@ -31,6 +49,7 @@ pub(crate) fn get(
     let mut files = Vec::new();
     let config = config(url, credentials, &mut files)?;
     let mut child = Command::new("curl")
+        .args(first_options)
         .args(["--silent", "--show-error", "--globoff", "--netrc-optional"])
         .args(["--config", "-", "--write-out", TRAILER])
         .args(["--max-time", &timeout.as_secs().to_string()])

@@ -26,30 +26,6 @@ impl Moments {
         self.squares += other.squares;
     }
 
-    /// Returns the summary of `count` values with the same distribution, or of zeros if it is
-    /// empty.
-    pub(crate) fn with_count(self, count: f64) -> Self {
-        let factor = if self.is_empty() {
-            0.0
-        } else {
-            count / self.count
-        };
-        Self {
-            count,
-            sum: self.sum * factor,
-            squares: self.squares * factor,
-        }
-    }
-
-    /// Returns the summary after `offset` is added to each value.
-    pub(crate) fn shifted(self, offset: f64) -> Self {
-        Self {
-            count: self.count,
-            sum: self.sum + self.count * offset,
-            squares: self.squares + offset * (2.0 * self.sum + self.count * offset),
-        }
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.count <= 0.0
     }
@@ -85,6 +61,58 @@ impl FromIterator<f64> for Moments {
             all.add(Self::repeated(value, 1.0));
         }
         all
+    }
+}
+
+/// Counts of times in buckets that grow by 5 %, up to four minutes. Only used buckets are stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TimeHistogram(Vec<(u8, u32)>);
+
+impl TimeHistogram {
+    const GROWTH: f64 = 1.05;
+
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // The cast saturates.
+    pub(crate) fn record(&mut self, ms: f64, count: u32) {
+        self.increase((1.0 + ms).log(Self::GROWTH).round() as u8, count);
+    }
+
+    fn increase(&mut self, bucket: u8, count: u32) {
+        match self.0.binary_search_by_key(&bucket, |(bucket, _)| *bucket) {
+            Ok(index) => self.0[index].1 = self.0[index].1.saturating_add(count),
+            Err(index) => self.0.insert(index, (bucket, count)),
+        }
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        for (bucket, count) in &other.0 {
+            self.increase(*bucket, *count);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn bucket_ms(bucket: u8) -> f64 {
+        Self::GROWTH.powi(bucket.into()) - 1.0
+    }
+
+    /// Returns the numbers of times above `ms`, and of the others.
+    pub(crate) fn split_at(&self, ms: f64) -> [f64; 2] {
+        let mut counts = [0.0; 2];
+        for (bucket, count) in &self.0 {
+            counts[usize::from(Self::bucket_ms(*bucket) <= ms)] += f64::from(*count);
+        }
+        counts
+    }
+
+    /// Returns the 95th percentile, which needs 20 times.
+    pub(crate) fn p95_ms(&self) -> Option<f64> {
+        let mut times = self.0.iter().map(|(bucket, _)| Self::bucket_ms(*bucket));
+        times.find(|ms| {
+            let [slower, others] = self.split_at(*ms);
+            slower + others >= 20.0 * slower.max(1.0)
+        })
     }
 }
 

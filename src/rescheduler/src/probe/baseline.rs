@@ -33,7 +33,7 @@ fn send_series(url: &str) -> Vec<ProbeSample> {
     };
     std::iter::repeat_with(|| {
         thread::sleep(INTERVAL);
-        request.send(curl_client::get)
+        request.send(curl_client::probe)
     })
     .take(PROBES)
     .collect()

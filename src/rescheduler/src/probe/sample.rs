@@ -149,12 +149,12 @@ mod tests {
         ] {
             request.credentials.headers = parse_headers(headers).unwrap();
             request.status = status;
-            let sample = format!("{:?}", request.send(curl_client::get));
+            let sample = format!("{:?}", request.send(curl_client::probe));
             assert!(sample.contains(expected), "{sample}");
         }
         server.join().unwrap();
         "http://127.0.0.1:0/".clone_into(&mut request.url);
-        let sample = request.send(curl_client::get);
+        let sample = request.send(curl_client::probe);
         assert!(
             matches!(&sample, ProbeSample::Rejected(why) if why.contains("cannot connect")),
             "{sample:?}"

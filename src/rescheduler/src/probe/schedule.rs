@@ -39,9 +39,6 @@ impl Slot {
     }
 }
 
-/// The share of the time that slots for probes take.
-pub(crate) const PROBE_SHARE: f64 = PROBE_SLOT_MS as f64 / CYCLE_MS as f64;
-
 /// The response time above which a probe does not fit into its slot.
 pub(crate) const MAX_PROBE_TIME: Duration =
     Duration::from_millis(PROBE_SLOT_MS).saturating_sub(GUARD);

@@ -34,8 +34,22 @@ pub fn observe(
     window: Duration,
     probes: Option<usize>,
 ) -> Result<TrafficGraph, TrafficError> {
-    let mut traffic = match prometheus {
-        Some(prometheus) => prometheus.observe(api, &snapshot.namespace, window)?,
+    let is_detecting = prometheus.is_some_and(|client| client.sources.len() > 1);
+    let mut traffic = match prometheus
+        .map(|client| client.observe(api, &snapshot.namespace, window))
+    {
+        // Without a mesh, Prometheus serves only the operator's own queries.
+        Some(Err(missing @ TrafficError::NoSeries { .. })) if is_detecting => {
+            let mut traffic = match sockets::observe(api, snapshot, window, probes.is_some()) {
+                Err(TrafficError::NoAgents) => return Err(missing),
+                result => result?,
+            };
+            let note =
+                "Prometheus has no mesh metrics for this window, so the traffic agents were used";
+            traffic.notes.push(note.to_owned());
+            traffic
+        }
+        Some(result) => result?,
         None => sockets::observe(api, snapshot, window, probes.is_some())?,
     };
     traffic.remove_probes(probes.unwrap_or_default());

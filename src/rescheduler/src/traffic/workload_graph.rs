@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::ClusterSnapshot;
 use crate::moves;
-use crate::probe::schedule::Slot;
-use crate::statistics::Moments;
+use crate::statistics::{Moments, TimeHistogram};
 
 /// The prefix that distinguishes a node's name from a workload's.
 const NODE_PREFIX: &str = "node:";
@@ -202,15 +201,12 @@ pub struct TrafficGraph {
     pub quiet_share: Option<f64>,
     /// The number of probes whose resulting calls are part of the totals.
     pub(crate) mixed_probes: f64,
-    /// The response time of a probe, as a substitute if that of the users is unknown.
-    pub(crate) probed_response_ms: Option<f64>,
     /// The round trips in milliseconds to each outside server, from the nodes that call it.
     pub(crate) outside_round_trips: BTreeMap<TrafficEndpoint, BTreeMap<String, Moments>>,
     /// The number of open connections that each pod has accepted, if the source knows it.
     pub(crate) open_connections: BTreeMap<String, usize>,
-    /// The calls per second that arrived in each slot, including probes, by workload and node. Only
-    /// an observer that probes gets them.
-    pub(crate) slot_rates: BTreeMap<[String; 2], BTreeMap<Slot, f64>>,
+    /// The sampled times that the callee of each edge took to respond.
+    pub(crate) response_times: BTreeMap<(TrafficEndpoint, TrafficEndpoint), TimeHistogram>,
 }
 
 impl TrafficGraph {
@@ -225,10 +221,9 @@ impl TrafficGraph {
             is_incomplete: false,
             quiet_share: None,
             mixed_probes: 0.0,
-            probed_response_ms: None,
             outside_round_trips: BTreeMap::new(),
             open_connections: BTreeMap::new(),
-            slot_rates: BTreeMap::new(),
+            response_times: BTreeMap::new(),
         }
     }
 
@@ -324,10 +319,19 @@ impl TrafficGraph {
     pub(crate) fn arriving_at(&self, workloads: &[String]) -> TrafficEdge {
         let mut total = TrafficEdge::default();
         for ((from, to), edge) in &self.edges {
-            if workloads.iter().any(|name| to.local() == Some(name))
-                && !workloads.iter().any(|name| from.local() == Some(name))
-            {
+            if enters(workloads, from, to) {
                 total.add(edge);
+            }
+        }
+        total
+    }
+
+    /// Returns the response times of the traffic that [`Self::arriving_at`] sums.
+    pub(crate) fn response_times_at(&self, workloads: &[String]) -> TimeHistogram {
+        let mut total = TimeHistogram::default();
+        for ((from, to), times) in &self.response_times {
+            if enters(workloads, from, to) && !from.is_prober() {
+                total.add(times);
             }
         }
         total
@@ -359,4 +363,9 @@ impl TrafficGraph {
             ));
         }
     }
+}
+
+fn enters(workloads: &[String], from: &TrafficEndpoint, to: &TrafficEndpoint) -> bool {
+    workloads.iter().any(|name| to.local() == Some(name))
+        && !workloads.iter().any(|name| from.local() == Some(name))
 }

@@ -1,8 +1,8 @@
 //! Judges a round of moves, for the controller and for `longhaul move`. Performs no I/O.
 //!
 //! Each comparison of the windows before and after the round gives a finding, and the worst one is
-//! the verdict. Missing evidence is a finding too, so `Kept` needs the users' traffic in both
-//! windows, and responses that depend on every moved pod.
+//! the verdict. Missing evidence is a finding too: every round needs the traffic of both windows,
+//! and one that may lengthen an edge also needs the 95th percentile of the users' response times.
 
 mod evidence;
 mod probe_measurement;
@@ -15,17 +15,26 @@ mod user_traffic;
 
 use std::time::Duration;
 
-use longhaul_matrix::DelayMatrix;
-
-pub(crate) use self::evidence::{Evidence, Reach};
+pub(crate) use self::evidence::Evidence;
 pub(crate) use self::probe_measurement::{ProbeMeasurement, find_burst};
+use self::response_stats::{DOUBT_SCORE, HARM_SCORE, RESOLUTION_MS, judge_slowdown};
 pub(crate) use self::response_stats::{
     MeasurementWindow, ResponseStats, RollbackThresholds, RollbackVerdict, judge,
 };
 use crate::moves::rollback::WorkloadCheckpoint;
+use crate::recommend::MoveSafety;
+use crate::statistics::{TimeHistogram, log_likelihood_ratio, share_score};
 
 /// The length up to which the window after a round grows while its verdict is inconclusive.
 pub(crate) const EXTENDED_WINDOW: Duration = Duration::from_secs(60);
+
+/// The resolution of a single time from a socket: a usual tick of the kernel, and some rounding.
+const TICK_MS: f64 = 5.0;
+
+/// The samples of a trade-off must rule out this share of slow requests, with this log-likelihood
+/// ratio. That takes 29 samples if none is slow.
+const HIDDEN_SHARE: f64 = 0.1;
+const HIDDEN_EVIDENCE: f64 = 3.0;
 
 /// A verdict with its reason.
 pub(crate) type Finding = (RollbackVerdict, String);
@@ -38,53 +47,68 @@ pub(crate) struct RoundComparison<'a> {
     pub(crate) after: &'a Evidence,
     /// The overall responses before and after, with the load and delays that may excuse a slowdown.
     pub(crate) windows: Option<(MeasurementWindow, MeasurementWindow)>,
-    /// The present delays. They apply to both windows, so that only the moves make a difference.
-    pub(crate) delays: Option<&'a DelayMatrix>,
+    pub(crate) safety: &'a MoveSafety,
     pub(crate) thresholds: RollbackThresholds,
 }
 
 impl RoundComparison<'_> {
     pub(crate) fn judge(&self) -> Finding {
+        let mut findings = vec![(RollbackVerdict::Kept, self.safety.to_string())];
+        findings.extend(self.compare());
+        findings.extend(self.gap().map(|why| (RollbackVerdict::Inconclusive, why)));
+        summarise(findings)
+    }
+
+    /// Compares everything that was observed in both windows.
+    pub(crate) fn compare(&self) -> Vec<Finding> {
         let mut findings = self.compare_probes();
-        let is_probed = !findings.is_empty();
         let users = self.before.users.as_ref().zip(self.after.users.as_ref());
-        let is_meshed =
-            users.is_some_and(|(before, after)| before.has_failures && after.has_failures);
-        if let Some((before, after)) = self.windows.filter(|_| !is_probed && !is_meshed) {
+        let has_statuses = !findings.is_empty()
+            || users.is_some_and(|(before, after)| before.has_failures && after.has_failures);
+        if let Some((before, after)) = self.windows.filter(|_| !has_statuses) {
             findings.push(judge(before, after, self.thresholds));
         }
+        findings.extend(self.compare_latency_query());
+        findings.extend(self.compare_error_query());
         if let Some((before, after)) = users {
             findings.extend(before.compare(after, self));
+            if !has_statuses && self.after.metrics.error_share.is_none() {
+                let remark = "no probe, mesh or query shows whether requests fail";
+                findings.push((RollbackVerdict::Kept, remark.to_owned()));
+            }
         }
-        let mut gaps = Vec::new();
-        gaps.extend(
-            self.before
-                .gap()
-                .map(|why| format!("before the moves, {why}")),
-        );
-        gaps.extend(
-            self.after
-                .gap()
-                .filter(|_| gaps.is_empty())
-                .map(|why| format!("after the moves, {why}")),
-        );
-        if !is_probed && !is_meshed {
-            gaps.push(
-                "neither a probe nor a service mesh shows whether requests still succeed"
-                    .to_owned(),
-            );
-        } else if gaps.is_empty() {
-            gaps.extend(
-                self.moves
-                    .iter()
-                    .filter_map(|moved| self.check_reached(moved, is_meshed)),
-            );
+        findings
+    }
+
+    /// Describes the evidence that `Kept` needs and the round lacks.
+    fn gap(&self) -> Option<String> {
+        for (when, evidence) in [("before", self.before), ("after", self.after)] {
+            if let Some(why) = evidence.metrics.problem().as_deref().or(evidence.gap()) {
+                return Some(format!("{when} the moves, {why}"));
+            }
         }
-        findings.extend(
-            gaps.into_iter()
-                .map(|why| (RollbackVerdict::Inconclusive, why)),
-        );
-        summarise(findings)
+        if !self.before.probes.keys().eq(self.after.probes.keys()) {
+            return Some("the probes changed during the round".to_owned());
+        }
+        if !self.has_same_queries() {
+            return Some("the queries changed during the round".to_owned());
+        }
+        if !self.needs_sampled_times() {
+            return None;
+        }
+        let before = self.before.users.as_ref()?;
+        let why = before.missing_times(self.after.users.as_ref()?, self)?;
+        Some(format!(
+            "{why}, so a trade-off needs a Prometheus query for the latency"
+        ))
+    }
+
+    fn has_same_queries(&self) -> bool {
+        self.before.metrics.queries == self.after.metrics.queries
+    }
+
+    fn needs_sampled_times(&self) -> bool {
+        !self.safety.is_safe() && self.after.metrics.latency_ms.is_none()
     }
 
     /// Compares each probe that ran in both windows.
@@ -104,12 +128,6 @@ impl RoundComparison<'_> {
                 });
             }
         }
-        if !findings.is_empty() && !self.before.probes.keys().eq(self.after.probes.keys()) {
-            findings.push((
-                RollbackVerdict::Inconclusive,
-                "the probes changed during the round".to_owned(),
-            ));
-        }
         findings
     }
 
@@ -121,51 +139,76 @@ impl RoundComparison<'_> {
         judge(old, new, self.thresholds)
     }
 
-    /// Explains why the judged responses say nothing about a moved pod, if that is so.
-    fn check_reached(&self, moved: &WorkloadCheckpoint, is_meshed: bool) -> Option<String> {
-        let WorkloadCheckpoint { workload, to, .. } = moved;
-        if is_meshed {
-            let is_called = self.after.users.as_ref()?.calls(workload);
-            return (!is_called).then(|| format!("no request of a user reached {workload}"));
-        }
-        match self.after.reach(workload, to) {
-            Reach::Reached => None,
-            Reach::Missed => Some(format!(
-                "no probe reaches {workload} on {to} (add one whose path calls it, unless connections stay with other replicas)"
-            )),
-            Reach::Unclear if self.has_probe_followed(moved) => None,
-            Reach::Unclear => Some(format!(
-                "the traffic does not show whether a probe reaches {workload} on {to} (use a longer window, or make one move at a time)"
-            )),
-        }
-    }
-
-    /// Returns `true` if the only move made a probe faster by most of the distance moved. This
-    /// shows that the probe reaches the pod even if the users' calls are too many to count those of
-    /// probes.
-    fn has_probe_followed(&self, moved: &WorkloadCheckpoint) -> bool {
-        let distance = self
-            .delays
-            .filter(|_| self.moves.len() == 1)
-            .and_then(|delays| round_trip_ms(delays, [&moved.from, &moved.to]));
-        self.before.probes.iter().any(|(name, before)| {
-            self.after
-                .probes
-                .get(name)
-                .zip(distance)
-                .is_some_and(|(after, ms)| {
-                    let [old, new] = [before, after]
-                        .map(|probe| MeasurementWindow::from_responses(probe.capped));
-                    before.capped.mean_ms - after.capped.mean_ms > ms / 2.0
-                        && judge(new, old, self.thresholds).0 == RollbackVerdict::Slower
-                })
+    fn compare_latency_query(&self) -> Option<Finding> {
+        let old = self.before.metrics.latency_ms?;
+        let new = self
+            .after
+            .metrics
+            .latency_ms
+            .filter(|_| self.has_same_queries())?;
+        let change = format!("the latency query went from {old:.1} to {new:.1} ms");
+        let limit = old + RESOLUTION_MS.max(self.thresholds.worse * old);
+        Some(if new > limit {
+            self.slowdown(new / limit, change)
+        } else {
+            (RollbackVerdict::Kept, change)
         })
     }
-}
 
-fn round_trip_ms(delays: &DelayMatrix, nodes: [&String; 2]) -> Option<f64> {
-    let [from, to] = nodes.map(|node| delays.names().iter().position(|name| name.as_str() == node));
-    Some(delays.round_trip(from?, to?).as_millis_f64())
+    fn compare_error_query(&self) -> Option<Finding> {
+        let old = self.before.metrics.error_share?;
+        let new = self
+            .after
+            .metrics
+            .error_share
+            .filter(|_| self.has_same_queries())?;
+        let verdict = if new - old > self.thresholds.errors {
+            RollbackVerdict::Failing
+        } else {
+            RollbackVerdict::Kept
+        };
+        Some((
+            verdict,
+            format!(
+                "the error query went from {:.1} to {:.1} %",
+                100.0 * old,
+                100.0 * new
+            ),
+        ))
+    }
+
+    /// Compares the 95th percentiles, by the shares of the times above the tolerated one.
+    fn compare_tails(&self, before: &TimeHistogram, after: &TimeHistogram) -> Option<Finding> {
+        let old = before.p95_ms()?;
+        let new = after.p95_ms()?;
+        let change = format!("the users' 95th percentile went from {old:.0} to {new:.0} ms");
+        let limit = old + TICK_MS.max(self.thresholds.worse * old);
+        let [slow, others] = after.split_at(limit);
+        let score = if new > limit {
+            share_score([before.split_at(limit), [slow, others]])
+        } else {
+            0.0
+        };
+        let is_within_limit =
+            new <= limit && log_likelihood_ratio(slow, others, HIDDEN_SHARE) > HIDDEN_EVIDENCE;
+        Some(if score > HARM_SCORE {
+            self.slowdown(new / limit, change)
+        } else if score > DOUBT_SCORE || (self.needs_sampled_times() && !is_within_limit) {
+            (
+                RollbackVerdict::Inconclusive,
+                format!("{change}, which may be chance"),
+            )
+        } else {
+            (RollbackVerdict::Kept, change)
+        })
+    }
+
+    fn slowdown(&self, factor: f64, change: String) -> Finding {
+        match self.windows {
+            Some((before, after)) => judge_slowdown(before, after, factor, change),
+            None => (RollbackVerdict::Slower, change),
+        }
+    }
 }
 
 /// Returns the worst verdict. Its description starts with the reasons for it.

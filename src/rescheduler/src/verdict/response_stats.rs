@@ -11,7 +11,7 @@ use crate::traffic::TrafficEdge;
 
 /// The standard score from which a deterioration counts as harm. A round has several such tests,
 /// which together may undo at most 1 % of harmless rounds.
-const HARM_SCORE: f64 = 3.3;
+pub(super) const HARM_SCORE: f64 = 3.3;
 
 /// The score that suffices if the mean has doubled. Requests that hang also inflate the variance.
 const DOUBLING_SCORE: f64 = 2.5;
@@ -88,7 +88,7 @@ impl ResponseStats {
         Self::from_edge(edge).or(Self::from_times(edge.samples.response_ms))
     }
 
-    pub(super) fn from_times(times: Moments) -> Option<Self> {
+    fn from_times(times: Moments) -> Option<Self> {
         times
             .mean()
             .filter(|_| times.count >= MIN_SAMPLES)
@@ -228,7 +228,6 @@ pub(crate) fn judge(
         HARM_SCORE
     };
     let is_certain = rise > score * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
-    let fails_more = new.failure_share() - old.failure_share() > thresholds.errors;
     let failures = format!(
         "from {:.1} to {:.1} %",
         100.0 * old.failure_share(),
@@ -245,24 +244,44 @@ pub(crate) fn judge(
     } else {
         format!("the failure rate went {failures}")
     };
-    let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + thresholds.worse));
-    let failure_score = if fails_more {
+    // A rise that one more failure would take over the threshold is not known to be below it.
+    let failure_rise = new.failure_share() - old.failure_share();
+    let may_fail_more =
+        failure_rise + failure_rise.min(1.0 / (new.good + new.failed)) > thresholds.errors;
+    let failure_score = if failure_rise > thresholds.errors {
         share_score([old, new].map(|side| [side.failed, side.good]))
     } else {
         0.0
     };
-    let is_severe =
-        new.failure_share() - old.failure_share() > SEVERE_RISE && new.failed >= SEVERE_FAILURES;
+    let is_severe = failure_rise > SEVERE_RISE && new.failed >= SEVERE_FAILURES;
     if failure_score > if is_severe { SEVERE_SCORE } else { HARM_SCORE } {
         (RollbackVerdict::Failing, change)
-    } else if !is_slower && failure_score <= DOUBT_SCORE && old.good.min(new.good) > 0.0 {
+    } else if !is_slower && !may_fail_more && old.good.min(new.good) > 0.0 {
         (RollbackVerdict::Kept, change)
     } else if !(is_slower && is_certain) {
         (
             RollbackVerdict::Inconclusive,
             format!("{change}, which may be chance"),
         )
-    } else if before.load > 0.0 && after.load > slowdown * before.load {
+    } else {
+        judge_slowdown(
+            before,
+            after,
+            new.mean_ms / old.mean_ms / (1.0 + thresholds.worse),
+            change,
+        )
+    }
+}
+
+/// Judges a time that exceeds its limit by `factor`. A rise in load or delays may explain that.
+pub(super) fn judge_slowdown(
+    before: MeasurementWindow,
+    after: MeasurementWindow,
+    factor: f64,
+    change: String,
+) -> (RollbackVerdict, String) {
+    let slowdown = CONFOUNDING_RISE.max(factor);
+    if before.load > 0.0 && after.load > slowdown * before.load {
         (
             RollbackVerdict::Inconclusive,
             format!("{change}, but the load rose by a similar factor"),

@@ -6,8 +6,10 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 use crate::probe::ProbeSample;
-use crate::probe::schedule::Slot;
-use crate::test_fixtures::{delays, shop, traffic};
+use crate::test_fixtures::{CHAIN, shop, traffic};
+use crate::traffic::TrafficEndpoint;
+
+static SAFE: MoveSafety = MoveSafety::Safe;
 
 fn answer(ms: f64, access_ms: f64) -> ProbeSample {
     ProbeSample::Answered {
@@ -33,7 +35,7 @@ fn comparison<'a>(before: &'a Evidence, after: &'a Evidence) -> RoundComparison<
         before,
         after,
         windows: None,
-        delays: None,
+        safety: &SAFE,
         thresholds: RollbackThresholds::default(),
     }
 }
@@ -99,77 +101,97 @@ fn changes_on_the_way_to_the_cluster_are_no_harm() {
 }
 
 #[test]
-fn varying_load_is_rarely_taken_for_probes() {
+fn failures_above_the_threshold_are_rarely_kept() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    for (spread, probes, expected) in [
-        (200.0, 0.0, 0..=10),
-        (4.0, 0.0, 0..=10),
-        (4.0, 8.0, 990..=1_000),
-    ] {
-        let reached = (0..1_000).filter(|_| {
-            let rates = (0..8).map(Slot).map(|slot| {
-                (
-                    slot,
-                    rng.random_range(0.0..spread) + if slot.is_quiet() { 0.0 } else { probes },
-                )
-            });
-            Reach::from_slots(&rates.collect(), 2.4) == Reach::Reached
-        });
-        let reached = reached.count();
-        assert!(expected.contains(&reached), "{spread} {probes}: {reached}");
+    for (count, failures) in [(107, 0.03), (60, 0.05)] {
+        let before = vec![answer(100.0, 0.0); count];
+        let kept = (0..500)
+            .filter(|_| compare(&before, &draw(rng, count, failures)) == RollbackVerdict::Kept)
+            .count();
+        assert!(kept <= 40, "{kept} of 500 rounds with {count} probes");
     }
 }
 
-#[test]
-fn longer_round_trips_are_harmful_without_any_probe() {
-    let edges = traffic("node:n1,front,,,60\nfront,cart,,,60\ncart,store,,,180");
-    let [before, after] = ["n3", "n1"].map(|node| {
-        let mut snapshot = shop();
-        snapshot.pods[1].set_node(node);
-        let mut evidence = Evidence::default();
-        evidence.add_traffic(&snapshot, &edges, &[]);
-        evidence
-    });
-    let delays = delays(3, |_, _| 20_000);
+/// Returns a window with `cart` on n2, and the given numbers of response times at `front`.
+fn observed(edges: &str, times: &[(f64, u32)]) -> Evidence {
+    let mut graph = traffic(edges);
+    let ends = (TrafficEndpoint::Unknown, TrafficEndpoint::parse("front"));
+    let histogram = graph.response_times.entry(ends).or_default();
+    for (ms, count) in times {
+        histogram.record(*ms, *count);
+    }
+    let mut evidence = Evidence::default();
+    evidence.add_traffic(&shop(), &graph, &[]);
+    // The controller stores the evidence in its status.
+    longhaul_core::json::from_value(serde_json::json!(evidence)).unwrap()
+}
+
+fn lengthens(from: &str, to: &str) -> MoveSafety {
+    MoveSafety::Lengthens(vec![[from, to].map(str::to_owned)])
+}
+
+#[track_caller]
+fn assert_verdict(before: &Evidence, after: &Evidence, safety: &MoveSafety, expected: &str) {
     let (verdict, why) = RoundComparison {
-        delays: Some(&delays),
-        ..comparison(&before, &after)
+        moves: &[WorkloadCheckpoint::new(&shop(), "cart", "n3", "n2")],
+        safety,
+        ..comparison(before, after)
     }
     .judge();
-    assert!(
-        verdict.is_harmful() && why.contains("from 40.0 to 120.0 ms"),
-        "{why}"
+    let found = format!("{verdict:?}: {why}");
+    assert!(found.starts_with(expected), "{found}");
+}
+
+#[test]
+fn safe_move_of_a_worker_needs_only_its_traffic() {
+    let busy = observed("cart,store,600,6000,600", &[]);
+    assert_verdict(&busy, &busy, &SAFE, "Kept");
+    let stalled = observed("cart,store,60,600,60", &[]);
+    assert_verdict(&busy, &stalled, &SAFE, "Inconclusive: the traffic of cart");
+    assert_verdict(&busy, &Evidence::default(), &SAFE, "Inconclusive: after");
+}
+
+#[test]
+fn trade_off_needs_the_95th_percentile() {
+    let before = observed(CHAIN, &[(44.0, 200)]);
+    for (times, expected) in [
+        (vec![(20.0, 200)], "Kept"),
+        (vec![(3.0, 180), (253.0, 20)], "Slower: the users' 95th"),
+        (vec![(3.0, 29), (253.0, 1)], "Inconclusive: the users' 95th"),
+        (
+            vec![],
+            "Inconclusive: the users' 95th percentile is unknown",
+        ),
+    ] {
+        assert_verdict(
+            &before,
+            &observed(CHAIN, &times),
+            &lengthens("cart", "store"),
+            expected,
+        );
+    }
+    assert_verdict(
+        &before,
+        &before,
+        &lengthens("node:n3", "cart"),
+        "Inconclusive: the times at the entry",
     );
 }
 
 #[test]
-fn slower_calls_count_where_the_entry_shows_nothing() {
-    for (caller, expected) in [
-        ("front", RollbackVerdict::Slower),
-        ("node:n3", RollbackVerdict::Inconclusive),
+fn queries_decide_a_trade_off() {
+    let mut before = observed(CHAIN, &[]);
+    before.metrics.latency_ms = Some(87.0);
+    before.metrics.error_share = Some(0.0);
+    for (latency_ms, errors, expected) in [
+        (Some(90.0), 0.005, "Kept"),
+        (Some(216.0), 0.0, "Slower"),
+        (Some(10.0), 0.03, "Failing"),
+        (None, 0.0, "Inconclusive"),
     ] {
-        let [before, after] = [1.0, 200.0].map(|ms| {
-            let mut edges = traffic(&format!("node:n1,front,,,60\n{caller},cart,,,60"));
-            for (_, edge) in edges
-                .edges
-                .iter_mut()
-                .filter(|((_, to), _)| to.local() == Some("cart"))
-            {
-                edge.samples.response_ms = crate::statistics::Moments::repeated(ms, 20.0);
-            }
-            let mut evidence = Evidence::default();
-            evidence.add_traffic(&shop(), &edges, &["front".to_owned()]);
-            evidence
-        });
-        let delays = delays(3, |_, _| 20_000);
-        let (verdict, why) = RoundComparison {
-            delays: Some(&delays),
-            ..comparison(&before, &after)
-        }
-        .judge();
-        assert!(
-            verdict == expected && why.contains(&format!("the calls of {caller}")),
-            "{why}"
-        );
+        let mut after = before.clone();
+        after.metrics.latency_ms = latency_ms;
+        after.metrics.error_share = Some(errors);
+        assert_verdict(&before, &after, &lengthens("cart", "store"), expected);
     }
 }

@@ -8,14 +8,15 @@ use anyhow::Context;
 use hyper::header::HOST;
 use hyper::http::uri::Authority;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    self, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    self, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
 use longhaul_rescheduler::credentials::Credentials;
@@ -90,15 +91,21 @@ fn config(credentials: &Credentials) -> anyhow::Result<ClientConfig> {
     let algorithms = provider.signature_verification_algorithms;
     let builder =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let builder = if let Some(authorities) = &credentials.authorities {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates(authorities, "ca.crt")?);
-        builder.with_root_certificates(roots)
-    } else {
-        builder
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate(algorithms)))
+    let mut verifier = ServerVerifier {
+        algorithms,
+        trusted: Vec::new(),
+        standard: None,
     };
+    if let Some(authorities) = &credentials.authorities {
+        verifier.trusted = certificates(authorities, "ca.crt")?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(verifier.trusted.clone());
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), crypto_provider());
+        verifier.standard = Some(standard.build().context("cannot use ca.crt")?);
+    }
+    let builder = builder
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
     let Some((certificate, key)) = &credentials.identity else {
         return Ok(builder.with_no_client_auth());
     };
@@ -118,18 +125,38 @@ fn certificates(pem: &str, name: &str) -> anyhow::Result<Vec<CertificateDer<'sta
 }
 
 #[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
+struct ServerVerifier {
+    algorithms: WebPkiSupportedAlgorithms,
+    /// The certificates of `ca.crt`.
+    trusted: Vec<CertificateDer<'static>>,
+    /// The verifier for `ca.crt`. Without one, any key is accepted, so its signatures prove
+    /// nothing. Checking them would reject certificates of X.509 version 1.
+    standard: Option<Arc<WebPkiServerVerifier>>,
+}
 
-impl ServerCertVerifier for AnyCertificate {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
+        let Some(standard) = &self.standard else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        let is_pinned = self
+            .trusted
+            .iter()
+            .any(|known| known[..] == certificate[..]);
+        match standard.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+            // `openssl req -x509` marks its result as an authority, which rustls denies to servers.
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_))) if is_pinned => {
+                Ok(ServerCertVerified::assertion())
+            }
+            result => result,
+        }
     }
 
     fn verify_tls12_signature(
@@ -138,7 +165,10 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+        match &self.standard {
+            Some(standard) => standard.verify_tls12_signature(message, certificate, signature),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
     }
 
     fn verify_tls13_signature(
@@ -147,10 +177,13 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+        match &self.standard {
+            Some(standard) => standard.verify_tls13_signature(message, certificate, signature),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }

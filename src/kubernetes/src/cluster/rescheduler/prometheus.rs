@@ -93,8 +93,17 @@ mod tests {
     }
 
     /// Returns an acceptor that requires a client certificate, and writes the client's files.
-    fn acceptor(directory: &Path) -> TlsAcceptor {
-        let server = certified();
+    fn acceptor(directory: &Path, is_authority: bool) -> TlsAcceptor {
+        // Like the result of `openssl req -x509`, the certificate is its own authority.
+        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let signing_key = rcgen::KeyPair::generate().unwrap();
+        let cert = params.self_signed(&signing_key).unwrap();
+        let server = if is_authority {
+            rcgen::CertifiedKey { cert, signing_key }
+        } else {
+            certified()
+        };
         let client = certified();
         fs::write(directory.join("ca.crt"), server.cert.pem()).unwrap();
         fs::write(directory.join("tls.crt"), client.cert.pem()).unwrap();
@@ -138,10 +147,10 @@ mod tests {
 
     #[tokio::test]
     async fn curl_and_rustls_verify_the_server_and_follow_rotated_credentials() {
-        for uses_rustls in [false, true] {
+        for (uses_rustls, is_authority) in [(false, false), (true, false), (true, true)] {
             let directory = tempfile::tempdir().unwrap();
             let directory = directory.path();
-            let acceptor = acceptor(directory);
+            let acceptor = acceptor(directory, is_authority);
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let url = format!("https://{}/prefix", listener.local_addr().unwrap());
             tokio::spawn(async move {

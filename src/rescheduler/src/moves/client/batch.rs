@@ -1,4 +1,4 @@
-//! Carries out a list of moves. With probes, measures their effect and reverses harmful ones.
+//! Carries out a list of moves. With sensors, measures their effect and reverses harmful ones.
 
 use std::time::Duration;
 
@@ -10,7 +10,10 @@ use crate::api::{ApiClient, ApiError, POD_MOVES, PODS, find, list};
 use crate::cluster::{ClusterSnapshot, Pod};
 use crate::moves::rollback::{Rollback, RollbackProgress, WorkloadCheckpoint, is_steered};
 use crate::moves::{MoveSpec, MoveStatus, Phase, PodMove};
-use crate::verdict::{EXTENDED_WINDOW, Evidence, Finding, Reach, RollbackVerdict, summarise};
+use crate::verdict::{EXTENDED_WINDOW, Evidence, Finding, RollbackVerdict, summarise};
+
+/// With fewer probes, the window is extended, as 5 % of failures could easily go unseen.
+const ENOUGH_PROBES: f64 = 60.0;
 
 const RECOVERY_WINDOW: Duration = Duration::from_secs(10);
 /// The time in which connections leave an evicted pod. Only bursts of failures count in it.
@@ -65,7 +68,8 @@ pub enum BatchOutcome {
 pub struct BatchEvaluation {
     pub outcome: BatchOutcome,
     pub message: String,
-    pub before_ms: f64,
+    /// The probes' mean response time.
+    pub before_ms: Option<f64>,
     pub measured_gain_ms: Option<f64>,
     /// The moves that a blocked rollback has not reversed, in the order in which to reverse them.
     #[serde(skip)]
@@ -104,11 +108,15 @@ impl MoveBatch<'_> {
         let mut monitor = None;
         if let Some(sensors) = sensors {
             (self.progress)(&format!(
-                "observing probes and users for {} s before the moves",
+                "observing the application for {} s before the moves",
                 sensors.window.as_secs()
             ));
             let started = BatchMonitor::start(self.api, self.namespace, self.clock, sensors)?;
-            self.warn_of_gaps(&started.before, moves);
+            if let Some(why) = started.before.gap() {
+                (self.progress)(&format!(
+                    "warning: expect an inconclusive result, because {why}"
+                ));
+            }
             monitor = Some(started);
         }
         let result = self.carry_out(moves, monitor.as_mut(), &mut report.moves);
@@ -117,8 +125,14 @@ impl MoveBatch<'_> {
             .moves
             .iter()
             .any(|record| !matches!(record.phase, Phase::Refused | Phase::Undone));
-        if let Some(monitor) = monitor.filter(|_| has_moved) {
-            let mut evaluation = self.judge(&monitor, &report.moves)?;
+        if let Some(mut monitor) = monitor.filter(|_| has_moved) {
+            let done = report
+                .moves
+                .iter()
+                .filter(|record| record.phase == Phase::Done)
+                .count();
+            monitor.assess(moves, done);
+            let mut evaluation = self.judge(&monitor, &report.moves, done)?;
             let probes =
                 Evidence::from_probes(&monitor.sensors.probes, monitor.started).responses();
             if let Some(probes) = probes.filter(|probes| probes.failed > 0.0) {
@@ -136,18 +150,6 @@ impl MoveBatch<'_> {
             }
         }
         result
-    }
-
-    fn warn_of_gaps(&mut self, before: &Evidence, moves: &[MoveSpec]) {
-        let missed = moves
-            .iter()
-            .filter(|spec| before.reach(&spec.workload, &spec.from) == Reach::Missed)
-            .map(|spec| format!("no probe reaches {}", spec.workload));
-        for why in before.gap().map(str::to_owned).into_iter().chain(missed) {
-            (self.progress)(&format!(
-                "warning: expect an inconclusive result, because {why}"
-            ));
-        }
     }
 
     fn carry_out(
@@ -223,20 +225,26 @@ impl MoveBatch<'_> {
         loop {
             if monitor.burst().is_none() {
                 (self.progress)(&format!(
-                    "observing probes and users until {} s after the moves",
+                    "observing the application until {} s after the moves",
                     (SETTLE_TIME + window).as_secs()
                 ));
             }
-            let Some(after) = monitor.measure(start, window, &|| monitor.burst().is_some()) else {
+            let Some(mut after) = monitor.measure(start, window, &|| monitor.burst().is_some())
+            else {
                 let burst = monitor.burst().ok_or(MoveError::NotJudged)?;
                 return Ok(((RollbackVerdict::Failing, burst), None));
             };
-            let after = monitor.with_traffic(after, start);
+            monitor.complete(&mut after, start);
             let finding = match self.find_unready(&monitor.checkpoints)? {
                 Some(harm) => (RollbackVerdict::Failing, harm),
                 None => monitor.comparison(&after, done).judge(),
             };
-            if finding.0 != RollbackVerdict::Inconclusive
+            let has_enough = after
+                .probes
+                .values()
+                .all(|probe| probe.all.good >= ENOUGH_PROBES);
+            if finding.0.is_harmful()
+                || (finding.0 == RollbackVerdict::Kept && has_enough)
                 || window >= EXTENDED_WINDOW
                 || monitor.before.gap().is_some()
             {
@@ -251,13 +259,14 @@ impl MoveBatch<'_> {
         &mut self,
         monitor: &BatchMonitor<'_>,
         moves: &[MoveRecord],
+        done: usize,
     ) -> Result<BatchEvaluation, MoveError> {
-        let done = moves.iter().filter(|record| record.phase == Phase::Done);
-        let ((verdict, message), after_ms) = self.observe(monitor, done.count())?;
-        let before_ms = monitor
-            .before
-            .responses()
-            .map_or(0.0, |found| found.mean_ms);
+        let ((mut verdict, mut message), after_ms) = self.observe(monitor, done)?;
+        if monitor.is_stranded && verdict == RollbackVerdict::Inconclusive {
+            verdict = RollbackVerdict::Slower;
+            message = format!("the moves are safe only together, and one failed; {message}");
+        }
+        let before_ms = monitor.before.responses().map(|found| found.mean_ms);
         let mut evaluation = BatchEvaluation {
             outcome: if verdict == RollbackVerdict::Kept {
                 BatchOutcome::Kept
@@ -266,7 +275,7 @@ impl MoveBatch<'_> {
             },
             message,
             before_ms,
-            measured_gain_ms: after_ms.map(|ms| before_ms - ms),
+            measured_gain_ms: before_ms.zip(after_ms).map(|(old, new)| old - new),
             unreversed: Vec::new(),
         };
         if !verdict.is_harmful() {
@@ -368,11 +377,26 @@ impl MoveBatch<'_> {
     }
 
     fn await_recovery(&mut self, monitor: &BatchMonitor<'_>) -> (BatchOutcome, String) {
-        (self.progress)("probing response times after the rollback");
+        (self.progress)("observing the application after the rollback");
         let deadline = self.clock.now() + RECOVERY_TIMEOUT;
-        while let Some(after) = monitor.measure(self.clock.now(), RECOVERY_WINDOW, &|| false) {
-            let (verdict, change) = summarise(monitor.comparison(&after, 0).compare_probes());
-            let change = format!("compared with before the moves, {change}");
+        // Traffic and queries need a whole window.
+        let uses_probes = !monitor.sensors.probes.is_empty() && monitor.before.metrics.is_empty();
+        let window = if uses_probes {
+            RECOVERY_WINDOW
+        } else {
+            monitor.sensors.window
+        };
+        while let Some(mut after) = monitor.measure(self.clock.now(), window, &|| false) {
+            if !uses_probes {
+                monitor.complete(&mut after, self.clock.now() - window);
+            }
+            let (verdict, change) = if let Some(why) = after.metrics.problem().or(after.gap.take())
+            {
+                (RollbackVerdict::Failing, why)
+            } else {
+                let (verdict, change) = summarise(monitor.comparison(&after, 0).compare());
+                (verdict, format!("compared with before the moves, {change}"))
+            };
             if !verdict.is_harmful() {
                 return (BatchOutcome::RolledBack, change);
             }

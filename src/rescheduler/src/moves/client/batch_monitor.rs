@@ -8,9 +8,12 @@ use longhaul_matrix::DelayMatrix;
 use super::{Clock, MoveError, POLL_INTERVAL};
 use crate::api::ApiClient;
 use crate::cluster::ClusterSnapshot;
+use crate::moves::MoveSpec;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::probe::{ProbeSample, ProbeSeries};
+use crate::recommend::MoveSafety;
 use crate::time::Timestamp;
+use crate::traffic::prometheus::MetricReadings;
 use crate::traffic::{TrafficError, TrafficGraph};
 use crate::verdict::{Evidence, RollbackThresholds, RoundComparison, find_burst};
 
@@ -30,6 +33,8 @@ type ReadTraffic<'a> =
 pub struct BatchSensors<'a> {
     pub probes: Vec<&'a dyn ProbeSeries>,
     pub traffic: ReadTraffic<'a>,
+    /// Evaluates the operator's queries for a window that ends now.
+    pub metrics: &'a dyn Fn(Duration) -> MetricReadings,
     pub delays: Option<DelayMatrix>,
     /// The time for which the application is observed before and after the moves.
     pub window: Duration,
@@ -42,6 +47,11 @@ pub(super) struct BatchMonitor<'a> {
     clock: &'a dyn Clock,
     pub(super) sensors: &'a BatchSensors<'a>,
     pub(super) before: Evidence,
+    /// The cluster and its traffic in the baseline.
+    observed: Option<(ClusterSnapshot, TrafficGraph)>,
+    safety: MoveSafety,
+    /// True if a safe set of moves stopped at a point where it is not safe.
+    pub(super) is_stranded: bool,
     /// The end of the baseline.
     pub(super) started: Timestamp,
     /// The end of the last handover in which failures were expected.
@@ -57,6 +67,9 @@ impl<'a> BatchMonitor<'a> {
         clock: &'a dyn Clock,
         sensors: &'a BatchSensors<'a>,
     ) -> Result<Self, MoveError> {
+        if let Some(why) = (sensors.metrics)(sensors.window).problem() {
+            return Err(MoveError::QueryFails(why));
+        }
         let start = clock.now();
         let mut monitor = Self {
             api,
@@ -64,6 +77,9 @@ impl<'a> BatchMonitor<'a> {
             clock,
             sensors,
             before: Evidence::default(),
+            observed: None,
+            is_stranded: false,
+            safety: MoveSafety::Unknown("the traffic was not observed".to_owned()),
             started: start,
             handover_end: Cell::default(),
             checkpoints: Vec::new(),
@@ -73,7 +89,10 @@ impl<'a> BatchMonitor<'a> {
             monitor.failing_probe(start, 0.5).is_some()
         });
         match (measured, monitor.failing_probe(start, MAX_FAILURE_SHARE)) {
-            (Some(before), None) => monitor.before = monitor.with_traffic(before, start),
+            (Some(mut before), None) => {
+                monitor.observed = monitor.complete(&mut before, start);
+                monitor.before = before;
+            }
             (_, why) => {
                 return Err(MoveError::ProbeFails(
                     why.unwrap_or_else(|| "too few probes were answered".to_owned()),
@@ -86,7 +105,9 @@ impl<'a> BatchMonitor<'a> {
 
     /// Tells the traffic agents about the probes, so that other commands do not count them.
     pub(super) fn announce_probes(&self) {
-        self.with_traffic(Evidence::default(), self.clock.now());
+        if let Err(error) = self.read_traffic(self.clock.now()) {
+            tracing::debug!(%error, "cannot announce the probes");
+        }
     }
 
     fn failing_probe(&self, start: Timestamp, tolerated: f64) -> Option<String> {
@@ -135,15 +156,37 @@ impl<'a> BatchMonitor<'a> {
         None
     }
 
-    /// Adds the traffic since `start`, or the reason why it is unknown.
-    pub(super) fn with_traffic(&self, mut evidence: Evidence, start: Timestamp) -> Evidence {
-        if let Err(error) = self.add_traffic(&mut evidence, start) {
-            evidence.gap = Some(format!("the users' traffic was unknown: {error}"));
+    /// Adds the queries and the traffic since `start`, or the reason why they are unknown.
+    pub(super) fn complete(
+        &self,
+        evidence: &mut Evidence,
+        start: Timestamp,
+    ) -> Option<(ClusterSnapshot, TrafficGraph)> {
+        evidence.metrics = (self.sensors.metrics)(self.clock.now().since(start));
+        let observed = self.read_traffic(start);
+        match &observed {
+            Ok((snapshot, traffic)) => {
+                evidence.add_traffic(snapshot, traffic, self.before.entries())
+            }
+            Err(error) => evidence.gap = Some(format!("the users' traffic was unknown: {error}")),
         }
-        evidence
+        observed.ok()
     }
 
-    fn add_traffic(&self, evidence: &mut Evidence, start: Timestamp) -> Result<(), TrafficError> {
+    /// Decides whether the completed moves are safe. A part of a safe set need not be.
+    pub(super) fn assess(&mut self, moves: &[MoveSpec], done: usize) {
+        if let Some((snapshot, traffic)) = &self.observed {
+            let delays = self.sensors.delays.as_ref();
+            self.safety = super::assess(snapshot, traffic, delays, &moves[..done]);
+            self.is_stranded =
+                !self.safety.is_safe() && super::assess(snapshot, traffic, delays, moves).is_safe();
+        }
+    }
+
+    fn read_traffic(
+        &self,
+        start: Timestamp,
+    ) -> Result<(ClusterSnapshot, TrafficGraph), TrafficError> {
         let snapshot = ClusterSnapshot::read(self.api, self.namespace)?;
         let window = Duration::from_secs(self.clock.now().since(start).as_secs().max(1));
         let sent = self
@@ -154,8 +197,7 @@ impl<'a> BatchMonitor<'a> {
             .sum();
         let mut traffic = (self.sensors.traffic)(&snapshot, window, sent)?;
         traffic.resolve(&snapshot);
-        evidence.add_traffic(&snapshot, &traffic, self.before.entries());
-        Ok(())
+        Ok((snapshot, traffic))
     }
 
     /// Compares `after` with the baseline, given the number of completed moves.
@@ -165,7 +207,7 @@ impl<'a> BatchMonitor<'a> {
             before: &self.before,
             after,
             windows: None,
-            delays: self.sensors.delays.as_ref(),
+            safety: &self.safety,
             thresholds: RollbackThresholds::default(),
         }
     }

@@ -18,7 +18,8 @@ pub use self::batch::{BatchEvaluation, BatchOutcome, BatchReport, MoveBatch, Mov
 pub use self::batch_monitor::BatchSensors;
 pub use self::external_probe::{ExternalProbe, ProbeError, ProbeOptions, ProbeTarget};
 pub use self::preflight::{
-    PreflightResult, RecommendationFileError, SavedRecommendation, check, is_waived_by_rollback,
+    PreflightResult, RecommendationFileError, SavedRecommendation, assess, check,
+    is_waived_by_rollback,
 };
 use super::NAME;
 use super::pod_move::{MoveSpec, MoveStatus, PodMove};
@@ -85,6 +86,8 @@ pub enum MoveError {
     Deleted { name: String, aftermath: String },
     #[error("nothing was moved, because a probe already fails: {0}")]
     ProbeFails(String),
+    #[error("nothing was moved, because {0}")]
+    QueryFails(String),
     #[error(
         "the effect of the moves cannot be evaluated, because the probes no longer reach the API \
          server"

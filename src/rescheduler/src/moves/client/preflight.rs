@@ -5,12 +5,13 @@ use serde_json::Value;
 
 use longhaul_core::formats::RECOMMENDATION;
 use longhaul_core::sanitize::short;
+use longhaul_matrix::DelayMatrix;
 
 use crate::api::{InvalidName, parse_name};
 use crate::cluster::{ClusterSnapshot, MoveBlocker};
 use crate::moves::move_validation::{AdmissionError, admit};
 use crate::moves::{MoveImpact, MoveSpec};
-use crate::recommend::RecommendedMove;
+use crate::recommend::{MoveSafety, RecommendedMove};
 use crate::traffic::TrafficGraph;
 
 /// The executor's expected answer to a move.
@@ -57,6 +58,26 @@ pub fn check(
         });
     }
     checks
+}
+
+/// Finds the edges that the moves lengthen, from the state before them.
+pub fn assess(
+    snapshot: &ClusterSnapshot,
+    traffic: &TrafficGraph,
+    delays: Option<&DelayMatrix>,
+    moves: &[MoveSpec],
+) -> MoveSafety {
+    let steps: Vec<_> = moves
+        .iter()
+        .map(|spec| RecommendedMove {
+            workload: spec.workload.clone(),
+            pod: spec.pod.clone(),
+            from: spec.from.clone(),
+            to: spec.to.clone(),
+            gain: 0.0,
+        })
+        .collect();
+    MoveSafety::assess(snapshot, traffic, delays, &steps)
 }
 
 fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) -> PreflightResult {

@@ -9,9 +9,9 @@ use crate::api::{ObjectAddress, PatchKind};
 use crate::cluster::{LEAVING, STEERED_TO, TEMPLATE_HASH};
 use crate::moves::move_validation::admit;
 use crate::moves::{Phase, zone_migration};
-use crate::probe::schedule::Slot;
 use crate::probe::{ProbeSample, ProbeSeries};
-use crate::test_fixtures::{at, deployment, object, pod, shop, traffic};
+use crate::test_fixtures::{at, delays, deployment, object, pod, shop, traffic};
+use crate::traffic::prometheus::MetricReadings;
 
 const MOVE_SECONDS: u64 = 10;
 const PROBES_PER_SECOND: u64 = 5;
@@ -58,8 +58,9 @@ struct State {
     /// The verb that is forbidden for Reschedulers.
     forbidden: &'static str,
     samples: Vec<ProbeSample>,
-    /// True if the probes do not reach `cart`.
-    is_bypassed: bool,
+    /// True if the callers of `cart` are on n2, which it leaves.
+    is_trade_off: bool,
+    is_unprobed: bool,
 }
 
 impl State {
@@ -93,25 +94,21 @@ impl World {
             clock: self,
             progress: &mut |_| {},
         };
-        let mut users = traffic("node:n1,cart,60000,600000,600");
-        let is_bypassed = self.0.lock().is_bypassed;
-        let rates = (0..8).map(Slot).map(|slot| {
-            (
-                slot,
-                if slot.is_quiet() || is_bypassed {
-                    10.0
-                } else {
-                    20.0
-                },
-            )
-        });
-        users
-            .slot_rates
-            .insert(["cart", "n1"].map(str::to_owned), rates.collect());
+        let caller = if self.0.lock().is_trade_off {
+            "n2"
+        } else {
+            "n1"
+        };
+        let users = traffic(&format!("node:{caller},cart,60000,600000,600"));
+        let mut probes: Vec<&dyn ProbeSeries> = vec![self];
+        if self.0.lock().is_unprobed {
+            probes.clear();
+        }
         let sensors = BatchSensors {
-            probes: vec![self],
+            probes,
+            metrics: &|_| MetricReadings::default(),
             traffic: &|_, _, _| Ok(users.clone()),
-            delays: None,
+            delays: Some(delays(2, |_, _| 20_000)),
             window: Duration::from_secs(30),
         };
         batch.run(moves, Some(&sensors))
@@ -340,12 +337,29 @@ fn only_observed_outcomes_are_reported() {
 }
 
 #[test]
-fn probe_that_misses_the_moved_pod_is_inconclusive() {
+fn trade_off_without_the_times_of_users_is_inconclusive() {
     let world = World::new(|_| answer(1.0));
-    world.0.lock().is_bypassed = true;
+    world.0.lock().is_trade_off = true;
     let evaluation = world.judge();
     assert_eq!(evaluation.outcome, BatchOutcome::Inconclusive);
-    assert!(evaluation.message.contains("no probe reaches cart"));
+    assert!(evaluation.message.contains("95th percentile is unknown"));
+}
+
+#[test]
+fn moves_are_judged_without_probes() {
+    let unready: Application = |state| {
+        if state.has_moved() {
+            state.turn_unready();
+        }
+        failure()
+    };
+    for (world, expected) in [
+        (World::new(|_| failure()), BatchOutcome::Kept),
+        (World::new(unready), BatchOutcome::RolledBack),
+    ] {
+        world.0.lock().is_unprobed = true;
+        assert_eq!(world.judge().outcome, expected);
+    }
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 mod cluster_filter;
 mod endpoint;
+mod metric_queries;
 
 pub use cluster_filter::{ClusterError, ClusterSelector, InvalidCluster};
 pub use endpoint::{Endpoint, InvalidEndpoint};
+pub use metric_queries::{MetricQueries, MetricReadings};
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

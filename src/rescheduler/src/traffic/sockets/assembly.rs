@@ -123,9 +123,9 @@ fn add_report(
                 .add(flow.amounts.samples.round_trip_ms);
         }
         let mut amounts = Some(if quiet.is_some() {
-            flow.quiet
+            flow.quiet.clone()
         } else {
-            flow.amounts
+            flow.amounts.clone()
         });
         if let Some(pod) = book
             .pod(flow.server)
@@ -136,7 +136,19 @@ fn add_report(
                 .and_then(|totals| kubelet_probes::subtract(&totals, pod, counted));
         }
         if let Some(amounts) = amounts {
-            let edge = edge(&FlowTotals { amounts, ..*flow }, book).scaled(scale);
+            let flow = FlowTotals {
+                amounts,
+                ..flow.clone()
+            };
+            let edge = edge(&flow, book).scaled(scale);
+            if !edge.samples.response_ms.is_empty() {
+                let ends = (book.endpoint(flow.caller), to.clone());
+                traffic
+                    .response_times
+                    .entry(ends)
+                    .or_default()
+                    .add(&flow.amounts.times);
+            }
             let names = [flow.caller, flow.server]
                 .map(|address| book.pod(address).map_or("", |pod| &pod.metadata.name));
             traffic.add_pair(book.endpoint(flow.caller), to, names, &edge);

@@ -14,7 +14,7 @@ use super::report::{SlotReport, TrafficReport};
 use super::{PORT, agent_discovery};
 use crate::api::{ApiClient, ApiError, PODS, SERVICES, decode, list, start};
 use crate::cluster::{ClusterSnapshot, Pod};
-use crate::probe::schedule::{GUARD, Slot};
+use crate::probe::schedule::GUARD;
 use crate::time::Timestamp;
 use crate::traffic::{TrafficEndpoint, TrafficError, TrafficGraph};
 
@@ -56,7 +56,6 @@ pub(crate) fn observe(
     }
     let own_nodes: BTreeSet<&str> = own.iter().filter_map(|pod| pod.node()).collect();
     let mut reports = NodeReports::new();
-    let mut slots = BTreeMap::new();
     let mut errors = BTreeMap::new();
     for batch in agents.chunks(CONCURRENCY) {
         thread::scope(|scope| {
@@ -74,10 +73,7 @@ pub(crate) fn observe(
                 .collect();
             for (node, wait) in requests {
                 match wait() {
-                    Ok((report, node_slots)) => {
-                        reports.insert(node, report);
-                        slots.extend(node_slots.map(|found| (node, found)));
-                    }
+                    Ok(report) => _ = reports.insert(node, report),
                     Err(error) => _ = errors.insert(node, error),
                 }
             }
@@ -109,21 +105,6 @@ pub(crate) fn observe(
             .notes
             .push(format!("calls to pods on {node} are missing: {cause}"));
     }
-    for pod in own {
-        if let Some((node, report)) = pod.node().and_then(|node| slots.get_key_value(node)) {
-            let rates = traffic
-                .slot_rates
-                .entry([pod.workload().1, node].map(str::to_owned))
-                .or_default();
-            for (slot, servers) in &report.slots {
-                let rate: f64 = pod
-                    .addresses()
-                    .filter_map(|address| servers.get(&address))
-                    .sum();
-                *rates.entry(Slot(*slot)).or_default() += rate;
-            }
-        }
-    }
     Ok(traffic)
 }
 
@@ -132,7 +113,7 @@ fn fetch(
     agent: &Pod,
     window: Duration,
     probed: Option<&str>,
-) -> Result<(TrafficReport, Option<SlotReport>), AgentError> {
+) -> Result<TrafficReport, AgentError> {
     if !agent.is_ready() {
         return Err(AgentError::NotReady);
     }
@@ -142,22 +123,18 @@ fn fetch(
         return Err(AgentError::Format(report.format));
     }
     let Some(namespace) = probed.filter(|_| report.quiet_milliseconds.is_some()) else {
-        return Ok((report, None));
+        return Ok(report);
     };
     report.probed.push(namespace.to_owned());
     let sent = Timestamp(SystemTime::now());
-    let slots: SlotReport = get(
-        api,
-        agent,
-        &format!("slots?seconds={seconds}&probed={namespace}"),
-    )?;
+    let slots: SlotReport = get(api, agent, &format!("slots?seconds=1&probed={namespace}"))?;
     let offset = sent
         .since(slots.clock)
         .max(slots.clock.since(Timestamp(SystemTime::now())));
     if offset > GUARD {
         return Err(AgentError::Clock(offset));
     }
-    Ok((report, Some(slots)))
+    Ok(report)
 }
 
 fn get<T: DeserializeOwned>(api: &dyn ApiClient, agent: &Pod, query: &str) -> Result<T, ApiError> {

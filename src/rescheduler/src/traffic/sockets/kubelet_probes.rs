@@ -36,7 +36,7 @@ pub(super) fn subtract(
         segments = segments.max(probe.max_segments());
     }
     if limit == 0 {
-        return Some(*totals);
+        return Some(totals.clone());
     }
     let probes = if totals.connections <= limit {
         totals.connections
@@ -49,10 +49,11 @@ pub(super) fn subtract(
         return None;
     }
     let share = calls as f64 / totals.calls as f64;
-    let mut rest = totals.part(share);
+    let mut rest = totals.clone().part(share);
     rest.connections = totals.connections - probes;
     if share >= MIN_SAMPLED_SHARE {
         rest.samples = totals.samples;
+        rest.times.clone_from(&totals.times);
     }
     Some(rest)
 }

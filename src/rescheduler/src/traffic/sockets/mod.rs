@@ -2,7 +2,7 @@
 //!
 //! Only the server's socket identifies both pods, because the client's socket has the address of
 //! the Service. The client's socket therefore counts only if no agent sees the server. An agent on
-//! each node dumps the sockets of every pod at the end of each slot of the probes' schedule, and
+//! each node reads the sockets of every pod at the end of each slot of the probes' schedule, and
 //! listens for close events to catch the sockets that dumps would miss. Connection tracking could
 //! not count calls.
 

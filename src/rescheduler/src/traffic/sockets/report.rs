@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::statistics::TimeHistogram;
 use crate::time::Timestamp;
 use crate::traffic::CallSamples;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TrafficTotals {
     pub(super) request: u64,
@@ -21,6 +22,9 @@ pub(super) struct TrafficTotals {
     pub(super) connections: u64,
     #[serde(default)]
     pub(super) samples: CallSamples,
+    /// The distribution of `samples.response_ms`. Agents up to release 0.5 do not report it.
+    #[serde(default, skip_serializing_if = "TimeHistogram::is_empty")]
+    pub(super) times: TimeHistogram,
 }
 
 impl TrafficTotals {
@@ -31,6 +35,7 @@ impl TrafficTotals {
         self.uncertain_calls += other.uncertain_calls;
         self.connections += other.connections;
         self.samples.add(&other.samples);
+        self.times.add(&other.times);
     }
 
     /// Returns a share of the amounts. Samples of responses cannot be divided, so a proper part has
@@ -48,12 +53,13 @@ impl TrafficTotals {
                 *amount = (*amount as f64 * share).round() as u64;
             }
             self.samples = self.samples.without_responses();
+            self.times = TimeHistogram::default();
         }
         self
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct FlowTotals {
     pub(super) server: IpAddr,
     /// The server's port. Agents of release 0.3 do not report it.
@@ -104,6 +110,7 @@ impl TrafficReport {
 pub(super) struct SlotReport {
     /// The time on the agent's node.
     pub(super) clock: Timestamp,
-    /// The calls per second that each address received, by the number of the slot.
+    /// The calls per second that each address received, by the number of the slot. Only release
+    /// 0.5 reads them.
     pub(super) slots: BTreeMap<u64, BTreeMap<IpAddr, f64>>,
 }

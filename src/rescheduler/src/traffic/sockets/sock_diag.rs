@@ -1,8 +1,10 @@
 //! TCP sockets and their counters, from the kernel's `sock_diag` interface.
 
+use std::fs::File;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_SOCK_DIAG};
@@ -175,6 +177,8 @@ fn parse_datagram(mut bytes: &[u8], sockets: &mut Vec<TcpSocket>) -> io::Result<
 pub(super) struct SockDiagHandle {
     requests: Socket,
     events: Socket,
+    /// The files `sockstat` and, if the kernel has IPv6, `sockstat6`.
+    statistics: Vec<File>,
 }
 
 impl SockDiagHandle {
@@ -189,7 +193,30 @@ impl SockDiagHandle {
             setsockopt(&events, sockopt::RcvBuf, &EVENT_BUFFER_BYTES)?;
         }
         events.bind(&SocketAddr::new(0, DESTROY_GROUPS))?;
-        Ok(Self { requests, events })
+        let statistics = ["sockstat", "sockstat6"]
+            .iter()
+            .map_while(|name| File::open(format!("/proc/thread-self/net/{name}")).ok())
+            .collect();
+        Ok(Self {
+            requests,
+            events,
+            statistics,
+        })
+    }
+
+    /// Returns the number of listening and connected sockets, if the kernel reports it.
+    pub(super) fn count(&self) -> Option<usize> {
+        let counts = self.statistics.iter().map(|file| {
+            let mut buffer = [0; 256];
+            let length = file.read_at(&mut buffer, 0).ok()?;
+            let text = std::str::from_utf8(&buffer[..length]).ok()?;
+            // The line starts like `TCP: inuse 2`.
+            let line = text.lines().find(|line| line.starts_with("TCP"))?;
+            line.split(' ').nth(2)?.parse::<usize>().ok()
+        });
+        counts
+            .sum::<Option<usize>>()
+            .filter(|_| !self.statistics.is_empty())
     }
 
     /// Lists the sockets whose TCP state is in the bit mask `states`.
@@ -310,6 +337,8 @@ mod tests {
         server.write_all(&[0]).unwrap();
         client.read_exact(&mut [0]).unwrap();
         let diag = SockDiagHandle::open().unwrap();
+        assert!(diag.count() >= Some(3));
+        assert!(diag.find(&listening.id).unwrap().is_some());
         let found = diag.find(&accepted.id).unwrap().unwrap();
         assert_eq!(found.peer_port, client.local_addr().unwrap().port());
         let times = found.times;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::report::TrafficTotals;
 use super::sock_diag::{SocketCounters, SocketId, TcpSocket};
 use super::traffic_history::{FlowKey, FlowTable};
-use crate::statistics::Moments;
+use crate::statistics::{Moments, TimeHistogram};
 use crate::traffic::CallSamples;
 
 /// The number of a pod's sockets that are also read between dumps, for more response times.
@@ -148,6 +148,7 @@ impl SocketTracker {
         let is_bulk = received >= segments_in * FULL_SEGMENT_BYTES
             && sent >= segments_out * FULL_SEGMENT_BYTES;
         let mut samples = CallSamples::default();
+        let mut times = TimeHistogram::default();
         if let Some(time) = socket.times.round_trip {
             samples.round_trip_ms = Moments::repeated(time.as_secs_f64() * 1e3, calls as f64);
         }
@@ -159,8 +160,11 @@ impl SocketTracker {
                 received,
             )
         } else {
-            let time = entry.take_response_time(socket, sent > 0, is_closed);
-            samples.response_ms = time.iter().map(|time| time.as_secs_f64() * 1e3).collect();
+            if let Some(time) = entry.take_response_time(socket, sent > 0, is_closed) {
+                let ms = time.as_secs_f64() * 1e3;
+                samples.response_ms = Moments::repeated(ms, 1.0);
+                times.record(ms, 1);
+            }
             entry.unsampled = [entry.unsampled[0] + calls, entry.unsampled[1] + sent];
             let is_answered = socket.times.since_sent <= socket.times.since_received;
             if is_answered && !entry.unsampled.contains(&0) {
@@ -176,6 +180,7 @@ impl SocketTracker {
             uncertain_calls: if is_bulk { calls } else { 0 },
             connections: is_new.into(),
             samples,
+            times,
         };
         flows.add(
             FlowKey {
@@ -236,7 +241,7 @@ mod tests {
         ledger.record_closed(&socket(1, 80, 35), &mut flows);
         ledger.record_closed(&socket(2, 80, 1), &mut flows);
         ledger.record_closed(&outgoing, &mut flows);
-        let [(_, accepted), (key, outgoing)] = Vec::from_iter(flows.totals)[..] else {
+        let [(_, accepted), (key, outgoing)] = Vec::from_iter(&flows.totals)[..] else {
             panic!("expected two flows");
         };
         let counts = [

@@ -16,7 +16,7 @@ use nix::sched::{CloneFlags, setns};
 use longhaul_core::units::{Moment, Span};
 
 use super::report::SlotReport;
-use super::sock_diag::{LISTENING, OPEN, SockDiagHandle, TcpSocket};
+use super::sock_diag::{LISTENING, OPEN, SockDiagHandle, SocketId, TcpSocket};
 use super::socket_tracker::SocketTracker;
 use super::traffic_history::{ClockReading, FlowTable, TrafficHistory};
 use crate::probe::schedule::Slot;
@@ -31,6 +31,10 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time between `sock_diag` dumps that are triggered by report requests.
 const FRESH_FOR: Duration = Duration::from_millis(200);
 
+/// The time that dumps may take at the end of a slot, which is 1 % of a core. Each one walks the
+/// kernel's table of all the node's sockets, including those in `TIME_WAIT`.
+const DUMP_BUDGET: Duration = Duration::from_millis(35);
+
 struct PodNetwork {
     file: PathBuf,
     diag: SockDiagHandle,
@@ -39,6 +43,9 @@ struct PodNetwork {
     /// Closed sockets whose local port was not known to be a listening port. Most are the pod's own
     /// outgoing connections.
     undecided: Vec<TcpSocket>,
+    /// The sockets that were open at the last reading.
+    known: Vec<SocketId>,
+    last_dump: Option<Instant>,
 }
 
 impl PodNetwork {
@@ -75,8 +82,21 @@ impl PodNetwork {
         Ok(())
     }
 
-    fn dump(&mut self, flows: &mut FlowTable) -> io::Result<()> {
-        self.tracker.record_dump(&self.diag.dump(OPEN)?, flows);
+    /// Reads the known sockets, and looks for others only if the kernel counts more. Counters are
+    /// cumulative, so a socket for which the budget does not suffice is counted later.
+    fn read_open(&mut self, flows: &mut FlowTable, budget: &mut Duration) -> io::Result<()> {
+        let mut sockets = Vec::new();
+        for id in &self.known {
+            sockets.extend(self.diag.find(id)?);
+        }
+        if self.diag.count() != Some(sockets.len()) && !budget.is_zero() {
+            let start = Instant::now();
+            self.last_dump = Some(start);
+            sockets = self.diag.dump(OPEN)?;
+            *budget = budget.saturating_sub(start.elapsed());
+        }
+        self.known = sockets.iter().map(|socket| socket.id).collect();
+        self.tracker.record_dump(&sockets, flows);
         self.read_closed(flows)?;
         self.decide(flows)
     }
@@ -149,7 +169,7 @@ impl TrafficAgent {
             last_dump: start,
         };
         agent.scan()?;
-        agent.for_each(PodNetwork::dump);
+        agent.read_open(Duration::MAX);
         agent.history = TrafficHistory::new(agent.now());
         Ok(agent)
     }
@@ -164,7 +184,7 @@ impl TrafficAgent {
             self.for_each(PodNetwork::read_closed);
             self.for_each(PodNetwork::sample);
         } else {
-            self.dump();
+            self.read_open(DUMP_BUDGET);
             self.history.close_interval(self.now());
         }
         if self.last_scan.elapsed() >= SCAN_INTERVAL {
@@ -188,7 +208,8 @@ impl TrafficAgent {
     pub fn report(&mut self, window: Span) -> io::Result<String> {
         if self.last_dump.elapsed() >= FRESH_FOR {
             self.scan()?;
-            self.dump();
+            self.read_open(Duration::MAX);
+            self.last_dump = Instant::now();
         }
         let mut report = self.history.report(self.now(), window);
         for network in self.networks.values() {
@@ -202,13 +223,18 @@ impl TrafficAgent {
         Ok(serde_json::to_string(&report)?)
     }
 
-    fn dump(&mut self) {
-        self.for_each(PodNetwork::dump);
-        self.last_dump = Instant::now();
+    fn read_open(&mut self, mut budget: Duration) {
+        self.for_each(|network, flows| network.read_open(flows, &mut budget));
     }
 
-    fn for_each(&mut self, work: fn(&mut PodNetwork, &mut FlowTable) -> io::Result<()>) {
-        for network in self.networks.values_mut() {
+    /// Visits the pods, starting with the one whose last dump is the oldest.
+    fn for_each(
+        &mut self,
+        mut work: impl FnMut(&mut PodNetwork, &mut FlowTable) -> io::Result<()>,
+    ) {
+        let mut networks: Vec<_> = self.networks.values_mut().collect();
+        networks.sort_by_key(|network| network.last_dump);
+        for network in networks {
             if let Err(error) = work(network, &mut self.history.open) {
                 tracing::warn!(%error, file = %network.file.display(), "cannot read TCP counters");
                 self.history.open.gaps += 1;
@@ -240,6 +266,8 @@ impl TrafficAgent {
                     tracker: SocketTracker::default(),
                     addresses: Vec::new(),
                     undecided: Vec::new(),
+                    known: Vec::new(),
+                    last_dump: None,
                 };
                 entry.insert(network);
             }

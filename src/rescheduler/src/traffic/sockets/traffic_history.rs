@@ -1,6 +1,7 @@
 //! The recent traffic of a node's pods, stored per time interval. Performs no I/O.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use longhaul_core::formats;
@@ -20,6 +21,9 @@ const MERGED_LENGTH: Span = Span::from_secs(70);
 /// Maximum number of flows per interval. In further ones, the remote address is `0.0.0.0`.
 const MAX_FLOWS: usize = 4_096;
 
+/// Maximum number of remote addresses of one port or calling pod, in an interval or a report.
+const MAX_PEERS: usize = 512;
+
 /// The time for which a namespace counts as probed after a prober has named it.
 const PROBED_FOR: Span = Span::from_secs(600);
 const MAX_PROBED: usize = 1_024;
@@ -30,6 +34,70 @@ pub(super) struct FlowKey {
     pub(super) is_outgoing: bool,
     pub(super) server: SocketAddr,
     pub(super) caller: IpAddr,
+}
+
+impl FlowKey {
+    fn without_peer(mut self) -> Self {
+        if self.is_outgoing {
+            self.server = (Ipv4Addr::UNSPECIFIED, 0).into();
+        } else {
+            self.caller = Ipv4Addr::UNSPECIFIED.into();
+        }
+        self
+    }
+
+    fn has_public_peer(self) -> bool {
+        let peer = if self.is_outgoing {
+            self.server.ip()
+        } else {
+            self.caller
+        };
+        match peer {
+            IpAddr::V4(address) => !address.is_private(),
+            IpAddr::V6(address) => !address.is_unique_local(),
+        }
+    }
+}
+
+/// The flows that keep their remote address. An agent cannot tell a visitor from a pod of another
+/// node, so it prefers private addresses, and then those with the most calls.
+struct NamedFlows(BTreeSet<FlowKey>);
+
+impl NamedFlows {
+    fn select<'a>(flows: impl Iterator<Item = &'a (FlowKey, TrafficTotals)>) -> Self {
+        let mut groups = BTreeMap::<FlowKey, BTreeMap<&FlowKey, u64>>::new();
+        for (key, totals) in flows {
+            *groups
+                .entry(key.without_peer())
+                .or_default()
+                .entry(key)
+                .or_default() += totals.calls;
+        }
+        let named = groups.into_values().flat_map(|group| {
+            let mut peers = Vec::from_iter(group);
+            peers.sort_by_key(|(key, calls)| (key.has_public_peer(), Reverse(*calls)));
+            peers.into_iter().take(MAX_PEERS).map(|(key, _)| *key)
+        });
+        Self(named.collect())
+    }
+
+    fn key(&self, key: FlowKey) -> FlowKey {
+        if self.0.contains(&key) {
+            key
+        } else {
+            key.without_peer()
+        }
+    }
+}
+
+/// Sums equal flows, and those beyond [`MAX_PEERS`].
+fn compact(flows: &[(FlowKey, TrafficTotals)]) -> Vec<(FlowKey, TrafficTotals)> {
+    let named = NamedFlows::select(flows.iter());
+    let mut table = FlowTable::default();
+    for (key, totals) in flows {
+        table.add(named.key(*key), totals);
+    }
+    Vec::from_iter(table.totals)
 }
 
 #[derive(Debug, Clone, Default)]
@@ -45,11 +113,7 @@ impl FlowTable {
             return;
         }
         if self.totals.len() >= MAX_FLOWS && !self.totals.contains_key(&key) {
-            if key.is_outgoing {
-                key.server = (Ipv4Addr::UNSPECIFIED, 0).into();
-            } else {
-                key.caller = Ipv4Addr::UNSPECIFIED.into();
-            }
+            key = key.without_peer();
         }
         self.totals.entry(key).or_default().add(totals);
     }
@@ -71,11 +135,8 @@ struct TrafficInterval {
 
 impl TrafficInterval {
     fn merge(&mut self, later: &Self) {
-        let mut table = FlowTable::default();
-        for (key, totals) in self.flows.iter().chain(&later.flows) {
-            table.add(*key, totals);
-        }
-        self.flows = Vec::from_iter(table.totals);
+        self.flows.extend_from_slice(&later.flows);
+        self.flows = compact(&self.flows);
         self.end = later.end;
         self.length = self.length + later.length;
         self.gaps += later.gaps;
@@ -134,7 +195,7 @@ impl TrafficHistory {
             length: now.elapsed.since(self.start.elapsed),
             is_quiet: is_in_time && slot.is_quiet(),
             slot: (is_in_time && self.start.wall <= slot.start() + GUARD).then_some(slot),
-            flows: Vec::from_iter(self.open.totals.clone()),
+            flows: compact(&Vec::from_iter(self.open.totals.clone())),
             gaps: self.open.gaps,
         }
     }
@@ -182,11 +243,15 @@ impl TrafficHistory {
         };
         let mut totals = BTreeMap::<FlowKey, [TrafficTotals; 2]>::new();
         let mut quiet_time = std::time::Duration::ZERO;
-        for interval in self.merged.iter().chain(&self.recent).chain([&current]) {
+        let intervals = self
+            .merged
+            .iter()
+            .chain(&self.recent)
+            .chain([&current])
+            .filter(|interval| interval.share(now, window) > 0.0);
+        let named = NamedFlows::select(intervals.clone().flat_map(|interval| &interval.flows));
+        for interval in intervals {
             let share = interval.share(now, window);
-            if share <= 0.0 {
-                continue;
-            }
             let covered = now.since(interval.start).min(window);
             report.milliseconds = report.milliseconds.max(covered.as_nanos() / 1_000_000);
             report.gaps += interval.gaps;
@@ -194,8 +259,8 @@ impl TrafficHistory {
                 quiet_time += interval.length.as_duration().mul_f64(share);
             }
             for (key, traffic_totals) in &interval.flows {
-                let [all, quiet] = totals.entry(*key).or_default();
-                let chunk = traffic_totals.part(share);
+                let [all, quiet] = totals.entry(named.key(*key)).or_default();
+                let chunk = traffic_totals.clone().part(share);
                 all.add(&chunk);
                 if interval.is_quiet {
                     quiet.add(&chunk);
@@ -288,7 +353,7 @@ mod tests {
         for (asked, covered) in [(25, 25), (300, 300), (3_000, 1_400)] {
             let report = history.report(at(1_400), Span::from_secs(asked));
             assert_eq!(report.window().as_secs(), covered);
-            let [users, probes] = report.flows[..] else {
+            let [users, probes] = &report.flows[..] else {
                 panic!("{report:?}")
             };
             assert_eq!(users.amounts.calls, covered * 10);
@@ -307,6 +372,32 @@ mod tests {
         assert_eq!(flows.totals.len(), MAX_FLOWS + 1);
         let calls: u64 = flows.totals.values().map(|totals| totals.calls).sum();
         assert_eq!(calls, 500_000);
+    }
+
+    #[test]
+    fn visitors_are_merged_and_a_rare_pod_keeps_its_address() {
+        let pod = Ipv4Addr::new(10, 0, 0, 2);
+        let mut history = TrafficHistory::new(at(0));
+        add(&mut history.open, pod.into(), 1);
+        for interval in 1..=10_u32 {
+            for visitor in 0..1_000 {
+                add(&mut history.open, 1_000 * interval + visitor, 2);
+            }
+            history.close_interval(at(interval.into()));
+        }
+        assert!(
+            history
+                .recent
+                .iter()
+                .all(|interval| interval.flows.len() <= MAX_PEERS + 1)
+        );
+        let flows = history.report(at(10), RETENTION).flows;
+        assert!(flows.len() <= MAX_PEERS + 1);
+        assert!(flows.iter().any(|flow| flow.caller == pod));
+        assert_eq!(
+            flows.iter().map(|flow| flow.amounts.calls).sum::<u64>(),
+            20_001
+        );
     }
 
     #[test]
