@@ -16,6 +16,7 @@ use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilit
 use longhaul_tc::abilities;
 use longhaul_tc::line::CpuPriority;
 use longhaul_testbed::TestbedError;
+use longhaul_testbed::lab::wrap::Reach;
 use longhaul_testbed::lab::{self, LabFeatures};
 use longhaul_uml::Kernel;
 
@@ -40,6 +41,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let priority = CpuPriority::available();
     let choice = choose(BackendChoice::Auto, &abilities);
     let kernel = Kernel::find();
+    let reach = lab.is_ok().then(Reach::predict);
     if !json_instead(&args.json, out, formats::DOCTOR, || {
         serde_json::json!({
             "backend": choice.as_ref().ok().map(|(backend, _)| backend),
@@ -52,6 +54,8 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             "nameError": features.and_then(|features| features.name_error.as_ref()),
             "resetError": features.and_then(|features| features.reset_error.as_ref()),
             "bridgeTableError": features.and_then(|features| features.bridge_table_error.as_ref()),
+            "outsideError": reach.as_ref().and_then(Reach::error),
+            "outsideWarning": reach.as_ref().and_then(Reach::warning),
             "virtualTimeError": kernel.as_ref().err().map(ToString::to_string),
         })
     })? {
@@ -64,6 +68,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             &abilities,
             priority,
             lab.as_ref(),
+            reach.as_ref(),
             &virtual_time,
             Uid::effective(),
             columns,
@@ -78,6 +83,7 @@ fn describe(
     abilities: &KernelCapabilities,
     priority: CpuPriority,
     lab: Result<&LabFeatures, &TestbedError>,
+    reach: Option<&Reach>,
     virtual_time: &str,
     user: Uid,
     columns: usize,
@@ -89,7 +95,12 @@ fn describe(
     };
     let lab_error = lab.err();
     let mut text = verdict(abilities, lab);
-    for line in lab.into_iter().flat_map(feature_lines) {
+    let lines = lab
+        .into_iter()
+        .flat_map(feature_lines)
+        .chain(reach.map(reach_line))
+        .chain(reach.and_then(Reach::warning));
+    for line in lines {
         text.push_str(&(hanging("", &line, 0, columns) + "\n"));
     }
     text.push_str(&hanging("", virtual_time, 0, columns));
@@ -111,6 +122,13 @@ fn describe(
         text.push_str(&root_benefits(abilities));
     }
     text
+}
+
+fn reach_line(reach: &Reach) -> String {
+    match reach.error() {
+        Some(error) => format!("`wrap` reaches only localhost; {error}"),
+        None => "`wrap` reaches localhost, and other hosts by IPv4".to_owned(),
+    }
 }
 
 /// Says whether labs work, and which backend they use.
@@ -268,6 +286,7 @@ mod tests {
             &abilities,
             CpuPriority::Normal,
             Ok(&features),
+            None,
             "",
             Uid::from_raw(1000),
             60,
@@ -295,6 +314,7 @@ mod tests {
             &KernelCapabilities::none("everything is forbidden", "run as root"),
             CpuPriority::RealTime,
             Ok(&LabFeatures::default()),
+            None,
             "",
             Uid::from_raw(0),
             100,

@@ -55,6 +55,7 @@ pub(super) fn bring_up(
     intended: &IntendedNetwork,
     name: &str,
     files: ProgramFileLifetime,
+    watches_sockets: bool,
 ) -> anyhow::Result<(Lab, String, Vec<String>)> {
     let matrix = intended.matrix();
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
@@ -77,6 +78,7 @@ pub(super) fn bring_up(
             keep_awake,
             line: args.line.choice(),
             is_for_test,
+            watches_sockets,
             ..LabOptions::from_intended(intended)
         },
     )?;
@@ -99,7 +101,7 @@ pub(super) fn bring_up(
     }
     if args.outside {
         notes.push("note: packets between a node and the outside are not delayed".to_owned());
-        notes.extend(lab::firewall_warning());
+        notes.extend(lab.uplink_warning());
     }
     if has_no_resolver {
         notes.push("note: this machine has only loopback or IPv6 name servers, so nodes can reach outside addresses but cannot resolve names".to_owned());

@@ -31,3 +31,4 @@ mod traffic;
 mod tutorial;
 mod user;
 mod watch;
+mod wrap_machines;

@@ -95,7 +95,17 @@ pub const MAX_NODES_WITH_PROGRAMS: usize = 20;
 
 /// Probes the kernel, and returns the environment for the agents of a lab with `nodes` nodes.
 pub fn lab_environment(nodes: usize) -> Vec<(String, String)> {
-    let abilities = serde_json::to_string(&in_lab(tc::abilities::probe(), nodes));
+    environment_with(&in_lab(tc::abilities::probe(), nodes))
+}
+
+/// Like [`lab_environment`], for the lab of `wrap`, whose start delays the user's command.
+#[doc(hidden)]
+pub fn wrap_environment() -> Vec<(String, String)> {
+    environment_with(&tc::abilities::probe_quickly())
+}
+
+fn environment_with(abilities: &KernelCapabilities) -> Vec<(String, String)> {
+    let abilities = serde_json::to_string(abilities);
     Vec::from_iter(abilities.ok().map(|text| (ABILITIES.to_owned(), text)))
 }
 

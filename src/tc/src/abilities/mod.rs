@@ -31,13 +31,35 @@ const SYSCTLS: [&str; 3] = [
 /// they run in a child process with its own user and network namespace, and the results apply to an
 /// unprivileged lab.
 pub fn probe() -> KernelCapabilities {
+    probe_with(all_probes)
+}
+
+/// Like [`probe`], without the probes that the kernel is slow to clean up after. Packet sockets are
+/// assumed to work, as opening one reports its own error.
+#[doc(hidden)]
+pub fn probe_quickly() -> KernelCapabilities {
+    probe_with(|| {
+        let skipped =
+            CapabilityStatus::missing("not tried, to start faster", "not needed for delays");
+        KernelCapabilities {
+            large_buffers: sockets::large_buffers(),
+            tun: skipped.clone(),
+            tcx: skipped,
+            namespace: CapabilityStatus::Present,
+            ..links::probe()
+        }
+    })
+}
+
+fn probe_with(run_probes: fn() -> KernelCapabilities) -> KernelCapabilities {
     tracing::debug!("trying the kernel's features in a new network namespace");
     // This probe starts a thread, which a forked child must not do.
     let priority = sockets::priority();
-    let tried = std::thread::spawn(|| Namespace::Network.create().map(|()| run_probes())).join();
+    let tried =
+        std::thread::spawn(move || Namespace::Network.create().map(|()| run_probes())).join();
     let mut abilities = match tried {
         Ok(Ok(abilities)) => abilities,
-        Ok(Err(error)) if error.is_denied() => in_user_namespace(),
+        Ok(Err(error)) if error.is_denied() => in_user_namespace(run_probes),
         Ok(Err(error)) => refused(error, &SystemSettings::read()),
         Err(_) => KernelCapabilities::none(
             "the kernel feature check ended unexpectedly",
@@ -57,7 +79,7 @@ pub fn probe() -> KernelCapabilities {
 }
 
 /// Runs all probes. The caller must be in a fresh network namespace.
-fn run_probes() -> KernelCapabilities {
+fn all_probes() -> KernelCapabilities {
     let links = links::probe();
     KernelCapabilities {
         packet_socket: sockets::packet_socket(),
@@ -71,7 +93,7 @@ fn run_probes() -> KernelCapabilities {
 
 /// Runs the probes in a child process, which can create a user namespace because it is
 /// single-threaded.
-fn in_user_namespace() -> KernelCapabilities {
+fn in_user_namespace(run_probes: fn() -> KernelCapabilities) -> KernelCapabilities {
     tracing::debug!("using a user namespace, as this user may not create a network namespace");
     let settings = SystemSettings::read();
     let Ok((read, write)) = pipe() else {
@@ -156,7 +178,7 @@ mod tests {
     #[test]
     fn thread_and_process_probes_agree() {
         let root = probe();
-        let user = in_user_namespace();
+        let user = in_user_namespace(all_probes);
         println!("{root:#?}");
         if root.namespace.is_present() && user.namespace.is_present() {
             assert_eq!(kernel_features(&root), kernel_features(&user));

@@ -20,7 +20,9 @@ use super::lab_lookup::running_labs;
 use super::lab_process::{HOLDER_COMMAND, own_program};
 use super::namespaces::NodeNamespaces;
 use super::preflight::{killed_by_seccomp, require_proc};
-use super::{holder_error, name_servers, registry, uplink};
+use super::uplink_choice::Firewall;
+use super::uplink_error::UplinkError;
+use super::{holder_error, registry, uplink};
 use crate::{ErrorKind, NodeResponses, OperationError, Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::line_io::write_json;
 use longhaul_agent::peer_version::{PeerVersion, with_caveat};
@@ -57,6 +59,7 @@ pub struct Lab {
     partial: Vec<u8>,
     next_id: u64,
     holder: Option<Child>,
+    firewall: Option<Firewall>,
 }
 
 impl Lab {
@@ -134,15 +137,16 @@ impl Lab {
         reader.get_ref().set_read_timeout(None).map_err(lost)?;
         match longhaul_core::json::from_str(&line) {
             Ok(StartResult::Ready(info)) => {
-                let lab = Self {
+                let mut lab = Self {
                     info,
                     reader,
                     partial: Vec::new(),
                     next_id: 0,
                     holder: Some(child),
+                    firewall: None,
                 };
                 if has_uplink {
-                    uplink::start(name)?;
+                    lab.firewall = uplink::start(name).map_err(UplinkError::for_option)?;
                 }
                 Ok(lab)
             }
@@ -174,12 +178,19 @@ impl Lab {
             partial: Vec::new(),
             next_id: 0,
             holder: None,
+            firewall: None,
         };
         match lab.exchange(LabRequest::Info)? {
             LabResponse::Info(info) => lab.info = info,
             other => return Err(unexpected(other)),
         }
         Ok(lab)
+    }
+
+    /// Returns the warning of the uplink, if this connection has started one.
+    #[doc(hidden)]
+    pub fn uplink_warning(&self) -> Option<String> {
+        self.firewall.map(Firewall::warning)
     }
 
     pub fn info(&self) -> &LabInfo {
@@ -330,21 +341,6 @@ impl Lab {
             return Err(gone());
         }
         longhaul_core::json::from_slice(&line).map_err(|error| lost(error.into()))
-    }
-}
-
-impl HostNetworkAccess {
-    /// Returns the host's network settings for a lab with outside access. Fails if this user cannot
-    /// set up that access.
-    pub fn here() -> Result<Self, TestbedError> {
-        Self::detect().map_err(uplink::UplinkUnavailable::for_option)
-    }
-
-    pub(super) fn detect() -> Result<Self, uplink::UplinkUnavailable> {
-        uplink::check()?;
-        Ok(Self {
-            resolver: name_servers::settings(|file| std::fs::read_to_string(file).ok()),
-        })
     }
 }
 

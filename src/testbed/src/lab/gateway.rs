@@ -82,6 +82,18 @@ pub(super) fn no_masquerading(source: std::io::Error) -> TestbedError {
     )(source)
 }
 
+/// Returns the next hop of the default route in the text of `/proc/net/route`.
+pub(super) fn default_router(routes: &str) -> Option<Ipv4Addr> {
+    routes.lines().find_map(|line| {
+        let mut fields = line.split_whitespace();
+        fields
+            .nth(1)
+            .filter(|destination| *destination == "00000000")?;
+        let router = u32::from_str_radix(fields.next()?, 16).ok()?;
+        Some(Ipv4Addr::from(router.to_ne_bytes()))
+    })
+}
+
 /// Builds the request that adds a default route via `gateway`.
 pub(super) fn default_route(gateway: Ipv4Addr) -> Request {
     let mut message = RouteMessage::default();

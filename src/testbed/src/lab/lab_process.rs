@@ -150,7 +150,13 @@ fn hold(
             Err(error) => announce_failure(client, error, settings),
         }
     })?;
-    Ok(supervise(inner, &signals, &watch, names))
+    Ok(supervise(
+        inner,
+        &signals,
+        &watch,
+        names,
+        config.options.is_wrapper,
+    ))
 }
 
 #[derive(PartialEq)]
@@ -162,11 +168,15 @@ enum PollSource {
 
 /// Waits for the lab's init process `inner` and returns its exit code. Kills it on a termination
 /// signal, or if the lab's directory is removed (as when a logout clears the runtime directory).
+///
+/// The lab of `wrap` ends without waiting for its killed processes, as the kernel takes
+/// milliseconds to close each of their packet sockets.
 fn supervise(
     inner: Pid,
     signals: &SignalFd,
     folder: &LabFolderWatcher,
     mut names: NameMounts,
+    is_wrapper: bool,
 ) -> i32 {
     loop {
         let files = vec![
@@ -195,6 +205,9 @@ fn supervise(
             }
         } else if signalled || (ready.contains(&PollSource::Folder) && folder.is_lost()) {
             let _ = kill(inner, Signal::SIGKILL);
+            if is_wrapper && !signalled {
+                return 0;
+            }
         }
     }
     exit_code(waitpid(inner, None))
@@ -304,11 +317,9 @@ impl InnerLabProcess<'_> {
         let client = client
             .try_clone()
             .map_err(system("cannot duplicate the client's socket"))?;
-        let evidence = self
-            .config
-            .options
-            .is_for_test
-            .then(|| EvidenceCollector::start(self.folder, nodes, &networks));
+        let is_for_test = self.config.options.is_for_test;
+        let evidence = (is_for_test || self.config.options.watches_sockets)
+            .then(|| EvidenceCollector::start(self.folder, nodes, &networks, is_for_test));
         let evidence = evidence
             .transpose()
             .map_err(system("cannot watch the lab's traffic"))?;
@@ -328,6 +339,12 @@ impl InnerLabProcess<'_> {
                 // The agents then close the line's sockets in parallel.
                 line.kill();
                 line.ends_within(LINE_EXIT_TIMEOUT);
+                if self.config.options.is_wrapper && ran.is_ok() {
+                    drop(relay);
+                    // This tells the outer process that the lab has ended.
+                    std::fs::remove_file(self.folder.join("control"))
+                        .or_log("cannot remove the lab's socket");
+                }
                 ran
             })
             .map_err(system("the lab's event loop failed"))

@@ -49,13 +49,17 @@ pub mod program;
 pub mod program_control;
 mod proxy_exceptions;
 pub(crate) mod registry;
+mod rejecting_route;
 mod request_relay;
 mod socket_relay;
 mod stop_relay;
 mod tcp_settings;
 mod unix_connections;
 mod uplink;
+mod uplink_choice;
+mod uplink_error;
 mod uplink_main;
+mod uplink_pasta;
 #[doc(hidden)]
 pub mod wrap;
 
@@ -102,8 +106,6 @@ pub use tcp_settings::{EffectiveTcpSettings, unapplied_tcp_note};
 #[doc(hidden)]
 pub use unix_connections::watch_connections;
 pub use uplink::UPLINK_COMMAND;
-#[doc(hidden)]
-pub use uplink::firewall_warning;
 pub use uplink_main::main as uplink_main;
 
 /// Keeps this machine's CPUs out of idle states until the result is dropped. Returns `None` if that

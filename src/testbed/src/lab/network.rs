@@ -18,7 +18,7 @@ use super::addressing::{IPV4_PREFIX, IPV6_PREFIX, hardware_address};
 use super::control_protocol::LabOptions;
 use super::interface_setup::{find, quiet_ipv6};
 use super::namespaces::{refused, with_new_network};
-use super::{gateway, name_service};
+use super::{gateway, name_service, rejecting_route};
 use crate::TestbedError;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -93,6 +93,11 @@ pub(super) fn build(
                 .unwrap_or(gateway::ADDRESS);
             connection.execute_one(gateway::default_route(router))?;
         }
+    } else if options.is_wrapper
+        && let Some((client, connection)) = namespaces.first_mut()
+    {
+        // Few programs need the route, so a kernel without nftables can still run the others.
+        rejecting_route::add(client, connection).or_log("cannot add a default route");
     }
     let namespaces = namespaces.into_iter().map(|(namespace, _)| namespace);
     Ok(namespaces.chain(gateway).collect())

@@ -1,30 +1,25 @@
 //! The uplink: a process outside the lab that connects its gateway to the surrounding network.
 //!
-//! For root, it uses a veth pair and a masquerading table that the kernel removes with this
-//! process. Other users need `pasta`, which forwards connections in user space.
+//! It uses either `pasta`, or a veth pair and a masquerading table that the kernel removes with
+//! this process.
 
 use std::fs;
-use std::io::{self, Read, Seek, Write};
+use std::io::Read;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Stdio;
 
-use nix::sys::signal::Signal;
-use nix::unistd::{Pid, pause};
-
+use super::control_protocol::HostNetworkAccess;
 use super::gateway::{OUTSIDE, default_route, no_masquerading};
 use super::interface_setup::find;
-use super::lab_process::die_with;
 use super::masquerade::masquerade;
-use super::namespaces::{NodeNamespaces, enter_network, enter_user, fork_child};
-use super::program::find as find_program;
-use super::system;
+use super::namespaces::{NodeNamespaces, enter_network};
+use super::uplink_choice::{self, Firewall, INTERFACE_PREFIX, UplinkChoice};
+use super::uplink_error::UplinkError;
+use super::{name_servers, system, uplink_pasta};
 use crate::TestbedError;
-use longhaul_agent::process_control::{ProcessHandle, leave_starter};
-use longhaul_core::child::{Child, Start, bounded_command, die_with_parent};
-use longhaul_core::log::Verbosity;
-use longhaul_core::sanitize::excerpt;
+use longhaul_core::child::{Child, Start};
+use longhaul_core::log::{OrLog, Verbosity};
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
 use longhaul_tc::nftables::{Table, TableLifetime};
@@ -32,80 +27,27 @@ use longhaul_tc::nftables::{Table, TableLifetime};
 /// The hidden subcommand that runs a lab's uplink process. Its argument is the lab's name.
 pub const UPLINK_COMMAND: &str = "lab-uplink";
 
-/// The line that the uplink process prints once it is connected. Any other output is an error
-/// message.
-pub(super) const READY: &str = "ready";
-
-const PASTA: &str = "pasta";
-
-/// Timeout for `pasta` to connect.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
 /// Prefix length of the point-to-point subnet between the host and a lab's gateway.
 const LINK_PREFIX: u8 = 30;
 
-/// A requirement of an uplink that this machine lacks.
-#[derive(Debug, Clone, Copy, thiserror::Error)]
-pub(super) enum UplinkUnavailable {
-    #[error(
-        "IP forwarding is disabled on this machine; enable it with `sysctl -w \
-         net.ipv4.ip_forward=1` (the setting remains after the lab is down)"
-    )]
-    NoForwarding,
-    #[error("reaching other hosts {NEEDS_PASTA}")]
-    NoPasta,
-}
-
-const NEEDS_PASTA: &str = "needs `pasta` unless longhaul runs as root; install the package `passt`";
-
-impl UplinkUnavailable {
-    /// Returns the error for a user who has given `--outside`.
-    pub(super) fn for_option(self) -> TestbedError {
-        match self {
-            Self::NoForwarding => format!("--outside: {self}").into(),
-            Self::NoPasta => format!("--outside {NEEDS_PASTA}").into(),
-        }
+impl HostNetworkAccess {
+    /// Returns the host's network settings for a lab with outside access. Fails if this user cannot
+    /// set up that access.
+    pub fn here() -> Result<Self, TestbedError> {
+        Self::detect().map_err(UplinkError::for_option)
     }
-}
 
-/// Fails if this user cannot create an uplink.
-pub(super) fn check() -> Result<(), UplinkUnavailable> {
-    if nix::unistd::Uid::effective().is_root() {
-        let forward = fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap_or_default();
-        if forward.trim() == "0" {
-            return Err(UplinkUnavailable::NoForwarding);
-        }
-    } else if find_program(PASTA).is_none() {
-        return Err(UplinkUnavailable::NoPasta);
+    pub(super) fn detect() -> Result<Self, UplinkError> {
+        uplink_choice::check()?;
+        Ok(Self {
+            resolver: name_servers::settings(|file| fs::read_to_string(file).ok()),
+        })
     }
-    Ok(())
-}
-
-/// Returns a warning if the machine's firewall drops forwarded packets by default, as Docker's
-/// does, and has no rule for labs.
-pub fn firewall_warning() -> Option<String> {
-    if !nix::unistd::Uid::effective().is_root() {
-        return None;
-    }
-    let mut iptables = Command::new("iptables");
-    let output = bounded_command::output(
-        iptables.arg("-S"),
-        bounded_command::StdinSource::Null,
-        CONNECT_TIMEOUT,
-    )
-    .ok()?;
-    let rules = String::from_utf8_lossy(&output.stdout);
-    (rules.contains("-P FORWARD DROP") && !rules.contains("lhlab")).then(|| {
-        "warning: this machine's firewall drops forwarded packets, so connections to the outside may time out; allow them: \
-         iptables -I FORWARD -i lhlab+ -j ACCEPT; iptables -I FORWARD -o lhlab+ -j ACCEPT"
-            .to_owned()
-    })
 }
 
 /// Starts the process that connects a lab to the host's network, and waits until it is connected.
-pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
+/// Returns the firewall that is in the way, if any.
+pub(super) fn start(lab: &str) -> Result<Option<Firewall>, UplinkError> {
     let mut command = super::own_program();
     command
         .args([UPLINK_COMMAND, lab])
@@ -121,15 +63,7 @@ pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
             "cannot read from the helper process for outside access",
         ))?;
     }
-    match message.as_str() {
-        READY => Ok(()),
-        "" => Err(
-            "the helper process for outside access exited before it was ready"
-                .to_owned()
-                .into(),
-        ),
-        message => Err(message.to_owned().into()),
-    }
+    longhaul_core::json::from_str(&message).unwrap_or(Err(UplinkError::HelperExited))
 }
 
 /// A guard that keeps the gateway connected.
@@ -138,17 +72,39 @@ pub(super) enum Uplink {
     /// removed with the gateway.
     Veth {
         _table: Table,
+        firewall: Option<Firewall>,
     },
     Pasta(Child),
 }
 
 impl Uplink {
-    pub(super) fn connect(gateway: &NodeNamespaces) -> Result<Self, TestbedError> {
-        match &gateway.user {
-            None => Ok(Self::Veth {
-                _table: connect_veth(&gateway.net)?,
-            }),
-            Some(user) => start_pasta(user, &gateway.net).map(Self::Pasta),
+    pub(super) fn connect(gateway: &NodeNamespaces) -> Result<Self, UplinkError> {
+        // A lab has a user namespace if its user, even root, may not change the machine's network.
+        let choice = match gateway.user {
+            Some(_) => UplinkChoice::Pasta,
+            None => UplinkChoice::detect()?,
+        };
+        let firewall = match choice {
+            UplinkChoice::Veth => None,
+            UplinkChoice::BlockedVeth(firewall) => Some(firewall),
+            UplinkChoice::Pasta => return uplink_pasta::start(gateway).map(Self::Pasta),
+            UplinkChoice::PastaOrVeth(firewall) => {
+                if let Some(pasta) = uplink_pasta::start(gateway).or_log("cannot use pasta") {
+                    return Ok(Self::Pasta(pasta));
+                }
+                Some(firewall)
+            }
+        };
+        Ok(Self::Veth {
+            _table: connect_veth(&gateway.net)?,
+            firewall,
+        })
+    }
+
+    pub(super) fn firewall(&self) -> Option<Firewall> {
+        match self {
+            Self::Veth { firewall, .. } => *firewall,
+            Self::Pasta(_) => None,
         }
     }
 }
@@ -165,7 +121,7 @@ fn connect_veth(gateway: &OwnedFd) -> Result<Table, TestbedError> {
     use std::os::fd::AsFd;
     tracing::debug!("reaching the outside through a veth pair and NAT, as the lab is root's");
     let mut host = Connection::open()?;
-    let name = format!("lhlab{}", std::process::id());
+    let name = format!("{INTERFACE_PREFIX}{}", std::process::id());
     let far = VethEnd {
         name: OUTSIDE,
         namespace: Some(gateway.as_fd()),
@@ -206,101 +162,6 @@ fn connect_veth(gateway: &OwnedFd) -> Result<Table, TestbedError> {
 fn link_addresses(index: u32) -> (Ipv4Addr, Ipv4Addr) {
     let network = u32::from(Ipv4Addr::new(198, 18, 0, 0)) + (index % (1 << 15)) * 4;
     (Ipv4Addr::from(network + 1), Ipv4Addr::from(network + 2))
-}
-
-/// Starts `pasta` for a gateway, and waits until the gateway has an outside address.
-fn start_pasta(user: &OwnedFd, gateway: &OwnedFd) -> Result<Child, TestbedError> {
-    tracing::debug!("reaching the outside through pasta, as the lab has a user namespace");
-    let (mut progress, progress_writer) = io::pipe().map_err(system("cannot create a pipe"))?;
-    let own =
-        ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
-    // `pasta` identifies namespaces by the PID of a process in them.
-    let anchor = fork_child(|| i32::from(anchor(&own, user, gateway, progress_writer).is_err()))?;
-    let mut byte = [0];
-    progress
-        .read_exact(&mut byte)
-        .map_err(system("cannot enter the namespace of the lab's gateway"))?;
-    // Use a file, as an unread pipe would block `pasta`.
-    let mut errors = tempfile::tempfile().map_err(system(
-        "cannot create a temporary file for the error output of `pasta`",
-    ))?;
-    let mut command = Command::new(PASTA);
-    command
-        .args(["--foreground", "--quiet", "--config-net", "--ipv4-only"])
-        .args(["--ns-ifname", OUTSIDE])
-        // Forward no ports in either direction.
-        .args(["-t", "none", "-u", "none", "-T", "none", "-U", "none"])
-        .arg("--no-map-gw")
-        .arg(anchor.to_string())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(
-            errors
-                .try_clone()
-                .map_err(system("cannot capture the error output of `pasta`"))?,
-        );
-    die_with_parent(&mut command, Signal::SIGKILL);
-    let mut pasta = command.start().map_err(system("cannot start `pasta`"))?;
-    let deadline = Instant::now() + CONNECT_TIMEOUT;
-    while !is_readable(&progress) {
-        let has_ended = pasta
-            .try_wait()
-            .map_err(system("cannot check whether `pasta` is running"))?;
-        if has_ended.is_some() || Instant::now() > deadline {
-            pasta.stop();
-            let _ = errors.rewind();
-            let errors = io::read_to_string(errors).unwrap_or_default();
-            let message = errors.lines().rfind(|line| !line.contains("syslog"));
-            let message = excerpt(message.unwrap_or("it did not assign an address to the lab"));
-            return Err(format!("`pasta` failed to connect the lab: {message}").into());
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    progress
-        .read_exact(&mut byte)
-        .map_err(system("the lab's gateway did not get an address"))?;
-    Ok(pasta)
-}
-
-fn is_readable(pipe: &io::PipeReader) -> bool {
-    use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-    use std::os::fd::AsFd;
-    let mut files = [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)];
-    poll(&mut files, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
-}
-
-/// Runs the helper process whose PID identifies the gateway's namespaces to `pasta`. It writes one
-/// byte after entering them and another once the gateway has an outside address, then sleeps until
-/// the uplink process exits.
-fn anchor(
-    uplink: &ProcessHandle,
-    user: &OwnedFd,
-    gateway: &OwnedFd,
-    mut progress_writer: io::PipeWriter,
-) -> Result<(), TestbedError> {
-    leave_starter().map_err(system("cannot detach from the parent process's output"))?;
-    enter_user(user)?;
-    enter_network(gateway)?;
-    // Must come last, as changing the user namespace resets the parent-death signal.
-    die_with(uplink, Signal::SIGKILL).map_err(system("cannot set the parent-death signal"))?;
-    progress_writer
-        .write_all(b"i")
-        .map_err(system("cannot report progress to the parent process"))?;
-    let mut inside = Connection::open()?;
-    loop {
-        if let Some(outside) = link::find(&mut inside, OUTSIDE)?
-            && !link::addresses(&mut inside, &outside)?.is_empty()
-        {
-            break;
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    progress_writer
-        .write_all(b"u")
-        .map_err(system("cannot report progress to the parent process"))?;
-    loop {
-        pause();
-    }
 }
 
 #[cfg(test)]

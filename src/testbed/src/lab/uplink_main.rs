@@ -3,31 +3,26 @@
 use std::io::{self, Write};
 
 use super::client::Lab;
-use super::uplink::{READY, Uplink};
-use crate::TestbedError;
+use super::uplink::Uplink;
+use super::uplink_error::UplinkError;
 use longhaul_agent::process_control::leave_starter;
 
 /// Runs an uplink until its lab ends, and returns an exit code.
 pub fn main(lab: Option<&str>) -> i32 {
-    let connected = lab
-        .ok_or_else(|| {
+    let Some(name) = lab else {
+        let _ = writeln!(
+            io::stdout(),
             "this command is internal and cannot be started directly; use `longhaul lab up \
              --outside`"
-                .to_owned()
-        })
-        .map_err(TestbedError::from)
-        .and_then(|name| {
-            let mut lab = Lab::connect(name)?;
-            let gateway = lab.gateway()?;
-            Ok((Uplink::connect(&gateway)?, lab))
-        });
-    let (message, connected) = match connected {
-        Ok(connected) => (READY.to_owned(), Some(connected)),
-        Err(error) => (error.to_string(), None),
+        );
+        return 2;
     };
-    let _ = io::stdout().write_all(message.as_bytes());
+    let connected = connect(name);
+    let report = connected.as_ref().map(|(uplink, _)| uplink.firewall());
+    // The starting command may be gone.
+    let _ = serde_json::to_writer(io::stdout(), &report);
     let _ = io::stdout().flush();
-    let Some((uplink, mut lab)) = connected else {
+    let Ok((uplink, mut lab)) = connected else {
         return 2;
     };
     // Closing standard output lets the starting command continue.
@@ -36,4 +31,10 @@ pub fn main(lab: Option<&str>) -> i32 {
     }
     drop(uplink);
     0
+}
+
+fn connect(name: &str) -> Result<(Uplink, Lab), UplinkError> {
+    let mut lab = Lab::connect(name)?;
+    let gateway = lab.gateway()?;
+    Ok((Uplink::connect(&gateway)?, lab))
 }
