@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 
 use super::shell_completion;
 use longhaul_testbed::lab;
-use longhaul_testbed::lab::program_control::{self, ControlRequest, ProgramAction};
+use longhaul_testbed::lab::program_control::{self, ProgramAction};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ProgramControlCommand {
@@ -73,17 +73,13 @@ pub(super) fn run(
         ProgramControlCommand::Resume(args) => (args, ProgramAction::Resume, "resumed"),
         ProgramControlCommand::Restart(args) => (args, ProgramAction::Restart, "restarted"),
     };
-    let lab = lab::find_running(args.name.as_deref())?;
-    let request = ControlRequest::Act {
-        control,
-        program: args.program.clone(),
-        nodes: args
-            .on
-            .iter()
-            .map(|node| lab.find_node(node))
-            .collect::<Result<_, _>>()?,
-    };
-    let nodes = program_control::ask(&lab.info().name, &request)?;
+    let mut lab = lab::find_running(args.name.as_deref())?;
+    let on = args
+        .on
+        .iter()
+        .map(|node| lab.find_node(node))
+        .collect::<Result<_, _>>()?;
+    let nodes = program_control::act(&mut lab, control, &args.program, on)?;
     writeln!(out, "{done} `{}` on {}", args.program, nodes.join(", "))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -19,6 +19,8 @@ use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
 
 const INPUT: &str = "input";
 const OUTPUT: &str = "output";
+/// The counter of the attempts to connect that a table has refused.
+pub(crate) const REFUSED: &str = "refused";
 
 /// The arguments of `longhaul reject`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -30,7 +32,7 @@ pub struct RejectRequest {
     pub is_cleared: bool,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RejectOutcome {
     pub rule: RejectRule,
     /// The number of open connections that were affected.
@@ -184,12 +186,20 @@ impl RejectRule {
                 .collect(),
         };
         edits.push(TableEdit::DeleteRules);
-        edits.extend(
-            rules
-                .into_iter()
-                .map(|rule| TableEdit::AddRule(INPUT, rule.reset())),
-        );
-        table.commit(&edits).map_err(RejectError::Firewall)?;
+        let mut counting = edits.clone();
+        counting.push(TableEdit::AddCounter(REFUSED.to_owned()));
+        for rule in rules {
+            counting.push(TableEdit::AddRule(
+                INPUT,
+                rule.clone().count(REFUSED).reset(),
+            ));
+            edits.push(TableEdit::AddRule(INPUT, rule.reset()));
+        }
+        // A kernel without named counters still rejects. The fault's record then says so.
+        table
+            .commit(&counting)
+            .or_else(|_| table.commit(&edits))
+            .map_err(RejectError::Firewall)?;
         sockets.reset(is_selected).or_else(|error| {
             table
                 .commit(&[TableEdit::DeleteTable])

@@ -1,6 +1,8 @@
 //! A timeline stored as one complete impairment table per step, for testbeds whose nodes change
 //! during the replay. Performs no I/O.
 
+use std::collections::BTreeSet;
+
 use super::{ReplaySchedule, StepSwitch, Timeline, TimelineBuilder, TimelineError};
 use crate::intended::IntendedNetwork;
 use longhaul_core::topology::NodeName;
@@ -16,6 +18,15 @@ pub struct TableTimeline {
     files: Vec<(String, IntendedNetwork)>,
     /// Index into `files` for each step, or `None` if the timeline modifies a single file.
     file_of_step: Option<Vec<usize>>,
+}
+
+fn cut_paths(table: &IntendedNetwork) -> BTreeSet<(&NodeName, &NodeName)> {
+    let names = table.matrix().names();
+    (0..names.len())
+        .flat_map(|from| (0..names.len()).map(move |to| (from, to)))
+        .filter(|&(from, to)| from != to && table.path_intent(from, to).all.expected_loss() >= 1.0)
+        .map(|(from, to)| (&names[from], &names[to]))
+        .collect()
 }
 
 impl TableTimeline {
@@ -50,6 +61,36 @@ impl TableTimeline {
     pub fn switches(&self) -> impl Iterator<Item = StepSwitch> + use<> {
         let instants = self.timeline.steps().iter().map(|step| step.at).collect();
         self.timeline.pace().switches(instants)
+    }
+
+    /// Returns the steps at which a path begins to lose all packets.
+    pub fn outages(&self) -> Vec<usize> {
+        let by_file: Vec<_> = self
+            .files
+            .iter()
+            .map(|(_, table)| cut_paths(table))
+            .collect();
+        let mut cut = BTreeSet::new();
+        let mut outages = Vec::new();
+        for (index, step) in self.timeline.steps().iter().enumerate() {
+            let mut begins = false;
+            if let Some(files) = &self.file_of_step {
+                begins = !by_file[files[index]].is_subset(&cut);
+                cut.clone_from(&by_file[files[index]]);
+            } else {
+                let names = self.files[0].1.matrix().names();
+                for ((from, to), impairment) in step.paths.iter() {
+                    let path = (&names[from], &names[to]);
+                    if impairment.expected_loss() >= 1.0 {
+                        begins |= cut.insert(path);
+                    } else {
+                        cut.remove(&path);
+                    }
+                }
+            }
+            outages.extend(begins.then_some(index));
+        }
+        outages
     }
 
     /// Returns the tables that the steps are based on, each with its file name.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::procfs;
 use super::project_nodes::ProjectNodes;
+use crate::evidence::{ConnectionTally, FaultRecord};
 use crate::network_namespace;
 use crate::port::mismatch;
 use crate::rejection::{RejectError, RejectOutcome, RejectRequest, RejectRule, RejectedClients};
@@ -23,6 +24,7 @@ struct ActiveRejection {
     table_name: String,
     /// The table in each server, by its init PID. The kernel removes a table with its handle.
     tables: BTreeMap<u32, Table>,
+    tally: ConnectionTally,
 }
 
 #[derive(Default)]
@@ -36,6 +38,17 @@ impl ProjectRejections {
         self.active
             .iter()
             .map(|active| active.rule.clone())
+            .collect()
+    }
+
+    /// Returns the effect of each rejection so far.
+    pub(super) fn records(&mut self) -> Vec<FaultRecord> {
+        self.active
+            .iter_mut()
+            .map(|active| {
+                let tables = active.tables.iter().map(|(pid, table)| (*pid, table));
+                active.tally.record(&active.rule, tables)
+            })
             .collect()
     }
 
@@ -86,6 +99,7 @@ impl ProjectRejections {
                 rule: rule.clone(),
                 table_name: format!("longhaul-reject-{}", self.started),
                 tables: BTreeMap::new(),
+                tally: ConnectionTally::default(),
             },
         };
         let connections = active.enforce(view)?;
@@ -145,6 +159,7 @@ impl ActiveRejection {
                 self.tables.insert(pid, table);
             }
         }
+        self.tally.open += connections;
         Ok(connections)
     }
 }

@@ -1,42 +1,10 @@
-//! Credits packets to the faults on their paths. Performs no I/O.
+//! The faults of a job, each with its effect. Performs no I/O.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
-use longhaul_core::sanitize::OneLine;
+use super::FaultRecord;
 use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::{ActiveFault, AffectedServices, FaultCommand, PacketClass};
-
-/// One partition or `set`, from its start to its end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultRecord {
-    pub command: FaultCommand,
-    /// The fault in words, such as `partition between a and b`.
-    pub fault: String,
-    pub packets: u64,
-    #[serde(rename = "active")]
-    pub is_active: bool,
-    /// The reason why `packets` may be too low.
-    pub uncounted: Option<String>,
-}
-
-impl fmt::Display for FaultRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` ", OneLine(&self.fault))?;
-        match (self.packets, &self.uncounted) {
-            (0, Some(why)) => write!(
-                f,
-                "may have met no traffic, as nftables could not count it ({why})"
-            ),
-            (0, None) => f.write_str("met no traffic"),
-            (1, None) => f.write_str("affected 1 packet"),
-            (count, None) => write!(f, "affected {count} packets"),
-            (count, Some(_)) => write!(f, "affected {count} or more packets"),
-        }
-    }
-}
 
 /// A record whose command still has a rule in force.
 struct OpenRecord {
@@ -61,8 +29,32 @@ impl FaultLedger {
         for open in &self.open {
             let mut services = open.paths.iter().filter_map(|paths| paths.get(&path));
             if services.any(|services| services.includes(class)) {
-                self.records[open.index].packets += packets;
+                self.records[open.index].add(packets);
             }
+        }
+    }
+
+    /// Enters a fault whose effect was counted elsewhere. It replaces its own active record.
+    pub(super) fn enter(&mut self, record: FaultRecord) {
+        let known = self
+            .records
+            .iter()
+            .position(|known| known.is_active && known.fault == record.fault);
+        match known {
+            Some(index) => self.records[index] = record,
+            None => self.records.push(record),
+        }
+    }
+
+    /// Takes the rejections that are in force, and ends all others.
+    pub(super) fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
+        for known in &mut self.records {
+            if known.command == FaultCommand::Reject {
+                known.is_active &= active.iter().any(|record| record.fault == known.fault);
+            }
+        }
+        for record in active {
+            self.enter(record);
         }
     }
 
@@ -90,19 +82,20 @@ impl FaultLedger {
                     .any(|open| open.rules.contains(&identify(fault)))
             })
             .collect();
-        for group in new.chunk_by(|a, b| a.command == b.command) {
+        for group in
+            new.chunk_by(|a, b| a.command == b.command && a.command != FaultCommand::Timeline)
+        {
+            let record = FaultRecord::new(group[0].command, &describe(group), 0);
+            // A timeline may return to its faults any number of times.
+            let earlier = self.records.iter().position(|known| {
+                known.command == FaultCommand::Timeline && known.fault == record.fault
+            });
             self.open.push(OpenRecord {
-                index: self.records.len(),
+                index: earlier.unwrap_or(self.records.len()),
                 rules: group.iter().copied().map(identify).collect(),
                 paths: Vec::new(),
             });
-            self.records.push(FaultRecord {
-                command: group[0].command,
-                fault: describe(group),
-                packets: 0,
-                is_active: true,
-                uncounted: None,
-            });
+            self.records.extend(earlier.is_none().then_some(record));
         }
         for open in &mut self.open {
             open.rules
@@ -126,9 +119,5 @@ fn describe(group: &[&ActiveFault]) -> String {
         let separator = if effects.is_empty() { "" } else { ": " };
         format!("{}{separator}{}", same[0].target, effects.join(", "))
     });
-    let command = match group[0].command {
-        FaultCommand::Partition => "partition",
-        FaultCommand::Set => "set",
-    };
-    format!("{command} {}", parts.collect::<Vec<_>>().join("; "))
+    parts.collect::<Vec<_>>().join("; ")
 }

@@ -1,11 +1,14 @@
-//! Counts the packets that each partition and each `set` of a job affects.
+//! Counts the packets, connections or programs that each fault of a job affects.
 //!
 //! Every node counts what it sends by destination and service, before any impairment. The process
 //! through which all changes pass reads these counters at each change, and credits the new packets
 //! to the faults that were in force for them.
 
+mod connection_tally;
+mod lab_paths;
 mod ledger;
 mod packet_counter;
+mod record;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,9 +16,12 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::connection_tally::ConnectionTally;
+pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
-pub use self::ledger::FaultRecord;
 pub(crate) use self::packet_counter::PacketCounter;
+pub(crate) use self::record::WireRecord;
+pub use self::record::{EffectUnit, FaultRecord};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::ActiveFault;
 
@@ -23,6 +29,10 @@ use longhaul_network::intended::ActiveFault;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct TrafficEvidence {
     /// All faults, in the order of their start.
+    #[serde(
+        serialize_with = "WireRecord::write_all",
+        deserialize_with = "WireRecord::read_all"
+    )]
     pub faults: Vec<FaultRecord>,
     /// The packets between all nodes, if they were counted all the time.
     pub packets: Option<u64>,
@@ -34,7 +44,7 @@ pub(crate) struct FaultMeter {
     /// The counter of each node, with an ID of its network namespace.
     counters: Vec<(usize, io::Result<PacketCounter>)>,
     addresses: BTreeMap<IpAddr, NodeIndex>,
-    packets: u64,
+    packets: BTreeMap<(NodeIndex, NodeIndex), u64>,
     has_failed: bool,
 }
 
@@ -48,6 +58,7 @@ impl FaultMeter {
                 .map_err(|error| error.to_string())
                 .and_then(|counter| counter.take().map_err(|error| error.to_string()));
             if let Err(why) = &counts {
+                tracing::debug!("cannot count the packets of node {}: {why}", from + 1);
                 self.has_failed = true;
                 self.ledger.mark_uncounted(from, why);
             }
@@ -59,7 +70,7 @@ impl FaultMeter {
                     .into_iter()
                     .filter(|to| *to != from)
                 {
-                    self.packets += count;
+                    *self.packets.entry((from, to)).or_default() += count;
                     self.ledger.add((from, to), class, count);
                 }
             }
@@ -89,10 +100,22 @@ impl FaultMeter {
         self.ledger.switch(faults);
     }
 
+    pub(crate) fn counts_packets(&self) -> bool {
+        !self.counters.is_empty()
+    }
+
+    pub(crate) fn enter(&mut self, record: FaultRecord) {
+        self.ledger.enter(record);
+    }
+
+    pub(crate) fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
+        self.ledger.switch_rejections(active);
+    }
+
     pub(crate) fn evidence(&self) -> TrafficEvidence {
         TrafficEvidence {
             faults: self.ledger.records().to_vec(),
-            packets: (!self.has_failed).then_some(self.packets),
+            packets: (!self.has_failed).then(|| self.packets.values().sum()),
         }
     }
 }

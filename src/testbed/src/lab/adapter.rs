@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::job_evidence::FaultNotice;
 use super::{EffectiveTcpSettings, Lab, SharedLinks, find_running, folder, program_control};
 use crate::evidence::TrafficEvidence;
 use crate::port::{
@@ -73,6 +74,10 @@ impl TestbedAdapter for LabAdapter {
 
     fn delays_all_addresses(&self) -> bool {
         true
+    }
+
+    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
     }
 
     fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use super::job_evidence::FaultNotice;
 use super::registry::in_folder;
 use super::{Lab, enter_network, enter_user, folder, system};
 use crate::network_namespace::own_addresses;
@@ -81,11 +82,19 @@ pub(super) fn reject(mut lab: Lab, request: &RejectRequest) -> Result<RejectOutc
             all.push(rule.clone());
             record(&folder, &all)?;
         }
-        return Ok(RejectOutcome { rule, connections });
+        let outcome = RejectOutcome { rule, connections };
+        let notice = FaultNotice::Rejection {
+            outcome: outcome.clone(),
+            node,
+            table: name,
+        };
+        notice.send(&mut lab)?;
+        return Ok(outcome);
     }
     if !all.contains(&rule) {
         return Err(RejectError::NotInForce(rule));
     }
+    FaultNotice::RejectionEnds { node, table: name }.send(&mut lab)?;
     all.retain(|other| *other != rule);
     let outcome = match table.commit(&[TableEdit::DeleteTable]) {
         Ok(()) => Ok(RejectOutcome {

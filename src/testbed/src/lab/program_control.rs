@@ -13,13 +13,16 @@ use nix::poll::{PollFd, PollFlags};
 use nix::sys::wait::waitpid;
 use serde::{Deserialize, Serialize};
 
+use super::job_evidence::FaultNotice;
 use super::namespaces::{NodeNamespaces, fork_child, settle_in};
 use super::registry::{SCRATCH, SCRATCH_PREFIX, folder};
-use super::system;
+use super::{Lab, system};
 use crate::TestbedError;
+use crate::evidence::FaultRecord;
 use longhaul_agent::line_io::{read_only_line, write_json};
 use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
+use longhaul_network::intended::FaultCommand;
 
 /// Name of the program list in a lab's folder.
 pub const LIST: &str = "programs.json";
@@ -81,6 +84,42 @@ pub fn ask(lab: &str, request: &ControlRequest) -> Result<Vec<String>, ControlEr
         }
         Err(error) => Err(ControlError::Lost(error)),
     }
+}
+
+/// Acts on a program, and enters that into the lab's evidence. Returns the names of the nodes.
+pub fn act(
+    lab: &mut Lab,
+    control: ProgramAction,
+    program: &str,
+    nodes: Vec<NodeIndex>,
+) -> Result<Vec<String>, ControlError> {
+    let before = list(&lab.info().name)?;
+    let request = ControlRequest::Act {
+        control,
+        program: program.to_owned(),
+        nodes,
+    };
+    let names = ask(&lab.info().name, &request)?;
+    let affected = before
+        .iter()
+        .filter(|status| status.program == program && names.contains(&status.node))
+        .filter(|status| match status.state {
+            ProgramState::Running => true,
+            ProgramState::Paused => control != ProgramAction::Pause,
+            ProgramState::Killed | ProgramState::Ended | ProgramState::Stopped => false,
+        })
+        .count();
+    let command = match control {
+        ProgramAction::Kill => FaultCommand::Kill,
+        ProgramAction::Pause => FaultCommand::Pause,
+        ProgramAction::Stop => FaultCommand::Stop,
+        ProgramAction::Restart if affected > 0 => FaultCommand::Restart,
+        // These only end a fault.
+        ProgramAction::Restart | ProgramAction::Resume => return Ok(names),
+    };
+    let target = format!("{program} on {}", names.join(", "));
+    FaultNotice::Action(FaultRecord::new(command, &target, affected as u64)).send(lab)?;
+    Ok(names)
 }
 
 type ControlReply = Result<Vec<String>, String>;
@@ -153,6 +192,9 @@ pub struct ProgramStatus {
     pub exit_code: Option<i32>,
     #[serde(default)]
     pub state: ProgramState,
+    /// The number of restarts after a failure, if there were any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<usize>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

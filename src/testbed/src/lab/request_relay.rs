@@ -261,6 +261,12 @@ impl<'a> RequestRelay<'a> {
             LabRequest::Evidence => {
                 LabResponse::Evidence(self.evidence.as_mut().map(EvidenceCollector::report))
             }
+            LabRequest::Fault(notice) => {
+                if let Some(evidence) = &mut self.evidence {
+                    evidence.note(notice);
+                }
+                LabResponse::Done
+            }
             LabRequest::LoopbackServers => {
                 LabResponse::LoopbackServers(self.host.loopback_servers())
             }

@@ -240,6 +240,10 @@ impl ConnectedTestbed {
         self.adapter.survey()
     }
 
+    pub(crate) fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        self.adapter.announce_step(outage)
+    }
+
     pub fn evidence(&mut self) -> Result<Option<super::TrafficEvidence>, TestbedError> {
         self.adapter.evidence()
     }

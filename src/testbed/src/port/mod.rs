@@ -276,6 +276,11 @@ pub trait TestbedAdapter: Send {
         keep_for(testbed, identity, stay)
     }
 
+    /// Declares the next delays a step of a timeline, whose latest outage began at step `outage`.
+    fn announce_step(&mut self, _outage: Option<usize>) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
     /// Sets the delays that are applied to nodes that appear later.
     fn follow(&mut self, _delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         Ok(())

@@ -15,6 +15,12 @@ use longhaul_shaping::Row;
 pub enum FaultCommand {
     Partition,
     Set,
+    Timeline,
+    Reject,
+    Kill,
+    Pause,
+    Stop,
+    Restart,
 }
 
 /// A partition, or one effect of a `set` command.

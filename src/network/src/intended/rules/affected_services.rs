@@ -86,6 +86,10 @@ impl AffectedServices {
         Self(services)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        !self.0.values().any(|is_affected| *is_affected)
+    }
+
     /// Adds the affected services of another selection from the same path.
     pub(super) fn merge(&mut self, other: &Self) {
         for (service, is_affected) in &other.0 {

@@ -26,6 +26,7 @@ mod setting;
 mod tags;
 #[cfg(test)]
 mod tests;
+mod timeline_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -47,7 +47,7 @@ impl Reconciler {
         if self.is_cleared {
             return Ok(());
         }
-        let baseline = self.baseline(current)?;
+        let baseline = Self::baseline(&self.delays, current)?;
         self.rule_state
             .adopt(statuses.iter().flatten().map(|status| &status.row))?;
         let scope = self
@@ -119,8 +119,11 @@ impl Reconciler {
     }
 
     /// Returns each node's impairments according to the delay table, without manual changes.
-    fn baseline(&self, connections: &ConnectionSnapshot) -> Result<Vec<Row>, TestbedError> {
-        let UnresolvedDelays { table, place, .. } = &self.delays;
+    pub(super) fn baseline(
+        delays: &UnresolvedDelays,
+        connections: &ConnectionSnapshot,
+    ) -> Result<Vec<Row>, TestbedError> {
+        let UnresolvedDelays { table, place, .. } = delays;
         let lookup_nodes = connections.project_nodes.nodes();
         if lookup_nodes.len() < 2 {
             return Ok(vec![Row::default(); lookup_nodes.len()]);

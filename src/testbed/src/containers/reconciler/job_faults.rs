@@ -8,6 +8,7 @@ use crate::containers::project_rejections::ProjectView;
 use crate::evidence::{PacketCounter, TrafficEvidence};
 use crate::network_namespace;
 use crate::rejection::{RejectOutcome, RejectRequest};
+use longhaul_core::log::OrLog;
 use longhaul_tc::nftables::TableLifetime;
 
 /// The ID of this machine's counter. Those of containers are their init PIDs.
@@ -27,12 +28,26 @@ impl Reconciler {
     pub(in crate::containers) fn evidence(&mut self) -> Option<TrafficEvidence> {
         self.job.as_ref()?;
         self.meter.collect(|_| Vec::new());
+        self.count_rejections();
         Some(self.meter.evidence())
+    }
+
+    pub(in crate::containers) fn announce_step(&mut self, outage: Option<usize>) {
+        self.original_delays
+            .get_or_insert_with(|| self.delays.clone());
+        self.outage = outage;
+    }
+
+    fn count_rejections(&mut self) {
+        if self.job.is_some() {
+            self.meter.switch_rejections(self.rejections.records());
+        }
     }
 
     /// Takes note of a change of the nodes or the rules. Call it before new containers are
     /// admitted.
     pub(super) fn update_faults(&mut self) -> Result<(), TestbedError> {
+        self.count_rejections();
         let Some(connections) = &self.connections else {
             return Ok(());
         };
@@ -46,11 +61,16 @@ impl Reconciler {
                 .filter_map(|resident| resident.container.pid);
             let ids = pids.map(|pid| pid as usize).chain([MACHINE]);
             self.meter.collect(|_| Vec::new());
-            self.meter.switch(
-                ids.zip(&scope.nodes),
-                &rules.active_faults(scope, &connections.baseline),
-                start_counter,
-            );
+            let rows = &connections.baseline;
+            let mut faults = rules.active_faults(scope, rows);
+            if let Some(delays) = &self.original_delays
+                && let Some(original) = Self::baseline(delays, connections)
+                    .or_log("cannot compare the timeline's step with the original delays")
+            {
+                faults.extend(rules.timeline_faults(scope, &original, rows, self.outage));
+            }
+            self.meter
+                .switch(ids.zip(&scope.nodes), &faults, start_counter);
         }
         Ok(self.rejections.update(ProjectView {
             project_nodes,
@@ -63,19 +83,22 @@ impl Reconciler {
         &mut self,
         request: &RejectRequest,
     ) -> Result<RejectOutcome, TestbedError> {
+        self.count_rejections();
         let connections = self
             .connections
             .as_ref()
             .ok_or_else(|| "the project has not started yet".to_owned())?;
         let project_nodes = &connections.project_nodes;
         let scope = &self.rule_state.scope(project_nodes, &connections.nodes);
-        Ok(self.rejections.request(
+        let outcome = self.rejections.request(
             request,
             ProjectView {
                 project_nodes,
                 scope,
                 rules: &self.rule_state.rules,
             },
-        )?)
+        );
+        self.count_rejections();
+        Ok(outcome?)
     }
 }
