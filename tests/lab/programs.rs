@@ -120,6 +120,65 @@ faults: {kinds: kill, count: 2}
     }
 }
 
+#[test]
+fn restarts_and_only_effective_faults_are_counted() {
+    let programs = r#"strategies: [{name: default}]
+programs:
+  duration: 1s
+  start:
+    - {name: db, on: a, run: sleep 100}
+    - name: api
+      on: b
+      restart: on-failure
+      ready: {log: listening}
+      shell: true
+      run: |
+        cd "$scratch"
+        mkdir first && exit 3
+        echo listening
+        until [ -e crash ]; do sleep 0.05; done
+        mkdir second && exit 4
+        touch back; sleep 100
+  load: [{on: b, shell: true, run: 'cd "$scratch"; touch crash; until [ -e back ]; do sleep 0.05; done'}]
+timeline:
+  - {at: 100ms, for: 500ms, do: {kill: db}}
+  - {at: 200ms, for: 100ms, do: {kill: db}}
+  - {at: 400ms, for: 400ms, do: {pause: db}}
+"#;
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    user.write("plan.yaml", &format!("{HEAD}repetitions: 1\n{programs}"));
+    let printed = describe(&user.run(&["run", "plan.yaml", "--output", "out"]));
+    let expected = "0 of 1 trial failed; injected: 1 kill, 1 pause; 1 more fault had no effect; \
+                    2 restarts on failure";
+    assert!(printed.contains(expected), "{printed}");
+    let restarts = user.folder().join("out/trials/p0-t0-r0-s0/restarts.csv");
+    assert!(
+        std::fs::read_to_string(restarts)
+            .unwrap()
+            .contains("api,b,2,4")
+    );
+}
+
+#[test]
+fn partition_has_a_packet_count_unless_the_lab_is_unprivileged() {
+    let programs = "strategies: [{name: default}]
+programs:
+  duration: 1s
+  load: [{on: a, shell: true, run: 'while ping -4 -c 1 -W 1 b; do :; done'}]
+timeline: [{at: 0s, do: {partition: a}}]
+";
+    for user in User::all() {
+        user.write("net.csv", MATRIX);
+        user.write("plan.yaml", &format!("{HEAD}repetitions: 1\n{programs}"));
+        user.succeed(&["run", "plan.yaml", "--output", "out"]);
+        let faults = lines(&user.folder().join("out/trials/p0-t0-r0-s0/faults.csv"));
+        let packets = &faults[0]["packets"];
+        assert_ne!(packets, "0");
+        assert_eq!(packets.is_empty(), user.name() != "root");
+    }
+}
+
 /// A program logs the time continuously. The gaps in its log must be at least as long as the
 /// periods in which it was stopped or killed.
 #[test]

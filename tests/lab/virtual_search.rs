@@ -357,11 +357,19 @@ fn power_loss_drops_only_what_was_not_synced() {
     - on: [n1, n2]
       shell: true
       run: >
-        echo 1 > "$scratch/synced"; sync "$scratch/synced"; echo 1 > "$scratch/cached"; sleep 3;
+        echo 1 > "$scratch/synced"; sync "$scratch/synced"; echo 1 > "$scratch/cached";
+        echo 1 > /var/tmp/table; sleep 3;
         cd "$scratch"; grep -l 1 * | xargs
 timeline: [{at: 1s, for: 1s, do: {powerLoss: n1}}, {at: 1s, for: 1s, do: {kill: db, on: n2}}]"#,
     );
-    search(&user, "", 0);
+    assert_has(
+        &search(&user, "", 0),
+        &["wrote elsewhere, such as to `table`"],
+    );
+    assert_has(
+        &text(&user, "run/trials/p0-t0-r0-s0/faults.csv"),
+        &[",,1,2\n"],
+    );
     let left = ["n1", "n2"].map(|node| {
         text(
             &user,

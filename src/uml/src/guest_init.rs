@@ -36,7 +36,7 @@ pub(crate) const BOOT_TIME: Duration = START_TIME.saturating_sub(Duration::from_
 const HOST: &str = "/run/longhaul/host";
 /// The upper layer of the root overlay file system, which receives all of the guest's changes to
 /// the host's files.
-const CHANGES: &str = "/run/longhaul/changes";
+pub const CHANGES: &str = "/run/longhaul/changes";
 /// A folder in `PATH` that contains this program.
 const BIN: &str = "/run/longhaul/bin";
 const TEMPORARY: &str = "/run/tmp";

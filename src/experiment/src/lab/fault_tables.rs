@@ -48,10 +48,39 @@ pub struct FaultRow {
     pub from_s: f64,
     #[serde(with = "FixedDecimals::<3>")]
     pub until_s: f64,
+    /// The packets that the fault dropped. Each count is empty unless it was taken.
+    #[serde(default)]
+    pub packets: Option<u64>,
+    /// The programs whose state or clock it changed.
+    #[serde(default)]
+    pub programs: Option<u64>,
+    /// The files that were written since the last power loss, or the start of the load.
+    #[serde(default)]
+    pub files: Option<u64>,
 }
 
 impl TableRow for FaultRow {
     const TABLE: &'static str = "faults";
+}
+
+impl FaultRow {
+    /// Returns `true` if the counts show that the fault affected nothing on this node.
+    pub(crate) fn is_ineffective(&self) -> bool {
+        self.packets.max(self.programs).max(self.files) == Some(0)
+    }
+}
+
+/// A program that `restart: on-failure` has started again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestartRow {
+    pub program: String,
+    pub node: String,
+    pub restarts: usize,
+    pub last_code: i32,
+}
+
+impl TableRow for RestartRow {
+    const TABLE: &'static str = "restarts";
 }
 
 /// An operation of a client, or the end of a program.

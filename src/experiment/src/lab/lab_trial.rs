@@ -30,6 +30,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
+use longhaul_testbed::evidence::PathMeter;
 use longhaul_testbed::lab::SharedLinks;
 use longhaul_testbed::lab::program::LOGS;
 
@@ -192,6 +193,12 @@ impl<'a> LabTrial<'a> {
     pub fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
         self.network.cut(node, apart);
         self.setup.set(&self.network)
+    }
+
+    /// Starts to count the packets of each path, unless the nodes are remote.
+    #[doc(hidden)]
+    pub fn count_packets(&self) -> anyhow::Result<Option<PathMeter>> {
+        PathMeter::start(self.nodes(), &self.setup.launcher).context("cannot count the packets")
     }
 
     /// Cuts exactly these paths, whatever their other impairments are.

@@ -61,6 +61,17 @@ impl ScenarioInput<'_> {
         may_draw
     }
 
+    /// Declares that trials draw programs to take down. Returns `false` for a stored run that must
+    /// keep the victims that are down already.
+    #[doc(hidden)]
+    pub fn draws_running_victims(&self) -> bool {
+        let may_draw = self.draw_default == DrawDefault::EachRepetition;
+        if may_draw {
+            self.draws(NodeDraw::Victims);
+        }
+        may_draw
+    }
+
     /// Warns of a field that does not have the effect that it suggests.
     #[doc(hidden)]
     pub fn warn(&self, warning: &str) {

@@ -49,6 +49,7 @@ pub use fixed_faults::FixedFault;
 pub use kind_section::{ScenarioInput, parse_all};
 pub use limits::{MAX_POINTS, MAX_REPETITIONS, MAX_TRIALS};
 pub use name_validation::folder_name;
+pub(crate) use node_draws::VictimDraw;
 pub use node_draws::{DrawDefault, NodeDraw, NodeDraws};
 pub use policy::{PolicyDescriptor, Strategy};
 pub use simulation_cross_check::CrossCheckBound;

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 pub enum DrawDefault {
     #[default]
     EachRepetition,
-    /// Nodes for each repetition, but schedulers get services and nodes in the listed order.
+    /// Nodes for each repetition, but schedulers get services and nodes in the listed order, and
+    /// faults may hit programs that are down.
     ListedOrder,
     /// Like [`Self::ListedOrder`], with loss for whole segments, as in 0.5.0.
     WholeSegments,
@@ -26,7 +27,9 @@ impl DrawDefault {
     pub(crate) fn from_draws(draws: Option<&NodeDraws>) -> Self {
         match draws {
             None => Self::Once,
-            Some(draws) if draws.order => Self::EachRepetition,
+            Some(draws) if draws.order || draws.victims == Some(VictimDraw::Running) => {
+                Self::EachRepetition
+            }
             Some(draws) if draws.per_packet => Self::ListedOrder,
             Some(_) => Self::WholeSegments,
         }
@@ -59,6 +62,15 @@ pub enum NodeDraw {
     /// The order of services and nodes. Runs record it in a field of its own, because earlier
     /// versions reject unknown variants.
     Order,
+    /// The victims of faults, which runs also record in a field of their own.
+    Victims,
+}
+
+/// The programs among which a trial draws the victims of its faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum VictimDraw {
+    Running,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +88,9 @@ pub struct NodeDraws {
     /// True if trials depend on the order of services and nodes, which `redraw` then draws.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) order: bool,
+    /// `None` without random faults, and for runs up to 0.5.0, which draw among all programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) victims: Option<VictimDraw>,
 }
 
 impl NodeDraws {

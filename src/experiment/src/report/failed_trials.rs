@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use super::page_blocks::{capital, section, table};
 use super::results::RunResults;
 use crate::failure_reason::{is_undecided, reason};
-use crate::lab::fault_tables::{FaultRow, OperationCounts, OperationOutcome, OperationRow};
+use crate::lab::fault_tables::{
+    FaultRow, OperationCounts, OperationOutcome, OperationRow, RestartRow,
+};
 use crate::plan::TrialId;
 use crate::plural::counted;
 use crate::result_table::{ResultTable, TableRow};
@@ -39,8 +41,10 @@ struct StrategyTrials {
     /// The operations of each passed trial that has a history.
     operations: Vec<OperationCounts>,
     groups: Vec<FailureGroup>,
-    /// The number of faults of each kind.
+    /// The number of faults of each kind, except for the `ineffective` ones.
     injected: BTreeMap<String, usize>,
+    ineffective: usize,
+    restarts: usize,
 }
 
 /// The trials that have failed for one reason.
@@ -65,12 +69,15 @@ impl StrategyTrials {
     }
 
     fn add_faults(&mut self, folder: &Path) {
-        let faults = rows::<FaultRow>(folder).into_iter();
-        for (_, kind) in faults
-            .map(|row| (row.fault, row.kind))
-            .collect::<BTreeSet<_>>()
-        {
-            *self.injected.entry(kind).or_default() += 1;
+        for fault in rows::<FaultRow>(folder).chunk_by(|a, b| a.fault == b.fault) {
+            if fault.iter().all(FaultRow::is_ineffective) {
+                self.ineffective += 1;
+            } else {
+                *self.injected.entry(fault[0].kind.clone()).or_default() += 1;
+            }
+        }
+        for row in rows::<RestartRow>(folder) {
+            self.restarts += row.restarts;
         }
     }
 
@@ -134,11 +141,30 @@ impl StrategyTrials {
                 _ => counted(*count, kind),
             })
             .collect();
-        let faults = if kinds.is_empty() {
-            "no faults were injected".to_owned()
-        } else {
-            format!("injected: {}", kinds.join(", "))
-        };
+        let mut parts = Vec::new();
+        if !kinds.is_empty() {
+            parts.push(format!("injected: {}", kinds.join(", ")));
+        }
+        if self.ineffective > 0 {
+            parts.push(format!(
+                "{} had no effect",
+                counted(
+                    self.ineffective,
+                    if kinds.is_empty() {
+                        "fault"
+                    } else {
+                        "more fault"
+                    }
+                )
+            ));
+        }
+        if parts.is_empty() {
+            parts.push("no faults were injected".to_owned());
+        }
+        if self.restarts > 0 {
+            parts.push(format!("{} on failure", counted(self.restarts, "restart")));
+        }
+        let faults = parts.join("; ");
         format!(
             "{}: {failed} of {all} failed{undecided}; {faults}",
             OneLine(&self.name)
@@ -173,7 +199,11 @@ impl FailureSummary {
                         &directory.path().join("trials").join(&record.id),
                     ));
                 }
-                if record.tables.iter().any(|name| name == FaultRow::TABLE) {
+                if record
+                    .tables
+                    .iter()
+                    .any(|name| name == FaultRow::TABLE || name == RestartRow::TABLE)
+                {
                     strategy.add_faults(&directory.path().join("trials").join(&record.id));
                 }
             }
@@ -211,10 +241,9 @@ impl FailureSummary {
     pub(super) fn matter(&self, results: &RunResults) -> bool {
         self.groups().next().is_some()
             || results.description.metrics.is_empty()
-            || self
-                .strategies
-                .iter()
-                .any(|strategy| !strategy.operations.is_empty())
+            || self.strategies.iter().any(|strategy| {
+                !strategy.operations.is_empty() || strategy.ineffective + strategy.restarts > 0
+            })
     }
 
     /// Returns a line for each strategy, followed by one for each of its reasons.

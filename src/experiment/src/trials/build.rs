@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::kind_registry::kind_names;
 use crate::kind_traits::{ExperimentKind, Scenario, SweepPoint};
+use crate::plan::VictimDraw;
 use crate::plan::document::{FAULTS, PlanDocument, PlanValueOverrides};
 use crate::plan::error_collector::ErrorCollector;
 use crate::plan::file_reader::PlanFileReader;
@@ -100,6 +101,9 @@ pub(super) fn plan(
         redraws: redraw,
         draws: (!document.has_released_draws()).then_some(NodeDraws {
             order: drawn.remove(&NodeDraw::Order),
+            victims: drawn
+                .remove(&NodeDraw::Victims)
+                .then_some(VictimDraw::Running),
             drawn,
             redraw,
             per_packet: document.draws.is_per_packet(),

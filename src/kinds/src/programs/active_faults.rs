@@ -19,6 +19,33 @@ pub(super) struct ActiveFault {
     pub(super) others: Vec<NodeIndex>,
 }
 
+impl ActiveFault {
+    /// Returns the state that this fault alone asks for.
+    fn state(&self, (program, node): ProgramInstance) -> ExpectedProgramState {
+        if !self.victims.contains(&node) {
+            return ExpectedProgramState::Running;
+        }
+        match self.effect {
+            FaultEffect::PowerLoss => ExpectedProgramState::Killed,
+            FaultEffect::Kill(killed) if killed == program => ExpectedProgramState::Killed,
+            FaultEffect::Pause(paused) if paused == program => ExpectedProgramState::Stopped,
+            _ => ExpectedProgramState::Running,
+        }
+    }
+
+    /// Returns the paths that the fault cuts at one of its victims.
+    pub(super) fn cut_paths(&self, victim: NodeIndex) -> Vec<(NodeIndex, NodeIndex)> {
+        let mut paths = Vec::new();
+        if let FaultEffect::Partition { is_one_way, .. } = self.effect {
+            for &other in &self.others {
+                paths.push((victim, other));
+                paths.extend((!is_one_way).then_some((other, victim)));
+            }
+        }
+        paths
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     /// The states that events without an end have led to.
@@ -37,29 +64,41 @@ impl ActiveFaults {
 
     /// Returns the most severe state that anything asks for.
     pub(super) fn state(&self, instance: ProgramInstance) -> ExpectedProgramState {
-        let (program, node) = instance;
-        let states = self.on(node).map(|effect| match effect {
-            FaultEffect::PowerLoss => ExpectedProgramState::Killed,
-            FaultEffect::Kill(killed) if *killed == program => ExpectedProgramState::Killed,
-            FaultEffect::Pause(paused) if *paused == program => ExpectedProgramState::Stopped,
-            _ => ExpectedProgramState::Running,
-        });
+        self.state_without(None, instance)
+    }
+
+    fn state_without(
+        &self,
+        ignored: Option<usize>,
+        instance: ProgramInstance,
+    ) -> ExpectedProgramState {
         let base = self.base.get(&instance).copied().unwrap_or_default();
-        states.fold(base, ExpectedProgramState::max)
+        self.faults
+            .iter()
+            .filter(|(number, _)| Some(**number) != ignored)
+            .map(|(_, fault)| fault.state(instance))
+            .fold(base, ExpectedProgramState::max)
+    }
+
+    /// Returns `true` if the fault with this number makes a difference to a program now.
+    pub(super) fn affects(&self, number: usize, instance: ProgramInstance) -> bool {
+        let fault = &self.faults[&number];
+        let otherwise = self.state_without(Some(number), instance);
+        match fault.effect {
+            FaultEffect::Partition { .. } => false,
+            FaultEffect::Skew(_) => {
+                fault.victims.contains(&instance.1) && otherwise == ExpectedProgramState::Running
+            }
+            FaultEffect::Kill(_) | FaultEffect::Pause(_) | FaultEffect::PowerLoss => {
+                fault.state(instance) > otherwise
+            }
+        }
     }
 
     pub(super) fn cut_paths(&self) -> BTreeSet<(NodeIndex, NodeIndex)> {
         let mut paths = BTreeSet::new();
         for fault in self.faults.values() {
-            let FaultEffect::Partition { is_one_way, .. } = fault.effect else {
-                continue;
-            };
-            for &from in &fault.victims {
-                for &to in &fault.others {
-                    paths.insert((from, to));
-                    paths.extend((!is_one_way).then_some((to, from)));
-                }
-            }
+            paths.extend(fault.victims.iter().flat_map(|node| fault.cut_paths(*node)));
         }
         paths
     }

@@ -12,7 +12,7 @@ use super::events::{ExpectedProgramState, TimelineEvent};
 use super::fault::{FaultEffect, FaultTarget};
 use super::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::plan::{FixedFault, PlanError};
+use longhaul_experiment::plan::{DrawDefault, FixedFault, PlanError};
 use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = "\
@@ -86,6 +86,46 @@ fn seeds_draw_all_kinds_and_shapes_and_heal_before_the_end() {
             events.iter().any(|drawn| drawn.starts_with(event)),
             "{event}: {events:?}"
         );
+    }
+}
+
+/// Returns `true` if a fault begins while another holds one of its programs down.
+fn has_masked_victim(faults: &[ScheduledFault]) -> bool {
+    let mut down: Vec<((usize, &FaultTarget), Span)> = Vec::new();
+    for ScheduledFault { at, lasts, fault } in faults {
+        down.retain(|(_, until)| until >= at);
+        let programs = match fault.effect {
+            FaultEffect::Kill(program) | FaultEffect::Pause(program) => vec![program],
+            FaultEffect::PowerLoss => vec![0, 1],
+            _ => continue,
+        };
+        for program in programs {
+            for victim in &fault.victims {
+                if down.iter().any(|(known, _)| *known == (program, victim)) {
+                    return true;
+                }
+                down.push(((program, victim), *at + *lasts));
+            }
+        }
+    }
+    false
+}
+
+#[test]
+fn only_stored_runs_draw_victims_that_are_down() {
+    let stored = Plan::load_drawing(
+        DrawDefault::WholeSegments,
+        Path::new("plan.yaml"),
+        &[],
+        |_| Ok(format!("{PLAN}faults: {ALL}\n").into_bytes()),
+    );
+    let before = draws(&stored.unwrap());
+    let after = draws(&load(&format!("faults: {ALL}")).unwrap());
+    assert_ne!(before, after);
+    assert!(after.concat().len() * 10 > before.concat().len() * 9);
+    for (old, new) in before.iter().zip(&after) {
+        assert!(!has_masked_victim(new), "{new:?}");
+        assert_eq!(has_masked_victim(old), old != new, "{old:?}");
     }
 }
 
@@ -256,6 +296,7 @@ fn invalid_faults_and_checks_are_refused() {
         "timeline: [{at: 1s, do: {start: db, on: leader}}] => `start` cannot target a role",
         "timeline: [{at: 1s, do: {skew: soon, on: n1}}] => expected a clock skew of at most a year, such as +5s",
         "timeline: [{at: 1s, for: 1s, do: {run: ls}}] => for applies only to link, partition, kill",
+        "  check: {run: ls, restart: on-failure} => restart",
         "  check: serializable => no check `serializable`; expected noLostWrites, linearizable",
         "  check: [linearizable, {run: 'ls {allResult}'}] => {allResult} has no value",
     ] {

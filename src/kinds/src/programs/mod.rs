@@ -81,6 +81,7 @@ struct LongRunningProgram {
     name: String,
     command: NodeCommand,
     readiness: Option<ReadinessCheck>,
+    restarts_on_failure: bool,
 }
 
 impl LongRunningProgram {

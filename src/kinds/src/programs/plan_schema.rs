@@ -191,6 +191,7 @@ pub(super) struct CommandDocument {
     pub(super) ready: Option<Located<ReadinessDocument>>,
     /// The program that must be ready before this command runs.
     pub(super) after: Option<Located<String>>,
+    pub(super) restart: Option<Located<String>>,
     #[serde(rename = "mayFail")]
     pub(super) may_fail: Option<Located<bool>>,
 }

@@ -1,6 +1,7 @@
 //! Draws the faults of a trial from its seed. Performs no I/O.
 
 mod mix;
+mod running_victims;
 
 use std::ops::RangeInclusive;
 
@@ -32,6 +33,8 @@ pub(super) struct FaultLimits {
     pub(super) may_overlap: bool,
     /// `None` for the runs of 0.4.0, whose faults are all independent.
     pub(super) mix: Option<FaultMix>,
+    /// False for the runs up to 0.5.0, whose faults may hit programs that are down.
+    pub(super) needs_running_victims: bool,
     pub(super) max_skew: Span,
 }
 
@@ -133,9 +136,14 @@ impl FaultLimits {
         candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Vec<ScheduledFault> {
-        match self.mix {
+        let faults = match self.mix {
             Some(mix) => mix.draw(self, candidates, rng),
             None => self.draw_independent(candidates, rng),
+        };
+        if self.needs_running_victims {
+            self.separate(faults, rng)
+        } else {
+            faults
         }
     }
 

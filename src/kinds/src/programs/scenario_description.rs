@@ -22,6 +22,9 @@ impl ProgramsScenario {
         }
         for service in &self.start {
             description.add(&service.name, service.command.in_words());
+            if service.restarts_on_failure {
+                description.add(&format!("{} restarts", service.name), "on failure");
+            }
             let ready = service
                 .readiness
                 .as_ref()

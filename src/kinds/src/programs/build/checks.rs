@@ -38,7 +38,7 @@ pub(super) fn checks(
         match value {
             CheckDocument::BuiltIn(name) => properties.push(property(name, *spot)?),
             CheckDocument::Command(document) => {
-                refused_fields(document, &["name", "ready", "mayFail"], "start")?;
+                refused_fields(document, &["name", "ready", "mayFail", "restart"], "start")?;
                 refused_fields(document, &["after"], "prepare")?;
                 let name = format!("check-{}", checks.len() + 1);
                 checks.push(command(document, *spot, &name, topologies)?);
@@ -68,7 +68,7 @@ pub(super) fn roles(
 ) -> Result<Vec<NodeRoleQuery>, LocatedPlanError> {
     let mut roles: Vec<NodeRoleQuery> = Vec::new();
     for Located { value, spot } in documents {
-        refused_fields(value, &["ready", "mayFail"], "start")?;
+        refused_fields(value, &["ready", "mayFail", "restart"], "start")?;
         refused_fields(value, &["after"], "prepare")?;
         let Some(at) = &value.name else {
             return Err(invalid(*spot, "a role needs a name, such as leader"));

@@ -76,6 +76,7 @@ pub(super) fn refused_fields(
         ("name", document.name.as_ref().map(|at| at.spot)),
         ("ready", document.ready.as_ref().map(|at| at.spot)),
         ("mayFail", document.may_fail.as_ref().map(|at| at.spot)),
+        ("restart", document.restart.as_ref().map(|at| at.spot)),
         ("after", document.after.as_ref().map(|at| at.spot)),
     ];
     for (field, location) in locations {

@@ -100,8 +100,7 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
         both(commands, rest)?;
     let ((definitions, metrics), (checks, consistency_checks)) = judging;
     let limits = own.faults.as_ref();
-    let faults =
-        limits.map(|at| fault_limits::limits(at, duration, &start, &scope, input.mixes_faults));
+    let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &scope, input));
     let mut built = ProgramsScenario {
         workload: None,
         prepare,
@@ -255,7 +254,15 @@ fn start_entry(
 ) -> Result<LongRunningProgram, LocatedPlanError> {
     refused_fields(value, &["after"], "prepare")?;
     let ready = value.ready.as_ref().map(|at| ready(at, value, topologies));
+    let restarts_on_failure = match &value.restart {
+        Some(at) if at.value == "on-failure" => true,
+        Some(at) if at.value != "no" => {
+            return Err(invalid(at.spot, "`restart` must be `on-failure` or `no`"));
+        }
+        _ => false,
+    };
     Ok(LongRunningProgram {
+        restarts_on_failure,
         name: name.to_owned(),
         command: command(value, *spot, name, topologies)?,
         readiness: ready.transpose()?,
@@ -322,7 +329,7 @@ fn preparations(
 ) -> Result<Vec<SetupCommand>, PlanBuildError> {
     all(documents.iter().zip(1..).map(
         |(Located { value, spot }, number)| -> Result<_, PlanBuildError> {
-            refused_fields(value, &["name", "ready", "mayFail"], "start")?;
+            refused_fields(value, &["name", "ready", "mayFail", "restart"], "start")?;
             let after = value.after.as_ref().map(|name| service(name, services));
             let command = command(value, *spot, &format!("prepare-{number}"), topologies);
             let (command, after) = both(command, after.transpose())?;
@@ -340,7 +347,7 @@ fn loads(
         .iter()
         .zip(1..)
         .map(|(Located { value, spot }, number)| {
-            refused_fields(value, &["name", "ready", "mayFail"], "start")?;
+            refused_fields(value, &["name", "ready", "mayFail", "restart"], "start")?;
             refused_fields(value, &["after"], "prepare")?;
             command(value, *spot, &format!("load-{number}"), topologies)
         }))

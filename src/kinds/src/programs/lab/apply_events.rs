@@ -67,7 +67,11 @@ impl<'a> TrialProcesses<'a> {
                 self.environment.log(&program.command, node).display()
             )));
         };
+        if let Some(timer) = &mut service.restart {
+            timer.is_paused = kind == ActionKind::Stop;
+        }
         match kind {
+            _ if service.awaits_restart() => {}
             ActionKind::Stop => service.stop()?,
             ActionKind::Continue => service.resume()?,
             _ => service.terminate(),

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use super::environment::TrialEnvironment;
 use longhaul_core::processes;
 use longhaul_core::topology::NodeIndex;
+use longhaul_uml::guest_init::CHANGES;
 
 /// The length and time of the last change of each file.
 pub(super) type FileStates = BTreeMap<PathBuf, (u64, Option<SystemTime>)>;
@@ -33,9 +34,30 @@ pub(super) fn list(top: &Path) -> FileStates {
     files
 }
 
-/// Returns the name of a file outside `{scratch}` that was written in a node's other folders, or
-/// that any program has open for writing.
-pub(super) fn file_elsewhere(environment: &TrialEnvironment, node: NodeIndex) -> Option<String> {
+/// Lists the files that the guest has written on top of the host's, such as those in `/var`.
+pub(super) fn system_files() -> FileStates {
+    let mut files = list(Path::new(CHANGES));
+    // Every Java process keeps its counters in such a folder.
+    files.retain(|file, (length, _)| {
+        *length > 0 && !file.to_string_lossy().contains("/hsperfdata_")
+    });
+    files
+}
+
+/// Returns the files that are new or have changed.
+pub(super) fn changed(now: FileStates, before: &FileStates) -> impl Iterator<Item = PathBuf> {
+    now.into_iter()
+        .filter(move |(file, state)| before.get(file) != Some(state))
+        .map(|(file, _)| file)
+}
+
+/// Returns the name of a file outside `{scratch}` that was written in a node's other folders, that
+/// any program has open for writing, or that differs from the earlier [`system_files`].
+pub(super) fn file_elsewhere(
+    environment: &TrialEnvironment,
+    node: NodeIndex,
+    earlier: &FileStates,
+) -> Option<String> {
     let own = ["files", "tmp"]
         .into_iter()
         .flat_map(|name| list(&environment.scratch(node).with_file_name(name)));
@@ -45,6 +67,7 @@ pub(super) fn file_elsewhere(environment: &TrialEnvironment, node: NodeIndex) ->
     let open = open_files().filter(|file| !file.starts_with(environment.seen_folder(node)));
     written
         .chain(open)
+        .chain(changed(system_files(), earlier))
         .find_map(|file| Some(file.file_name()?.display().to_string()))
 }
 

@@ -1,5 +1,7 @@
 //! [`FaultInjector`]: applies the events and faults of a trial, and records the faults.
 
+mod effects;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
@@ -17,6 +19,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::lab::fault_tables::FaultRow;
 use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_testbed::evidence::PathMeter;
 use longhaul_uml::{DiskImage, GuestDisk, skewed_clocks};
 
 /// Interval at which the commands of roles are polled.
@@ -49,11 +52,18 @@ pub(super) struct FaultInjector {
     disks: BTreeMap<NodeIndex, GuestDisk>,
     /// The files on each disk at the start of the load, until they are seen to change.
     unchanged_disks: BTreeMap<NodeIndex, FileStates>,
+    /// The files on each disk when all of it was last durable.
+    durable_files: BTreeMap<NodeIndex, FileStates>,
+    /// The files that had changed outside the trial's folders at the start of the load.
+    system_files: FileStates,
+    meter: Option<PathMeter>,
+    /// The programs that each fault in `rows` has affected.
+    credited: BTreeSet<(usize, ProgramInstance)>,
     /// The nodes that have lost power at any time in the trial.
     without_power: BTreeSet<NodeIndex>,
     /// One row per fault and node, sorted by fault. `until_s` is NaN while the fault is in force.
     rows: Vec<FaultRow>,
-    /// The number in `rows` of each numbered fault in force, and of each lasting kill or stop.
+    /// The number in `rows` of each fault in force, and of each lasting kill or stop.
     open_faults: BTreeMap<usize, usize>,
     open_actions: BTreeMap<ProgramInstance, usize>,
     /// The numbered faults that have begun, with nodes in place of roles.
@@ -69,12 +79,19 @@ impl FaultInjector {
         }
     }
 
-    /// Provides the disks and clocks that `events` need. No program may have started.
+    /// Provides the counters, disks and clocks that `events` need. No program may have started.
     pub(super) fn prepare(
         &mut self,
         processes: &mut TrialProcesses,
+        lab: &LabTrial,
         events: &[(Moment, TimelineEvent)],
     ) -> anyhow::Result<()> {
+        // The kernel of virtual time has no nftables.
+        if !longhaul_uml::is_inside()
+            && fault_kinds(events).any(|kind| kind == FaultKind::Partition)
+        {
+            self.meter = lab.count_packets()?;
+        }
         if fault_kinds(events).any(|kind| kind == FaultKind::Skew) {
             let limit = skewed_clocks::COUNT;
             ensure!(
@@ -106,6 +123,10 @@ impl FaultInjector {
                 )
             })
             .collect();
+        self.durable_files.clone_from(&self.unchanged_disks);
+        if !self.disks.is_empty() {
+            self.system_files = data_location::system_files();
+        }
         Ok(self.disks.values().try_for_each(GuestDisk::sync)?)
     }
 
@@ -142,7 +163,7 @@ impl FaultInjector {
                 lab.set_link(link)?;
                 if !link.is_end() {
                     let senders = link.senders(self.topology);
-                    let fault = self.record(processes, "link event", &words, &senders, now);
+                    let fault = self.record(processes, None, &words, &senders, now);
                     self.close(fault, now);
                 }
             }
@@ -169,7 +190,10 @@ impl FaultInjector {
                 });
                 return self.begin_pending(processes, lab);
             }
-            TimelineEvent::End(number, _) => {
+            TimelineEvent::End(number, fault) => {
+                if fault.kind() == FaultKind::Partition {
+                    self.credit_packets(processes.environment);
+                }
                 self.abandon(processes, lab, Some(*number));
                 let Some(active_fault) = self.active.faults.remove(number) else {
                     return Ok(());
@@ -259,10 +283,16 @@ impl FaultInjector {
         };
         if let Some(kind) = kind {
             let words = TimelineEvent::Do(action.clone()).words(processes.plan);
-            let fault = self.record(processes, kind.noun(), &words, &nodes, now);
+            let fault = self.record(processes, Some(kind), &words, &nodes, now);
+            for instance in instances.clone() {
+                if self.states.get(&instance).copied().unwrap_or_default() < wanted {
+                    self.credit_program(processes, fault, instance);
+                }
+            }
             self.open_actions
                 .extend(instances.map(|instance| (instance, fault)));
         }
+        self.credit_programs(processes);
         self.settle(processes, lab)
     }
 
@@ -276,19 +306,22 @@ impl FaultInjector {
         let now = lab.now();
         let fault = processes.named(active_fault);
         let words = fault.words(&processes.plan.start, &processes.plan.roles);
+        if fault.kind() == FaultKind::Partition {
+            self.credit_packets(processes.environment);
+        }
         let recorded = self.record(
             processes,
-            fault.kind().noun(),
+            Some(fault.kind()),
             &words,
             &active_fault.victims,
             now,
         );
         if let Some(number) = pending.number {
-            self.open_faults.insert(number, recorded);
             self.resolved.insert(number, fault);
         }
         // Nothing ends a fault without a number, so it takes one that no event has.
         let key = pending.number.unwrap_or(usize::MAX - recorded);
+        self.open_faults.insert(key, recorded);
         self.active.faults.insert(key, active_fault.clone());
         if active_fault.effect == FaultEffect::PowerLoss {
             self.without_power.extend(&active_fault.victims);
@@ -296,20 +329,9 @@ impl FaultInjector {
         }
         self.enforce(processes, lab, &active_fault.effect)?;
         if active_fault.effect == FaultEffect::PowerLoss {
-            self.cut_power(&active_fault.victims)?;
+            self.cut_power(processes.environment, recorded, &active_fault.victims)?;
         }
         lab.note(words, pending.at, now);
-        Ok(())
-    }
-
-    fn cut_power(&mut self, nodes: &[NodeIndex]) -> anyhow::Result<()> {
-        for (_, disk) in self
-            .disks
-            .iter_mut()
-            .filter(|(node, _)| nodes.contains(node))
-        {
-            disk.lose_power()?;
-        }
         Ok(())
     }
 
@@ -317,11 +339,9 @@ impl FaultInjector {
         self.unchanged_disks.retain(|node, files| {
             *files == data_location::list(&processes.environment.scratch(*node))
         });
-        if let Some(file) = self
-            .without_power
-            .iter()
-            .find_map(|node| data_location::file_elsewhere(processes.environment, *node))
-        {
+        if let Some(file) = self.without_power.iter().find_map(|node| {
+            data_location::file_elsewhere(processes.environment, *node, &self.system_files)
+        }) {
             self.add_caveat(&format!("A power loss affects only {{scratch}}, but programs also wrote elsewhere, such as to `{file}`."));
         }
     }
@@ -376,6 +396,7 @@ impl FaultInjector {
         lab: &mut LabTrial,
         effect: &FaultEffect,
     ) -> anyhow::Result<()> {
+        self.credit_programs(processes);
         match effect {
             FaultEffect::Partition { .. } => lab.set_partitions(self.active.cut_paths()),
             FaultEffect::Skew(_) => {
@@ -414,27 +435,6 @@ impl FaultInjector {
             }
         }
         Ok(())
-    }
-
-    /// Adds the rows of a fault that begins, and returns their number.
-    fn record(
-        &mut self,
-        processes: &TrialProcesses,
-        kind: &str,
-        what: &str,
-        nodes: &[NodeIndex],
-        now: Moment,
-    ) -> usize {
-        let fault = self.rows.last().map_or(0, |row| row.fault) + 1;
-        self.rows.extend(nodes.iter().map(|node| FaultRow {
-            fault,
-            kind: kind.to_owned(),
-            node: processes.environment.names[*node].clone(),
-            what: what.to_owned(),
-            from_s: now.as_secs_f64(),
-            until_s: f64::NAN,
-        }));
-        fault
     }
 
     fn close(&mut self, fault: usize, now: Moment) {

@@ -271,7 +271,7 @@ impl LabFileSupervisor<'_> {
 
     fn begin_stop(&mut self, program: usize, nodes: Vec<NodeIndex>, client: WaitingClient) {
         for instance in nodes.iter().map(|node| (program, *node)) {
-            if let Some(running) = self.processes.services.get(&instance) {
+            if let Some(running) = self.processes.services.get_mut(&instance) {
                 running.shut_down();
                 self.paused.remove(&instance);
                 self.stopped.insert(instance);
@@ -335,8 +335,9 @@ impl LabFileSupervisor<'_> {
 
     /// Records the programs that have ended by themselves.
     fn note_ends(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+        let has_restarts = self.processes.restart_failed(lab)?;
         let ended = self.processes.take_ended()?;
-        if ended.is_empty() {
+        if ended.is_empty() && !has_restarts {
             return Ok(());
         }
         for (instance, code) in ended {
@@ -404,6 +405,11 @@ impl LabFileSupervisor<'_> {
                     log: environment.log(&service.command, node),
                     exit_code: exit_code.or((state == ProgramState::Killed).then_some(KILLED)),
                     state,
+                    restarts: self
+                        .processes
+                        .restarts
+                        .get(&(program, node))
+                        .map(|row| row.restarts),
                 });
             }
         }

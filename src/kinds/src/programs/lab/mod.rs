@@ -8,6 +8,7 @@ mod fault_targets;
 mod lab_file_programs;
 mod post_trial_checks;
 mod program_versions;
+mod restart_policy;
 mod result_metrics;
 mod running_program;
 mod startup;
@@ -22,6 +23,7 @@ use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use self::environment::TrialEnvironment;
+use self::restart_policy::RestartTimer;
 pub(super) use self::result_metrics::TimeSeriesRow;
 use self::running_program::{RunningProgram, TICK};
 use self::trial_run::TrialRun;
@@ -35,7 +37,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{RealProcessScenario, Trial};
 use longhaul_experiment::lab::InterruptedError;
-use longhaul_experiment::lab::fault_tables::{OperationOutcome, OperationRow};
+use longhaul_experiment::lab::fault_tables::{OperationOutcome, OperationRow, RestartRow};
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_programs::LEAD;
 use longhaul_experiment::plan::PlanErrorKind;
@@ -127,6 +129,7 @@ struct TrialProcesses<'a> {
     /// The programs that have ended by themselves, and may do so.
     ends: Vec<UnexpectedExitRow>,
     ended: BTreeSet<ProgramInstance>,
+    restarts: BTreeMap<ProgramInstance, RestartRow>,
     /// The end of a program that has failed the trial.
     crash: Option<OperationRow>,
     /// True if the programs of `start` have the wall clock of their node.
@@ -160,6 +163,7 @@ impl<'a> TrialProcesses<'a> {
             commands: Vec::new(),
             ends: Vec::new(),
             ended: BTreeSet::new(),
+            restarts: BTreeMap::new(),
             crash: None,
             has_clocks: false,
             pending: Vec::new(),
@@ -212,14 +216,14 @@ impl<'a> TrialProcesses<'a> {
     fn wait(&self, timeout: Duration) {
         let commands = self.commands.iter().map(|(command, _)| command);
         let all = self.services.values().chain(&self.loads).chain(commands);
-        RunningProgram::wait_for_any(all, timeout);
+        RunningProgram::wait_for_any(all, timeout.min(self.time_to_restart().unwrap_or(timeout)));
     }
 
     /// Removes the programs that have exited, and returns them with their exit codes.
     fn take_ended(&mut self) -> anyhow::Result<Vec<((usize, NodeIndex), i32)>> {
         let mut gone = Vec::new();
         for (key, service) in &mut self.services {
-            if let Some(code) = service.ended()? {
+            if let Some(code) = service.final_exit()? {
                 gone.push((*key, code));
             }
         }
@@ -231,6 +235,7 @@ impl<'a> TrialProcesses<'a> {
 
     /// Fails if a server has ended by itself, and records the other programs that have.
     fn note_ends(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+        self.restart_failed(lab)?;
         for (instance, code) in self.take_ended()? {
             let service = &self.plan.start[instance.0];
             let end = UnexpectedExitRow {
@@ -313,14 +318,17 @@ impl<'a> TrialProcesses<'a> {
             Some(ReadyCondition::Port(port)) => Some((self.environment.address(node), *port)),
             _ => None,
         };
-        RunningProgram::start(lab, self.environment, &service.command, node, |order| {
-            order.lasts = true;
-            order.port = port;
-            if self.has_clocks {
-                let clock = (DOMAIN_VARIABLE.to_owned(), skewed_clocks::domain_name(node));
-                order.environment.push(clock);
-            }
-        })
+        let mut running =
+            RunningProgram::start(lab, self.environment, &service.command, node, |order| {
+                order.lasts = true;
+                order.port = port;
+                if self.has_clocks {
+                    let clock = (DOMAIN_VARIABLE.to_owned(), skewed_clocks::domain_name(node));
+                    order.environment.push(clock);
+                }
+            })?;
+        running.restart = service.restarts_on_failure.then(RestartTimer::default);
+        Ok(running)
     }
 
     fn finish_loads(&mut self, lab: &LabTrial) -> anyhow::Result<()> {

@@ -8,6 +8,7 @@ use anyhow::{Context, bail, ensure};
 use super::super::events::ActionKind;
 use super::super::node_command::NodeCommand;
 use super::environment::TrialEnvironment;
+use super::restart_policy::RestartTimer;
 use longhaul_core::sanitize::short;
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
@@ -42,6 +43,8 @@ pub(super) struct RunningProgram<'a> {
     /// The last output line of a remote program.
     last_line: String,
     reports: SupervisorReports,
+    /// `None` unless the program restarts after a failure.
+    pub(super) restart: Option<RestartTimer>,
 }
 
 /// The reports of a local supervisor.
@@ -110,6 +113,7 @@ impl<'a> RunningProgram<'a> {
             code: None,
             last_line: String::new(),
             reports: SupervisorReports::default(),
+            restart: None,
         })
     }
 
@@ -147,6 +151,19 @@ impl<'a> RunningProgram<'a> {
         Ok(self.code)
     }
 
+    /// Returns `true` if the program is known to have failed, and will be started again.
+    pub(super) fn awaits_restart(&self) -> bool {
+        self.restart.is_some()
+            && self
+                .code
+                .is_some_and(|code| code != 0 && !NOT_RUN.contains(&code))
+    }
+
+    /// Like [`Self::ended`], but ignores an exit that a restart follows.
+    pub(super) fn final_exit(&mut self) -> anyhow::Result<Option<i32>> {
+        Ok(self.ended()?.filter(|_| !self.awaits_restart()))
+    }
+
     /// Returns `true` if the program's port accepts connections.
     pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
         match &mut self.supervisor {
@@ -176,6 +193,7 @@ impl<'a> RunningProgram<'a> {
         loop {
             // The exit is read first, so that no report before it is missed.
             match (kind, self.ended()?, self.state()?) {
+                _ if self.awaits_restart() => return Ok(()),
                 (_, _, Some(StateReport::Failed(why))) => bail!("{kind} {}: {why}", self.name),
                 (ActionKind::Kill, Some(code), _) if KILLED.contains(&code) => return Ok(()),
                 (ActionKind::Stop, None, Some(StateReport::Stopped))
@@ -244,8 +262,11 @@ impl<'a> RunningProgram<'a> {
     }
 
     /// Sends `SIGTERM` to all processes of a local program.
-    pub(super) fn shut_down(&self) {
-        if let ProgramSupervisor::Local(program) = &self.supervisor {
+    pub(super) fn shut_down(&mut self) {
+        self.restart = None;
+        if let ProgramSupervisor::Local(program) = &self.supervisor
+            && self.code.is_none()
+        {
             program.signal(SHUT_DOWN);
         }
     }
@@ -260,6 +281,9 @@ impl<'a> RunningProgram<'a> {
 
     /// Asks all of the program's processes to exit, without waiting.
     pub(super) fn terminate(&mut self) {
+        if self.awaits_restart() {
+            return;
+        }
         match &mut self.supervisor {
             ProgramSupervisor::Local(program) => program.finish(),
             // Ignore errors, since the programs on a lost node exit by themselves.

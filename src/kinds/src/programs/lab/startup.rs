@@ -57,7 +57,7 @@ impl<'a> TrialProcesses<'a> {
             for mut running in started {
                 while running.ended()?.is_none() {
                     lab.check_stop()?;
-                    self.check_services()?;
+                    self.check_services(lab)?;
                     std::thread::sleep(TICK);
                 }
                 if let Some(code) = running.ended()?.filter(|code| *code != 0) {
@@ -73,7 +73,7 @@ impl<'a> TrialProcesses<'a> {
         let end = Instant::now() + self.plan.warm_up.as_duration();
         loop {
             lab.check_stop()?;
-            self.check_services()?;
+            self.check_services(lab)?;
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(());
@@ -91,9 +91,10 @@ impl<'a> TrialProcesses<'a> {
     }
 
     /// Fails if a started program has already exited.
-    fn check_services(&mut self) -> anyhow::Result<()> {
+    fn check_services(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+        self.restart_failed(lab)?;
         for service in self.services.values_mut() {
-            if let Some(code) = service.ended()? {
+            if let Some(code) = service.final_exit()? {
                 return Err(service.exit_error(code));
             }
         }
@@ -118,7 +119,7 @@ impl<'a> TrialProcesses<'a> {
     ) -> anyhow::Result<()> {
         loop {
             lab.check_stop()?;
-            self.check_services()?;
+            self.check_services(lab)?;
             if startup.poll(lab, self)? {
                 return Ok(());
             }

@@ -14,7 +14,9 @@ use crate::programs::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::lab::InterruptedError;
-use longhaul_experiment::lab::fault_tables::{CLOCK_STARTS, OperationRow, SampledFaults};
+use longhaul_experiment::lab::fault_tables::{
+    CLOCK_STARTS, OperationRow, RestartRow, SampledFaults,
+};
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::plan::FixedFault;
 use longhaul_experiment::program_failure::ProgramFailure;
@@ -47,6 +49,7 @@ pub(super) struct TrialRun<'a> {
     /// The failure of a command of `check`.
     failed_check: Option<ProgramFailure>,
     ends: Vec<UnexpectedExitRow>,
+    restarts: Vec<RestartRow>,
     /// The unplanned end that has failed the trial.
     crash: Option<OperationRow>,
     /// The time at which the programs were stopped.
@@ -71,6 +74,7 @@ impl<'a> TrialRun<'a> {
             final_reads: None,
             failed_check: None,
             ends: Vec::new(),
+            restarts: Vec::new(),
             crash: None,
             end: Moment::START,
         }
@@ -98,6 +102,8 @@ impl<'a> TrialRun<'a> {
         let played = self.play(&mut processes, lab);
         self.end = lab.now();
         self.ends = std::mem::take(&mut processes.ends);
+        self.restarts = processes.restarts.values().cloned().collect();
+        self.injector.credit_packets(environment);
         self.crash = processes.crash.take();
         // This stops all programs, which may write results until then.
         drop(processes);
@@ -124,7 +130,7 @@ impl<'a> TrialRun<'a> {
     fn play(&mut self, processes: &mut TrialProcesses, lab: &mut LabTrial) -> anyhow::Result<()> {
         let events = self.events();
         program_versions::note(self.plan, lab, processes.environment)?;
-        self.injector.prepare(processes, &events)?;
+        self.injector.prepare(processes, lab, &events)?;
         tracing::debug!("starting the servers");
         processes.start_all(lab)?;
         tracing::debug!("warming up");
@@ -268,6 +274,7 @@ impl<'a> TrialRun<'a> {
                 .tables
                 .push(ResultTable::from_rows(self.ends.clone()));
         }
+        outcome.tables.extend(self.restart_table());
         let faults = self.injector.rows(self.end);
         if !faults.is_empty() {
             outcome.tables.push(ResultTable::from_rows(faults));
@@ -296,10 +303,11 @@ impl<'a> TrialRun<'a> {
         });
         let mut operations = history.rows(&verdict);
         operations.extend(self.crash.take());
-        let tables = [
+        let mut tables = vec![
             ResultTable::from_rows(self.injector.rows(self.end)),
             ResultTable::from_rows(operations),
         ];
+        tables.extend(self.restart_table());
         let mut faults = SampledFaults::default();
         for (number, scheduled) in (FIRST_DRAWN..).zip(&self.scheduled) {
             faults.faults.push(self.fixed(scheduled, &scheduled.fault));
@@ -309,6 +317,10 @@ impl<'a> TrialRun<'a> {
                 .extend(resolved.map(|fault| self.fixed(scheduled, fault)));
         }
         lab.keep_failure(&tables, &faults)
+    }
+
+    fn restart_table(&self) -> Option<ResultTable> {
+        (!self.restarts.is_empty()).then(|| ResultTable::from_rows(self.restarts.clone()))
     }
 
     fn fixed(&self, scheduled: &ScheduledFault, fault: &Fault) -> FixedFault {
