@@ -175,7 +175,8 @@ timeline: [{at: 0s, do: {partition: a}}]
         let faults = lines(&user.folder().join("out/trials/p0-t0-r0-s0/faults.csv"));
         let packets = &faults[0]["packets"];
         assert_ne!(packets, "0");
-        assert_eq!(packets.is_empty(), user.name() != "root");
+        let is_root = nix::unistd::geteuid().is_root() && user.name() != "an ordinary user";
+        assert_eq!(packets.is_empty(), !is_root);
     }
 }
 
