@@ -50,7 +50,7 @@ spec:
                     port: {type: integer, minimum: 1, maximum: 65535, description: Port of the Service; the first by default.}
                     probe: {type: string, maxLength: 1000, pattern: "^/[!-~]*$", description: Short form of one probe with this path.}
                     probes:
-                      description: GET requests that judge the moves. Together they should reach every workload that may move.
+                      description: GET requests that judge the moves.
                       type: array
                       maxItems: 8
                       items:
@@ -68,6 +68,13 @@ spec:
                   type: object
                   additionalProperties: {type: string}
                 by: {type: string, enum: [calls, bytes, zones], description: What to minimise; calls by default.}
+                allowTradeOffs: {type: boolean, description: Also make moves that lengthen an edge; false by default.}
+                queries:
+                  description: PromQL queries that judge a round. The rescheduler must be installed with a Prometheus server.
+                  type: object
+                  properties:
+                    latency: {type: string, minLength: 1, maxLength: 4000, description: The 95th percentile of the users' response times in seconds.}
+                    errors: {type: string, minLength: 1, maxLength: 4000, description: The share of their requests that fail (0 to 1).}
                 pinned:
                   description: Workloads that stay.
                   type: array
@@ -91,7 +98,7 @@ spec:
                 rollback:
                   type: object
                   properties:
-                    worse: {type: string, pattern: "^[0-9]{1,4}(\\.[0-9]{1,3})?%$", description: Rise of the mean response time that reverses a round; 10% by default.}
+                    worse: {type: string, pattern: "^[0-9]{1,4}(\\.[0-9]{1,3})?%$", description: Rise of the response time that reverses a round; 10% by default.}
                     errors: {type: string, pattern: "^[0-9]{1,4}(\\.[0-9]{1,3})?%$", description: Rise of the share of failures that reverses a round; 1% by default.}
             status:
               description: Conditions, recommendation, placement, budget and the current round.

@@ -155,6 +155,29 @@ fn kustomize_patch_keeps_its_files_and_content() {
     for entry in fs::read_dir(folder.stored("patch")).unwrap() {
         let released = entry.unwrap();
         let current = folder.join("patch").join(released.file_name());
-        assert_eq!(read_yaml(&current), read_yaml(&released.path()));
+        let mut released = read_yaml(&released.path());
+        // The annotation lists all terms, including those that spread replicas.
+        if let Some(annotations) = released.pointer_mut("/metadata/annotations") {
+            *annotations = serde_json::json!({});
+        }
+        assert_extends(&read_yaml(&current), &released);
+    }
+}
+
+/// Asserts that `current` differs from `released` only by additional fields.
+fn assert_extends(current: &Value, released: &Value) {
+    match released {
+        Value::Object(fields) => {
+            for (key, field) in fields {
+                assert_extends(&current[key], field);
+            }
+        }
+        Value::Array(items) => {
+            assert_eq!(current.as_array().unwrap().len(), items.len());
+            for (index, item) in items.iter().enumerate() {
+                assert_extends(&current[index], item);
+            }
+        }
+        _ => assert_eq!(current, released),
     }
 }

@@ -48,7 +48,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 ))]
 #[command(group(
     ArgGroup::new("observed")
-        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "save", "patch"])
+        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "allow_trade_offs", "save", "patch"])
         .multiple(true)
         .requires("cluster")
 ))]
@@ -166,6 +166,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         }
         let options = Options {
             goal: &args.goal,
+            policy: &args.policy,
             traffic: args.traffic.as_deref(),
             delays: args
                 .delays

@@ -10,8 +10,8 @@ use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::recommend::{
-    AffinityPatch, CostObjective, MoveRestrictions, RecommendError, Recommendation,
-    RecommendationRequest, possible, recommend,
+    AffinityPatch, CostObjective, MoveRestrictions, MoveSafety, RecommendError, Recommendation,
+    RecommendationRequest, is_safe_by_default, possible, recommend,
 };
 use longhaul_rescheduler::traffic::TrafficGraph;
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
@@ -46,12 +46,16 @@ pub(in crate::cli) struct ObjectiveArgs {
     /// Comma-separated workloads that must not move, such as the front end
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     pin: Vec<String>,
+    /// Also recommend moves that lengthen an edge, which can make some requests slower
+    #[arg(long)]
+    allow_trade_offs: bool,
 }
 
 pub(in crate::cli) struct Options<'a> {
     pub(in crate::cli) goal: &'a ObjectiveArgs,
     pub(in crate::cli) traffic: Option<&'a Path>,
     pub(in crate::cli) delays: Option<DelayMatrix>,
+    pub(in crate::cli) policy: &'a str,
     pub(in crate::cli) placer: Box<dyn Placer>,
     pub(in crate::cli) max_moves: Option<usize>,
     pub(in crate::cli) within: Option<Span>,
@@ -184,11 +188,12 @@ fn print_commands(
         .entries
         .iter()
         .find_map(|name| served.get(name.as_str()));
-    let probe = format!(
-        "--probe {}/{}",
-        entry.map_or("SERVICE", |service| &service.metadata.name),
-        args.as_prometheus_flags()?
-    );
+    let mut probe = entry
+        .filter(|service| service.accepts_probes())
+        .map_or("--judge".to_owned(), |service| {
+            format!("--probe {}/", service.metadata.name)
+        });
+    probe.push_str(&args.as_prometheus_flags()?);
     let command = format!(
         "longhaul move {}",
         args.as_flags(&advice.snapshot.namespace)
@@ -197,10 +202,17 @@ fn print_commands(
     if let Some(folder) = saved {
         let file = quoted(&folder.join(SAVED).to_string_lossy());
         writeln!(out, "  {command} --recommendation {file} {probe}")?;
-    } else if found.moves.iter().any(|step| step.gain <= 0.0) {
+    } else if found.moves.iter().any(|step| step.gain <= 0.0)
+        || found
+            .details
+            .iter()
+            .rev()
+            .skip(1)
+            .any(|detail| matches!(detail.safety, MoveSafety::Lengthens(_)))
+    {
         writeln!(
             out,
-            "  They pay only together, so repeat this command with --save DIR, and then run:"
+            "  They belong together, so repeat this command with --save DIR, and then run:"
         )?;
         writeln!(out, "  {command} --recommendation DIR/{SAVED} {probe}")?;
     } else {
@@ -214,8 +226,7 @@ fn print_commands(
     }
     writeln!(
         out,
-        "Repeat --probe with paths that reach each moved workload. A move lasts until the next \
-         rollout;\n--patch DIR writes a placement that survives it."
+        "A move lasts until the next rollout; --patch DIR writes a placement that survives it."
     )?;
     Ok(())
 }
@@ -232,7 +243,15 @@ impl PlacementAdvice {
         kubectl: &Kubectl,
         mut options: Options<'_>,
     ) -> anyhow::Result<Self> {
-        let ObjectiveArgs { by, pin } = options.goal;
+        let ObjectiveArgs {
+            by,
+            pin,
+            allow_trade_offs,
+        } = options.goal;
+        let follows_rule = is_safe_by_default(*by, options.policy);
+        if *allow_trade_offs && !follows_rule {
+            print_note("--allow-trade-offs has no effect: this cost or policy always allows them");
+        }
         let (snapshot, traffic) = args.observe(kubectl, options.traffic)?;
         traffic.notes.iter().for_each(|note| print_note(note));
         let workloads = snapshot.workloads();
@@ -254,6 +273,7 @@ impl PlacementAdvice {
                 .collect(),
             max_moves: options.max_moves,
             is_rollout: options.is_rollout,
+            forbids_trade_offs: follows_rule && !allow_trade_offs,
             ..MoveRestrictions::default()
         };
         let request = RecommendationRequest {

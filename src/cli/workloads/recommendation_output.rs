@@ -66,6 +66,9 @@ impl PlacementAdvice {
         for warning in self.warnings() {
             print_warning(&warning, out)?;
         }
+        if let Some(trade_off) = &found.trade_off {
+            print_trade_off(trade_off, out)?;
+        }
         if let Some(possible) = &self.possible {
             let gain = possible.unit.range(possible.gain);
             writeln!(
@@ -130,9 +133,11 @@ impl PlacementAdvice {
                 .collect();
             warnings.push(format!(
                 "the moves may add latency to {}. Requests that depend mainly on these calls may \
-                 get slower. `move --probe SERVICE/PATH` rolls back if the entry's users do, and reports other callers.",
+                 get slower.",
                 edges.join(", ")
             ));
+        } else if !found.safety().is_safe() {
+            warnings.push(found.safety().to_string());
         }
         warnings
     }
@@ -226,10 +231,15 @@ impl PlacementAdvice {
             entry["localData"] = json!(detail.local_data);
             entry
         });
-        let lengthened = found
-            .lengthened
-            .iter()
-            .map(|[from, to]| json!({"from": from, "to": to}));
+        let trade_off = found.trade_off.as_deref().map(|other| {
+            json!({
+                "moves": other.moves,
+                "gain": other.gain.expected,
+                "gainRange": other.gain.range(),
+                "lengthened": lengthened(other),
+                "why": other.safety().to_string(),
+            })
+        });
         json!({
             "namespace": self.snapshot.namespace,
             "source": self.traffic.source,
@@ -247,7 +257,9 @@ impl PlacementAdvice {
             "possibleGainRange": possible.gain.range(),
             "moves": moves.collect::<Value>(),
             "blocked": blocked.collect::<Value>(),
-            "lengthened": lengthened.collect::<Value>(),
+            "lengthened": lengthened(found),
+            "safe": found.safety().is_safe(),
+            "tradeOff": trade_off,
             "accompanying": self.accompanying().map(|(step, _)| step).collect::<Vec<_>>(),
             "responseMs": found.response_ms,
             "patch": self.patch.as_ref().map(|patch| json!({"nodes": patch.nodes, "warnings": patch.warnings})),
@@ -256,6 +268,30 @@ impl PlacementAdvice {
             "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
         })
     }
+}
+
+fn lengthened(found: &Recommendation) -> Value {
+    found
+        .lengthened
+        .iter()
+        .map(|[from, to]| json!({"from": from, "to": to}))
+        .collect()
+}
+
+fn print_trade_off(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {
+    let gain = found.unit.amount(found.gain.high);
+    writeln!(
+        out,
+        "\nA trade-off would gain up to {gain}; --allow-trade-offs chooses it:"
+    )?;
+    for step in &found.moves {
+        writeln!(out, "  {} from {} to {}", step.workload, step.from, step.to)?;
+    }
+    writeln!(
+        out,
+        "{}",
+        hanging("  but ", &found.safety().to_string(), 2, COLUMNS)
+    )
 }
 
 fn steps(found: &Recommendation) -> impl Iterator<Item = (&RecommendedMove, &MoveDetails)> {
@@ -299,6 +335,9 @@ fn print_moves(found: &Recommendation, is_rollout: bool, out: &mut dyn Write) ->
         out,
         "Two copies also run while one starts and the other exits. The open connections will break."
     )?;
+    if found.safety().is_safe() {
+        writeln!(out, "Once all moves are made, no observed edge is longer.")?;
+    }
     if found.moves.len() > 1 {
         writeln!(out, "Each gain assumes that the moves above it were made.")?;
     }

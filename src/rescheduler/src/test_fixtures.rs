@@ -90,7 +90,7 @@ pub(crate) fn pod(workload: &str, replica: usize, node: &str) -> Value {
 pub(crate) fn deployment(name: &str, replicas: usize) -> Value {
     json!({
         "metadata": {"name": name, "uid": name, "generation": 1},
-        "spec": {"replicas": replicas},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": name}}},
         "status": {
             "observedGeneration": 1,
             "replicas": replicas,

@@ -526,7 +526,7 @@ subjects:
 
   - name: place
     elsewhere:
-      --prometheus --metrics --names --over --by --pin --save --patch --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
+      --prometheus --metrics --names --over --by --pin --allow-trade-offs --save --patch --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
     samples:
       - --traffic=less.csv
       - --matrix=trade-heavy.csv
@@ -553,6 +553,7 @@ subjects:
       - --over=1m
       - --by=bytes
       - --pin=web
+      - --allow-trade-offs
       - --save=saved
       - --patch=patch
       - --prometheus-credentials=formats

@@ -134,7 +134,9 @@ fn recommendation_needs_only_read_access(cluster: &Cluster) -> f64 {
         let found = place_as_observer(cluster, "");
         gain = found["before"].as_f64().unwrap_or_default()
             - found["after"].as_f64().unwrap_or_default();
-        targets(&found) == ["cart n1", "store n1"] && (64.0..96.0).contains(&gain)
+        targets(&found) == ["cart n1", "store n1"]
+            && found["safe"] == true
+            && (64.0..96.0).contains(&gain)
     });
     for node in [
         "n1 topology.kubernetes.io/zone=a",
@@ -157,6 +159,8 @@ fn apply_rescheduler(cluster: &Cluster, mode: &str, pinned: &[&str]) {
             "mode": mode,
             "entry": {"service": "front", "probe": "/"},
             "pinned": pinned,
+            // Moving `cart` alone swaps equal delays, which a busy machine may measure as unequal.
+            "allowTradeOffs": !pinned.is_empty(),
             "trigger": {"every": "3s", "window": "15s", "target": "30ms", "coolDown": "0s"},
             "budget": {"samePodAfter": "0s"},
         },

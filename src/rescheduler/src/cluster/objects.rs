@@ -110,6 +110,14 @@ pub(crate) struct NodeStatus {
     pub(crate) allocatable: ResourceAmounts,
     conditions: Vec<Condition>,
     addresses: Vec<NodeAddress>,
+    #[serde(rename = "nodeInfo")]
+    info: NodeInfo,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct NodeInfo {
+    kubelet_version: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -121,6 +129,17 @@ struct NodeAddress {
 }
 
 impl Node {
+    /// Returns the minor version of the kubelet, which is never newer than the control plane.
+    pub(crate) fn minor_version(&self) -> Option<u32> {
+        self.status
+            .info
+            .kubelet_version
+            .split('.')
+            .nth(1)?
+            .parse()
+            .ok()
+    }
+
     pub fn zone(&self) -> Option<&str> {
         self.metadata.label(ZONE)
     }
@@ -178,6 +197,7 @@ pub(crate) struct DeploymentSpec {
     pub(crate) replicas: usize,
     pub(crate) paused: bool,
     pub(crate) min_ready_seconds: u64,
+    pub(crate) selector: Value,
     pub(crate) strategy: Value,
     pub(crate) template: Value,
 }
@@ -260,6 +280,16 @@ impl ServicePort {
 }
 
 impl Service {
+    /// Returns `false` if the first port is declared as HTTP/2, which probes do not use.
+    pub fn accepts_probes(&self) -> bool {
+        self.spec.ports.first().is_none_or(|port| {
+            let protocol = port.app_protocol.as_deref().unwrap_or(&port.name);
+            !["grpc", "http2", "h2c"]
+                .iter()
+                .any(|name| protocol.contains(name))
+        })
+    }
+
     /// Returns the cluster IPs, starting with the primary one. A headless Service has none.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         let primary = &self.spec.cluster_ip;

@@ -9,8 +9,9 @@ use longhaul_core::sanitize::short;
 use crate::cluster::ClusterSnapshot;
 use crate::moves::AffinityMode;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, RecommendedMove};
+use crate::recommend::{CostObjective, MoveSafety, RecommendedMove, is_safe_by_default};
 use crate::time::{DurationWithUnit, Timestamp};
+use crate::traffic::prometheus::MetricQueries;
 use crate::verdict::{
     Evidence, MeasurementWindow, ResponseStats, RollbackThresholds, serde_percentage,
 };
@@ -26,11 +27,23 @@ pub(super) struct Spec {
     pub(super) policy: Option<String>,
     pub(super) parameters: BTreeMap<String, String>,
     pub(super) by: CostObjective,
+    pub(super) allow_trade_offs: bool,
     pub(super) pinned: Vec<String>,
     pub(super) steering: AffinityMode,
     pub(super) trigger: Trigger,
     pub(super) budget: BudgetSpec,
     pub(super) rollback: RollbackThresholds,
+    pub(super) queries: MetricQueries,
+}
+
+impl Spec {
+    pub(super) fn policy_name(&self) -> &str {
+        self.policy.as_deref().unwrap_or("search")
+    }
+
+    pub(super) fn forbids_trade_offs(&self) -> bool {
+        !self.allow_trade_offs && is_safe_by_default(self.by, self.policy_name())
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -173,6 +186,9 @@ pub(super) struct RecommendationStatus {
     pub(super) before: f64,
     pub(super) after: f64,
     pub(super) moves: Vec<RecommendedMove>,
+    /// A description of moves that would gain more, but need `allowTradeOffs`.
+    #[serde(default, rename = "tradeOff", skip_serializing_if = "Option::is_none")]
+    pub(super) trade_off: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,6 +213,8 @@ pub(super) struct RecentMove {
 pub(super) struct MoveRound {
     pub(super) pending: Vec<RecommendedMove>,
     pub(super) done: Vec<RecommendedMove>,
+    /// The safety of the round up to and including each planned move.
+    pub(super) safety: Vec<MoveSafety>,
     /// The number of this round's `PodMove` objects that have finished.
     pub(super) attempts: usize,
     /// True once the `PodMove` of the first pending move has been created.
@@ -227,6 +245,13 @@ pub(super) struct MoveRound {
 }
 
 impl MoveRound {
+    pub(super) fn completed_safety(&self) -> MoveSafety {
+        let last = self.done.len().checked_sub(1);
+        last.and_then(|last| self.safety.get(last))
+            .cloned()
+            .unwrap_or_default()
+    }
+
     pub(super) fn completed(&self) -> &[WorkloadCheckpoint] {
         &self.checkpoints[..self.done.len().min(self.checkpoints.len())]
     }

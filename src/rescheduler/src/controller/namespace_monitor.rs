@@ -60,6 +60,10 @@ pub trait TrafficAndDelaySource {
     /// Returns the latest measured delays.
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError>;
     fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries>;
+    /// Returns the server that answers the operator's own queries.
+    fn prometheus(&self) -> Option<&PrometheusClient> {
+        None
+    }
 }
 
 /// The sources of traffic and delay data, which are chosen when the rescheduler is installed.
@@ -85,6 +89,10 @@ impl TrafficAndDelaySource for DataSources<'_> {
 
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError> {
         (self.delays)()
+    }
+
+    fn prometheus(&self) -> Option<&PrometheusClient> {
+        self.prometheus
     }
 
     fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries> {
@@ -271,7 +279,12 @@ impl<'a> NamespaceMonitor<'a> {
         }
         // Probes can show harm even if the traffic is unknown, as after a move that broke the
         // application.
-        let evidence = Evidence::from_probes(&self.probes.series(), now - length);
+        let mut evidence = Evidence::from_probes(&self.probes.series(), now - length);
+        evidence.metrics =
+            rounds
+                .spec
+                .queries
+                .read(self.api, self.source.prometheus(), self.namespace, length);
         let mut measurements = NamespaceMeasurements {
             window: evidence.responses().map(MeasurementWindow::from_responses),
             evidence,
@@ -325,7 +338,6 @@ impl<'a> NamespaceMonitor<'a> {
             .evidence
             .add_traffic(&snapshot, &traffic, judged);
         measurements.has_traffic = true;
-        traffic.probed_response_ms = measurements.evidence.representative_probe_ms();
         let latest = self.source.delays()?;
         // Calls between the workloads include retries, so they do not measure the load.
         let arriving = traffic.arriving_at(&entries);
@@ -341,14 +353,14 @@ impl<'a> NamespaceMonitor<'a> {
                 / traffic.window.as_secs_f64().max(1.0),
             delay_ms: latest.as_ref().map_or(0.0, mean_delay_ms),
         });
-        measurements.delays = latest.map(|latest| self.delays.add(latest, window, now));
+        let delays = latest.map(|latest| self.delays.add(latest, window, now));
         if let Some(why) = measurements.evidence.overlong_probe() {
             return Err(PeriodicCheckError::SlowProbe(why));
         }
         let request = RecommendationRequest {
             snapshot: &snapshot,
             traffic: &traffic,
-            delays: measurements.delays.as_ref(),
+            delays: delays.as_ref(),
             objective: spec.by,
             entries: &entries,
             restrictions: &rounds.restrictions(&entries),
@@ -405,7 +417,7 @@ pub(super) fn checkpoints(
 }
 
 fn placer(spec: &Spec) -> Result<Box<dyn Placer>, PeriodicCheckError> {
-    let name = spec.policy.as_deref().unwrap_or("search");
+    let name = spec.policy_name();
     let policy =
         placement::find(name).ok_or_else(|| PeriodicCheckError::NoPolicy(name.to_owned()))?;
     let setting = Setting {

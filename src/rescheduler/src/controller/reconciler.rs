@@ -102,10 +102,13 @@ impl<'a> Controller<'a> {
         if let Some(round) = &mut status.round {
             round.migrate(now);
         }
-        let (spec, error) = match longhaul_core::json::from_ref::<Option<Spec>>(&object["spec"]) {
+        let (mut spec, error) = match longhaul_core::json::from_ref::<Option<Spec>>(&object["spec"])
+        {
             Ok(spec) => (spec.unwrap_or_default(), None),
             Err(error) => (Spec::default(), Some(error)),
         };
+        // Experiments compare the policies' own objectives, whichever release has started them.
+        spec.allow_trade_offs |= self.namespace == TRIAL_NAMESPACE;
         let mut rounds = RoundPlanner::new(&spec, &mut status, now);
         let result = if let Some(error) = error {
             rounds

@@ -6,7 +6,7 @@ use super::custom_resource::{GainStatus, RecentMove};
 use super::round_planner::{DEGRADED, LAST_ROUND, MOVING, NamespaceObservation, RoundPlanner};
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::rollback::RollbackProgress;
-use crate::recommend::CostObjective;
+use crate::recommend::{CostObjective, MoveSafety};
 use crate::verdict::{
     EXTENDED_WINDOW, MeasurementWindow, ResponseStats, RollbackVerdict, RoundComparison, judge,
 };
@@ -36,21 +36,25 @@ impl RoundPlanner<'_> {
         };
         let measurements = &observation.measurements;
         let windows = round.baseline.zip(measurements.window);
+        let safety = round.completed_safety();
         let comparison = RoundComparison {
             moves: round.completed(),
             before: &round.before,
             after: &measurements.evidence,
             windows,
-            delays: measurements.delays.as_ref(),
+            safety: &safety,
             thresholds: self.spec.rollback,
         };
         let (verdict, mut note) = comparison.judge();
-        if verdict == RollbackVerdict::Inconclusive && round.baseline.is_some() {
+        if verdict == RollbackVerdict::Inconclusive {
             let waited = self
                 .now
                 .since(self.status.last_round_ended.unwrap_or(self.now));
             let is_early = waited < self.spec.trigger.window.0 + RECOVERY_TIMEOUT;
-            if !measurements.has_traffic && (windows.is_none() || is_early) {
+            if round.baseline.is_some()
+                && !measurements.has_traffic
+                && (windows.is_none() || is_early)
+            {
                 let message =
                     "the last round of moves cannot be evaluated yet; see the Ready condition";
                 return self.hold(&("CannotObserve", message.to_owned()));
@@ -92,6 +96,17 @@ impl RoundPlanner<'_> {
             self.end_round(true, "Kept", note);
         } else {
             self.end_round(true, "Inconclusive", note);
+        }
+    }
+
+    /// Rolls back a safe round that has stopped at a point where an edge is longer.
+    pub(super) fn reverse_unsafe_part(&mut self) {
+        if let Some(round) = &self.status.round
+            && self.spec.forbids_trade_offs()
+            && round.done.len() < round.safety.len()
+            && let safety @ MoveSafety::Lengthens(_) = round.completed_safety()
+        {
+            self.start_rollback(format!("the round stopped early, and {safety}"), false);
         }
     }
 

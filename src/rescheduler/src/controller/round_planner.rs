@@ -1,17 +1,17 @@
 //! Decides when a round of moves starts and continues. Performs no I/O.
 
 use longhaul_core::units::{Moment, Span};
-use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::Cost;
 use longhaul_policies::placement::trade::rescheduling_trigger::{Rule, Trigger};
 
 use super::custom_resource::{Mode, MoveRound, RecentMove, RecommendationStatus, Spec, Status};
 use super::error::PeriodicCheckError;
 use super::round_evaluation::PROBE_FAILING;
+use super::withheld_gain::describe_trade_off;
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::Phase;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, Recommendation, RecommendedMove};
+use crate::recommend::{CostObjective, MoveSafety, Recommendation, RecommendedMove};
 use crate::time::Timestamp;
 use crate::verdict::{Evidence, MeasurementWindow, ResponseStats};
 
@@ -49,7 +49,6 @@ pub(super) struct NamespaceMeasurements {
     /// The measurements of the observation window, or `None` if no response times are available.
     pub(super) window: Option<MeasurementWindow>,
     pub(super) evidence: Evidence,
-    pub(super) delays: Option<DelayMatrix>,
     pub(super) has_traffic: bool,
     /// A better recommendation that the budget or a blocker rules out.
     pub(super) unlimited: Option<Recommendation>,
@@ -138,6 +137,7 @@ impl<'a> RoundPlanner<'a> {
                 "Settling",
                 "waiting for a full window of traffic data after the moves".to_owned(),
             ));
+            self.reverse_unsafe_part();
         }
     }
 
@@ -161,7 +161,7 @@ impl<'a> RoundPlanner<'a> {
             return self.judge_round(observation);
         }
         match self.choose_moves(observation, previous.as_ref()) {
-            Ok(moves) => self.start_round(moves, observation),
+            Ok(found) => self.start_round(found, observation),
             Err(hold) => self.hold(&hold),
         }
     }
@@ -192,6 +192,10 @@ impl<'a> RoundPlanner<'a> {
                  rolled back",
             ),
             (None, Some(_)) => ("EntryFailing", "all requests to the entry point fail"),
+            (None, None) if self.spec.queries.latency.is_some() => (
+                "QueryConfigured",
+                "moves that worsen the result of queries.latency are rolled back",
+            ),
             (None, None) => (
                 "NoResponseTimes",
                 "response times are unknown; set a working probe in entry.probes, or use a service mesh that reports \
@@ -200,7 +204,7 @@ impl<'a> RoundPlanner<'a> {
         };
         status.set_condition(
             ROLLBACK_AVAILABLE,
-            responses.is_some(),
+            responses.is_some() || reason == "QueryConfigured",
             reason,
             message,
             self.now,
@@ -228,11 +232,11 @@ impl<'a> RoundPlanner<'a> {
     }
 
     /// Returns the moves of a new round, or the reason why no round starts.
-    fn choose_moves(
+    fn choose_moves<'o>(
         &self,
-        observation: &NamespaceObservation,
+        observation: &'o NamespaceObservation,
         previous: Option<&RecommendationStatus>,
-    ) -> Result<Vec<RecommendedMove>, WaitReason> {
+    ) -> Result<&'o Recommendation, WaitReason> {
         let spec = self.spec;
         if let Some(degraded) = self
             .status
@@ -258,6 +262,11 @@ impl<'a> RoundPlanner<'a> {
             }
             if !recommendation.unknown_delays.is_empty() {
                 return Err(("OutsideServer", recommendation.unknown_delays.join("; ")));
+            }
+            if let Some(found) = &recommendation.trade_off
+                && self.is_worth(found)
+            {
+                return Err(("TradeOff", describe_trade_off(found)));
             }
         }
         if recommendation.moves.is_empty() {
@@ -285,6 +294,9 @@ impl<'a> RoundPlanner<'a> {
             );
             return Err(("TrafficUnknown", message));
         }
+        if let Some(problem) = observation.measurements.evidence.metrics.problem() {
+            return Err(("QueryFailing", problem));
+        }
         self.check_trigger(observation, recommendation)?;
         self.check_pace(recommendation)?;
         if previous
@@ -295,7 +307,7 @@ impl<'a> RoundPlanner<'a> {
                 "waiting for the next check to confirm the recommended moves".to_owned(),
             ));
         }
-        Ok(recommendation.moves.clone())
+        Ok(recommendation)
     }
 
     fn trigger(&self) -> Trigger {
@@ -367,9 +379,9 @@ impl<'a> RoundPlanner<'a> {
         Ok(())
     }
 
-    fn start_round(&mut self, moves: Vec<RecommendedMove>, observation: &NamespaceObservation) {
+    fn start_round(&mut self, found: &Recommendation, observation: &NamespaceObservation) {
         let reason = "RoundStarted";
-        let note = describe(&moves);
+        let note = format!("{}; {}", describe(&found.moves), found.safety());
         self.status
             .set_condition(MOVING, true, reason, &note, self.now);
         self.events.push(KubernetesEvent {
@@ -378,11 +390,16 @@ impl<'a> RoundPlanner<'a> {
             is_warning: false,
         });
         self.status.rounds += 1;
-        for pod_move in &moves {
+        for pod_move in &found.moves {
             self.status.kept.remove(&pod_move.workload);
         }
         self.status.round = Some(MoveRound {
-            pending: moves,
+            pending: found.moves.clone(),
+            safety: found
+                .details
+                .iter()
+                .map(|step| step.safety.clone())
+                .collect(),
             baseline: observation.measurements.window,
             checkpoints: observation.measurements.checkpoints.clone(),
             before: observation
@@ -419,11 +436,15 @@ fn advice(recommendation: &Recommendation) -> RecommendationStatus {
         moves,
         ..
     } = recommendation;
+    let caveat = match recommendation.safety() {
+        safety @ MoveSafety::Lengthens(_) => format!("; {safety}"),
+        _ => String::new(),
+    };
     RecommendationStatus {
         summary: match moves.as_slice() {
             [] => format!("no moves; {}", unit.amount(*before)),
             _ => format!(
-                "{}: {} → {}",
+                "{}: {} → {}{caveat}",
                 describe(moves),
                 unit.amount(*before),
                 unit.amount(*after)
@@ -433,5 +454,6 @@ fn advice(recommendation: &Recommendation) -> RecommendationStatus {
         before: *before,
         after: *after,
         moves: moves.clone(),
+        trade_off: recommendation.trade_off.as_deref().map(describe_trade_off),
     }
 }

@@ -47,6 +47,8 @@ struct Simulation {
     delays: DelayMatrix,
     second: u64,
     moves: Vec<String>,
+    /// The workload whose moves are refused.
+    refused: &'static str,
 }
 
 impl Simulation {
@@ -61,6 +63,7 @@ impl Simulation {
             edges: CHAIN,
             delays: delays(3, |_, _| 20_000),
             second: 0,
+            refused: "",
             moves: Vec::new(),
         }
     }
@@ -106,6 +109,10 @@ impl Simulation {
         let reason = rounds.status.condition(MOVING).unwrap().reason.clone();
         let mut moves = Vec::new();
         while let Some(pod_move) = rounds.current_move() {
+            if pod_move.workload == self.refused {
+                rounds.finish_move(Phase::Refused, "");
+                break;
+            }
             moves.push((pod_move.workload.clone(), pod_move.to.clone()));
             rounds.finish_move(Phase::Done, "");
         }
@@ -361,4 +368,42 @@ fn rollback_of_release_0_3_continues() {
         [&round.checkpoints[0].from, &round.checkpoints[0].to],
         ["n2", "n1"]
     );
+}
+
+/// Returns a controller for a shop in which `cart` shares n2 with `store`, which it rarely calls.
+fn with_neighbours(patch: &Value) -> Simulation {
+    let mut simulation = Simulation::new(patch);
+    simulation.snapshot.pods[2].set_node("n2");
+    simulation.edges = "node:n1,front,1,1,600\nfront,cart,1,1,600\ncart,store,1,1,1";
+    simulation
+}
+
+#[test]
+fn trade_off_needs_an_explicit_choice() {
+    for (patch, expected) in [
+        (json!({}), "RoundStarted"),
+        (json!({"pinned": ["store"]}), "TradeOff"),
+        (json!({"budget": {"perRound": 1}}), "TradeOff"),
+        (
+            json!({"pinned": ["store"], "allowTradeOffs": true}),
+            "RoundStarted",
+        ),
+        (
+            json!({"pinned": ["store"], "policy": "pga"}),
+            "RoundStarted",
+        ),
+    ] {
+        let mut simulation = with_neighbours(&patch);
+        assert_eq!(simulation.run(10, 80.0), ["Settling", expected], "{patch}");
+        let message = &simulation.status.condition(MOVING).unwrap().message;
+        assert_eq!(message.contains("cart → store"), expected == "TradeOff");
+    }
+}
+
+#[test]
+fn round_that_stops_with_a_longer_edge_is_rolled_back() {
+    let mut simulation = with_neighbours(&json!({}));
+    simulation.refused = "store";
+    simulation.run(10, 80.0);
+    assert_eq!(simulation.moves, ["cart n1", "cart n2"]);
 }

@@ -21,6 +21,14 @@ fn withheld(limit: &str, found: &Recommendation) -> String {
     )
 }
 
+pub(super) fn describe_trade_off(found: &Recommendation) -> String {
+    let limit = format!(
+        "{}; set `allowTradeOffs: true` to accept that",
+        found.safety()
+    );
+    withheld(&limit, found)
+}
+
 impl RoundPlanner<'_> {
     /// Returns the restrictions that do not depend on earlier moves or on the budget.
     pub(super) fn lasting_restrictions(&self, entries: &[String]) -> MoveRestrictions {
@@ -37,6 +45,7 @@ impl RoundPlanner<'_> {
                 .chain(entries)
                 .map(|(name, why)| (name.clone(), why.to_owned()))
                 .collect(),
+            forbids_trade_offs: self.spec.forbids_trade_offs(),
             ..MoveRestrictions::default()
         }
     }
@@ -167,7 +176,9 @@ impl RoundPlanner<'_> {
         if limits.is_empty() && unlimited.moves.len() > per_round {
             limits.push((
                 "RoundTooSmall",
-                format!("the moves pay only together, and budget.perRound is {per_round}"),
+                format!(
+                    "the moves pay or are safe only together, and budget.perRound is {per_round}"
+                ),
             ));
         }
         limits.extend(self.hourly_limit(unlimited.moves.len().min(per_round)));

@@ -10,12 +10,20 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use super::Recommendation;
-use crate::cluster::{ClusterSnapshot, Deployment, MoveBlocker};
+use crate::cluster::{ClusterSnapshot, Deployment, MoveBlocker, Node};
 use crate::traffic::{TrafficEndpoint, TrafficGraph};
 use crate::workload_locations::WorkloadLocations;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const KINDS: [&str; 3] = ["nodeAffinity", "podAffinity", "podAntiAffinity"];
 const HOSTNAME: &str = "kubernetes.io/hostname";
+const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// The first minor version of Kubernetes that enables `matchLabelKeys` in pod affinities.
+const MATCH_LABEL_KEYS_SINCE: u32 = 31;
+
+/// The file that makes Kustomize fail if it lacks a moved Deployment.
+const NAME_CHECK: &str = "check-names.yaml";
 
 /// The annotation that lists the terms which a patch has added, so that the next one replaces them.
 const ADDED_TERMS: &str = "longhaul.dev/affinity-terms";
@@ -88,7 +96,7 @@ impl AffinityPatch {
                     json!({"weight": 50, "podAffinityTerm": {"topologyKey": HOSTNAME, "labelSelector": selector}})
                 })
                 .collect();
-            if ["nodeAffinity", "podAffinity", "podAntiAffinity"]
+            if KINDS
                 .iter()
                 .any(|kind| !own_terms(deployment, kind).is_empty())
             {
@@ -97,22 +105,98 @@ impl AffinityPatch {
                 ));
             }
             let file = format!("{name}-affinity.yaml");
+            // Kustomize takes a manifest without a namespace to be in `default`, and applies its
+            // field `namespace` only after the components.
+            let namespaces = if workloads.contains_key(&format!("default/{name}")) {
+                snapshot.namespace.clone()
+            } else {
+                format!("{}|default", snapshot.namespace)
+            };
             let _ = writeln!(
                 list,
-                "  - path: {file}\n    target: {{kind: Deployment, name: {}}}",
-                json!(name)
+                "  - path: {file}\n    target: {{kind: Deployment, name: {}, namespace: {}}}",
+                json!(name),
+                json!(namespaces)
             );
+            let spread = spread_terms(snapshot, deployment, nodes, workloads[name].len())
+                .unwrap_or_else(|why| {
+                    patch.warnings.push(format!(
+                        "new replicas of {name} will prefer the same nodes: {why}"
+                    ));
+                    Vec::new()
+                });
             patch.files.push((
                 file,
-                render(deployment, &node_terms(snapshot, nodes), &pod_terms),
+                render(
+                    deployment,
+                    &[node_terms(snapshot, nodes), pod_terms, spread],
+                ),
             ));
         }
-        let header = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:";
-        patch
-            .files
-            .push(("kustomization.yaml".to_owned(), format!("{header}\n{list}")));
+        patch.add_component(&list, found);
         patch
     }
+
+    fn add_component(&mut self, patches: &str, found: &Recommendation) {
+        let header = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:";
+        let mut text = format!("{header}\n{patches}");
+        if !found.moves.is_empty() {
+            let _ = writeln!(text, "transformers: [{NAME_CHECK}]");
+            self.files.push((NAME_CHECK.to_owned(), name_check(found)));
+        }
+        self.files.push(("kustomization.yaml".to_owned(), text));
+    }
+}
+
+/// Kustomize skips a patch without a target in silence, and only some of the moves could lengthen
+/// an edge. This transformer fails instead, and its field does not exist, so it changes nothing.
+fn name_check(found: &Recommendation) -> String {
+    let mut text = String::from(
+        "# Changes nothing, but fails if a moved Deployment has another name than in the cluster.\n\
+         # With namePrefix or nameSuffix, list this component in an overlay on top of them.\n",
+    );
+    for step in &found.moves {
+        let check = json!({
+            "apiVersion": "builtin",
+            "kind": "ReplicaCountTransformer",
+            "metadata": {"name": step.workload},
+            "replica": {"name": step.workload},
+            "fieldSpecs": [{"kind": "Deployment", "path": "noSuchField"}],
+        });
+        let _ = writeln!(text, "---\n{}", yaml_lines(&check).join("\n"));
+    }
+    text
+}
+
+/// Returns anti-affinities among the replicas, without which the preference for `nodes` outweighs
+/// the scheduler's spreading. They apply within a revision, so old pods do not repel a rollout.
+fn spread_terms(
+    snapshot: &ClusterSnapshot,
+    deployment: &Deployment,
+    nodes: &[String],
+    replicas: usize,
+) -> Result<Vec<Value>, &'static str> {
+    let newest = snapshot.nodes.iter().filter_map(Node::minor_version).max();
+    if newest.is_some_and(|minor| minor < MATCH_LABEL_KEYS_SINCE) {
+        return Err("spreading them needs Kubernetes 1.31");
+    }
+    if replicas > nodes.len() {
+        return Err("its placement has several replicas on one node");
+    }
+    let zones: BTreeSet<&str> = nodes
+        .iter()
+        .filter_map(|name| snapshot.node(name)?.zone())
+        .collect();
+    // A term for zones would separate the replicas that are meant to share one.
+    let keys = std::iter::once(HOSTNAME).chain((zones.len() == nodes.len()).then_some(ZONE));
+    let terms = keys.map(|key| {
+        json!({"weight": 100, "podAffinityTerm": {
+            "topologyKey": key,
+            "labelSelector": deployment.spec.selector,
+            "matchLabelKeys": ["pod-template-hash"],
+        }})
+    });
+    Ok(terms.collect())
 }
 
 /// Returns the reason why a Deployment must not be patched, which restarts its pods.
@@ -138,7 +222,7 @@ fn exclusion(
 /// Returns terms that prefer `nodes`, and their zones in case those are full or replaced.
 fn node_terms(snapshot: &ClusterSnapshot, nodes: &[String]) -> Vec<Value> {
     let mut terms = Vec::new();
-    for (key, weight) in [(HOSTNAME, 100), ("topology.kubernetes.io/zone", 30)] {
+    for (key, weight) in [(HOSTNAME, 100), (ZONE, 30)] {
         let values: Option<BTreeSet<&str>> = nodes
             .iter()
             .map(|name| snapshot.node(name)?.metadata.label(key))
@@ -182,14 +266,14 @@ fn own_terms<'a>(deployment: &'a Deployment, kind: &str) -> Vec<&'a Value> {
 
 /// Returns a strategic merge patch. It replaces a list of terms as a whole, and so repeats the
 /// Deployment's own.
-fn render(deployment: &Deployment, node_terms: &[Value], pod_terms: &[Value]) -> String {
-    let added = json!([node_terms, pod_terms].concat()).to_string();
+fn render(deployment: &Deployment, terms_by_kind: &[Vec<Value>; 3]) -> String {
+    let added = json!(terms_by_kind.concat()).to_string();
     let mut patch = json!({
         "apiVersion": "apps/v1",
         "kind": "Deployment",
         "metadata": {"name": deployment.metadata.name, "annotations": {ADDED_TERMS: added}},
     });
-    for (kind, new) in [("nodeAffinity", node_terms), ("podAffinity", pod_terms)] {
+    for (kind, new) in KINDS.into_iter().zip(terms_by_kind) {
         let mut terms = own_terms(deployment, kind);
         if !new.is_empty() || terms.len() < preferred_terms(deployment, kind).len() {
             terms.extend(new);

@@ -7,12 +7,17 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_core::topology::NodeIndex;
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Placement, Problem, start};
 
 use super::RangeEstimate;
 use super::cost::TrafficWeight;
 use crate::traffic::{ReplicaRouting, TrafficEndpoint};
+
+/// The relative and the absolute amount by which measurements of equal round trips may differ.
+const NOISE_SHARE: f64 = 0.05;
+const NOISE_MS: f64 = 0.1;
 
 /// Services of the placement problem, each with its share of a workload's replicas.
 pub(super) type ReplicaShares = BTreeMap<ServiceIndex, f64>;
@@ -51,8 +56,8 @@ pub(super) struct WorkloadTraffic<'a> {
 pub(super) struct GainForecast {
     /// The gain in KB·ms.
     pub(super) gain: RangeEstimate,
-    /// The links that may become longer, each with its largest loss.
-    pub(super) lengthened: Vec<(usize, f64)>,
+    /// The links whose cost may rise.
+    pub(super) losing: Vec<usize>,
     /// The links without call counts that may become longer, so that the loss has no bound.
     pub(super) unbounded: Vec<usize>,
 }
@@ -71,29 +76,49 @@ pub(super) fn forecast(
     traffic: &[WorkloadTraffic<'_>],
     after: &Placement,
 ) -> GainForecast {
-    let mut change = PlacementChange {
-        problem,
-        before: start(problem),
-        after,
-        unloaded: vec![false; after.len()],
-    };
-    while change.spread_load(traffic) {}
+    let change = PlacementChange::new(problem, traffic, after, |link| link.carries_load);
     let mut forecast = GainForecast::default();
     for (index, traffic) in traffic.iter().enumerate() {
-        let mut services = traffic.callers.keys().chain(traffic.targets.keys());
-        if !services.any(|service| change.moves(*service) || change.unloaded[*service]) {
+        if !change.affects(traffic) {
             continue;
         }
         let gain = change.gain(traffic);
         forecast.gain = forecast.gain.plus(gain);
         if gain.low < 0.0 {
-            forecast.lengthened.push((index, -gain.low));
+            forecast.losing.push(index);
             forecast
                 .unbounded
                 .extend(traffic.lacks_calls.then_some(index));
         }
     }
     forecast
+}
+
+/// Returns the links on which any call may have a longer round trip, however rare it is.
+pub(super) fn lengthened_links<'a>(
+    problem: &Problem,
+    traffic: &'a [WorkloadTraffic<'a>],
+    after: &Placement,
+) -> Vec<&'a WorkloadTraffic<'a>> {
+    let change = PlacementChange::new(problem, traffic, after, |_| true);
+    traffic
+        .iter()
+        .filter(|link| change.affects(link) && change.lengthens(link))
+        .collect()
+}
+
+pub(super) fn round_trip_ms(problem: &Problem, from: NodeIndex, to: NodeIndex) -> f64 {
+    problem.delay_ms(from, to) + problem.delay_ms(to, from)
+}
+
+/// Returns the longest round trip that does not count as longer than a flow's current one.
+pub(super) fn round_trip_limit_ms(
+    problem: &Problem,
+    current: &Placement,
+    flow: &ServiceFlow,
+) -> f64 {
+    round_trip_ms(problem, current.node(flow.from), current.node(flow.to)) * (1.0 + NOISE_SHARE)
+        + NOISE_MS
 }
 
 /// Returns the cost of the current placement in KB·ms.
@@ -140,7 +165,42 @@ impl WorkloadTraffic<'_> {
     }
 }
 
-impl PlacementChange<'_> {
+impl<'a> PlacementChange<'a> {
+    /// Follows reopened connections along the links for which `shifts_load` holds.
+    fn new(
+        problem: &'a Problem,
+        traffic: &[WorkloadTraffic<'_>],
+        after: &'a Placement,
+        shifts_load: fn(&WorkloadTraffic<'_>) -> bool,
+    ) -> Self {
+        let mut change = Self {
+            problem,
+            before: start(problem),
+            after,
+            unloaded: vec![false; after.len()],
+        };
+        while change.spread_load(traffic, shifts_load) {}
+        change
+    }
+
+    fn affects(&self, traffic: &WorkloadTraffic<'_>) -> bool {
+        let mut services = traffic.callers.keys().chain(traffic.targets.keys());
+        services.any(|service| self.moves(*service) || self.unloaded[*service])
+    }
+
+    fn lengthens(&self, traffic: &WorkloadTraffic<'_>) -> bool {
+        traffic.flows.iter().any(|flow| {
+            let limit = round_trip_limit_ms(self.problem, &self.before, flow);
+            let from = (!self.may_change_caller(traffic, flow)).then_some(flow.from);
+            let to = (!self.may_change_callee(traffic, flow)).then_some(flow.to);
+            choices(from, &traffic.callers).any(|(from, _)| {
+                choices(to, &traffic.targets).any(|(to, _)| {
+                    round_trip_ms(self.problem, self.after.node(from), self.after.node(to)) > limit
+                })
+            })
+        })
+    }
+
     fn moves(&self, service: ServiceIndex) -> bool {
         self.before.node(service) != self.after.node(service)
     }
@@ -157,9 +217,13 @@ impl PlacementChange<'_> {
     }
 
     /// Marks the callees that may lose load. Returns `true` if it found a new one.
-    fn spread_load(&mut self, traffic: &[WorkloadTraffic<'_>]) -> bool {
+    fn spread_load(
+        &mut self,
+        traffic: &[WorkloadTraffic<'_>],
+        shifts_load: fn(&WorkloadTraffic<'_>) -> bool,
+    ) -> bool {
         let mut has_spread = false;
-        for traffic in traffic.iter().filter(|traffic| traffic.carries_load) {
+        for traffic in traffic.iter().filter(|traffic| shifts_load(traffic)) {
             for flow in &traffic.flows {
                 if !self.unloaded[flow.to] && self.may_change_callee(traffic, flow) {
                     self.unloaded[flow.to] = true;

@@ -4,12 +4,16 @@
 //! spreading constraints into lists of allowed nodes, so any placement policy can solve the
 //! problem. The policy's moves are then checked in order against the cluster's scheduling rules,
 //! and those that break one are dropped, as are those whose worst outcome is a loss.
+//!
+//! If the result lengthens an edge, it is a trade-off. Where those are forbidden, a search with
+//! that constraint replaces it.
 
 mod affinity_patch;
 mod cost;
 mod forecast;
 mod links;
 mod move_planning;
+mod move_safety;
 mod node_distances;
 mod outside_servers;
 mod placement_model;
@@ -18,6 +22,7 @@ mod range_estimate;
 mod resources;
 mod response_limit;
 mod risky_moves;
+mod safe_search;
 #[cfg(test)]
 mod tests;
 
@@ -32,8 +37,9 @@ use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 pub use self::affinity_patch::AffinityPatch;
 pub(crate) use self::cost::CostScale;
 pub use self::cost::{CostObjective, CostUnit};
+pub use self::move_safety::{MoveSafety, is_safe_by_default};
 pub(crate) use self::outside_servers::describe_unknown;
-use self::placement_model::PlacementModel;
+use self::placement_model::{MovablePods, PlacementModel};
 pub use self::range_estimate::RangeEstimate;
 use crate::cluster::{ClusterSnapshot, MoveBlocker, Pod};
 use crate::moves::MoveImpact;
@@ -43,6 +49,9 @@ pub(crate) const MAX_UNASSIGNED: f64 = 0.2;
 
 /// The number of times that the policy is asked again, without the moves that proved risky.
 const RETRIES: usize = 3;
+
+/// The share of the cost that a trade-off must save beyond the safe moves to be shown.
+const MIN_TRADE_OFF: f64 = 0.01;
 
 #[derive(Debug, Clone, Copy)]
 pub struct RecommendationRequest<'a> {
@@ -81,6 +90,8 @@ pub struct MoveRestrictions {
     pub max_moves: Option<usize>,
     /// True if the pods will move by their Deployments' own rollouts.
     pub is_rollout: bool,
+    /// True if no edge may get longer.
+    pub forbids_trade_offs: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -101,6 +112,8 @@ pub struct RecommendedMove {
 pub struct MoveDetails {
     /// The gain of this move and the preceding ones together.
     pub total_gain: RangeEstimate,
+    /// The safety of this move and the preceding ones together.
+    pub safety: MoveSafety,
     /// A description of the data that the move discards.
     pub local_data: Option<String>,
     pub impact: MoveImpact,
@@ -130,6 +143,8 @@ pub struct Recommendation {
     pub details: Vec<MoveDetails>,
     /// The callers and callees of the edges that the moves may lengthen.
     pub lengthened: Vec<[String; 2]>,
+    /// A plan that gains more, but is forbidden because it is not safe.
+    pub trade_off: Option<Box<Recommendation>>,
     pub unmoved: Vec<UnmovedWorkload>,
     /// The workloads at which requests enter.
     pub entries: Vec<String>,
@@ -144,6 +159,12 @@ pub struct Recommendation {
 }
 
 impl Recommendation {
+    pub fn safety(&self) -> MoveSafety {
+        self.details
+            .last()
+            .map_or(MoveSafety::Safe, |last| last.safety.clone())
+    }
+
     /// Returns `true` if so much traffic has an unknown caller or callee that the recommendation
     /// should not be acted on.
     pub fn is_unreliable(&self) -> bool {
@@ -182,7 +203,7 @@ pub fn recommend(
     time_up: TimeUp<'_>,
 ) -> Result<Recommendation, RecommendError> {
     solve(
-        &PlacementModel::new(request, PodMoveBlockers::All)?,
+        &PlacementModel::new(request, MovablePods::Unblocked(PodMoveBlockers::All))?,
         placer,
         time_up,
     )
@@ -197,7 +218,7 @@ pub fn possible(
     placer: &mut dyn Placer,
     time_up: TimeUp<'_>,
 ) -> Result<Option<Recommendation>, RecommendError> {
-    let model = PlacementModel::new(request, PodMoveBlockers::Permanent)?;
+    let model = PlacementModel::new(request, MovablePods::Unblocked(PodMoveBlockers::Permanent))?;
     if model.problem == allowed.problem {
         return Ok(None);
     }
@@ -268,5 +289,17 @@ fn solve(
             best = found;
         }
     }
-    Ok(best)
+    let is_safe = best.safety().is_safe();
+    // A move that was dropped as risky may be safe together with others.
+    if !model.request.restrictions.forbids_trade_offs || (is_safe && risky.is_empty()) {
+        return Ok(best);
+    }
+    let mut safe = model.plan_all(&safe_search::best_safe_placement(model));
+    if is_safe && best.after <= safe.after {
+        return Ok(best);
+    }
+    if best.after < safe.after - MIN_TRADE_OFF * safe.before {
+        safe.trade_off = Some(Box::new(best));
+    }
+    Ok(safe)
 }

@@ -11,7 +11,10 @@ use super::forecast::{GainForecast, current_cost};
 use super::outside_servers::describe_unknown;
 use super::placement_model::{MovableReplica, PlacementModel};
 use super::resources::FILL_PERCENT;
-use super::{MoveDetails, RangeEstimate, Recommendation, RecommendedMove, UnmovedWorkload};
+use super::{
+    CostObjective, MoveDetails, MoveSafety, RangeEstimate, Recommendation, RecommendedMove,
+    UnmovedWorkload,
+};
 use crate::cluster::{PodAssignment, SchedulingObstacle};
 use crate::moves::MoveImpact;
 use crate::traffic::TrafficEndpoint;
@@ -26,7 +29,7 @@ struct SimulatedCluster<'a> {
     moves: Vec<(ServiceIndex, NodeIndex)>,
 }
 
-fn cost(evaluator: &Evaluator<'_>) -> f64 {
+pub(super) fn cost(evaluator: &Evaluator<'_>) -> f64 {
     evaluator.valuation().traffic.as_kb_ms()
 }
 
@@ -49,7 +52,7 @@ impl PlacementModel<'_> {
         let current = start(&self.problem);
         let before = cost(&Evaluator::new(&self.problem, current.clone()));
         // Dropping a move can make others pointless, so repeat until all remaining ones are kept.
-        let mut cluster = loop {
+        let cluster = loop {
             let useful = self.without_useless_moves(wanted, &current, before);
             let safe = self.without_risky_moves(useful.clone(), &current, before * EPSILON);
             risky.extend(
@@ -63,6 +66,25 @@ impl PlacementModel<'_> {
             }
             wanted = cluster.evaluator.into_placement();
         };
+        self.describe(cluster)
+    }
+
+    /// Returns `true` if the cluster accepts all moves towards `wanted`.
+    pub(super) fn is_reachable(&self, wanted: &Placement) -> bool {
+        self.replay(wanted, &start(&self.problem))
+            .evaluator
+            .placement()
+            == wanted
+    }
+
+    /// Plans all moves towards a reachable placement. Dropping one could lengthen an edge.
+    pub(super) fn plan_all(&self, wanted: &Placement) -> Recommendation {
+        self.describe(self.replay(wanted, &start(&self.problem)))
+    }
+
+    fn describe<'a>(&'a self, mut cluster: SimulatedCluster<'a>) -> Recommendation {
+        let current = start(&self.problem);
+        let before = cost(&Evaluator::new(&self.problem, current.clone()));
         let mut outlook = self.forecast(cluster.evaluator.placement());
         if outlook.gain.expected <= before * EPSILON {
             outlook = GainForecast::default();
@@ -82,7 +104,8 @@ impl PlacementModel<'_> {
             gain,
             moves,
             details,
-            lengthened: self.lengthened(&outlook),
+            lengthened: self.lengthened(cluster.evaluator.placement()),
+            trade_off: None,
             unmoved: self.stays(&cluster, &outlook),
             entries: self.scale.entries.clone(),
             response_ms: self.response_ms,
@@ -142,7 +165,14 @@ impl PlacementModel<'_> {
                 to: self.name(to).to_owned(),
                 gain: without_noise(total_gain.expected - gained, gained),
             });
+            // A model of zones has no delays.
+            let safety = if self.request.objective == CostObjective::Zones {
+                MoveSafety::assess(snapshot, self.request.traffic, self.request.delays, &moves)
+            } else {
+                self.safety(evaluator.placement())
+            };
             details.push(MoveDetails {
+                safety,
                 total_gain,
                 local_data: snapshot.local_data(pod).map(|data| data.to_string()),
                 impact: MoveImpact::new(snapshot, pod, self.name(to), Some(self.request.traffic)),
@@ -229,7 +259,7 @@ impl PlacementModel<'_> {
         assignment.check_room(movable.pod, node, FILL_PERCENT)
     }
 
-    fn name(&self, host: NodeIndex) -> &str {
+    pub(super) fn name(&self, host: NodeIndex) -> &str {
         &self.request.snapshot.nodes[self.nodes[host]].metadata.name
     }
 
@@ -336,7 +366,13 @@ impl PlacementModel<'_> {
                 let mut moved =
                     Evaluator::new(&self.problem, cluster.evaluator.placement().clone());
                 moved.apply(service, best);
-                self.added_risk(outlook, &self.forecast(moved.placement()))
+                self.request
+                    .restrictions
+                    .forbids_trade_offs
+                    .then(|| self.safety(moved.placement()))
+                    .filter(|safety| !safety.is_safe())
+                    .map(|safety| safety.to_string())
+                    .or_else(|| self.added_risk(outlook, &self.forecast(moved.placement())))
                     .unwrap_or_else(|| {
                         "the policy did not choose that move in this round".to_owned()
                     })

@@ -115,6 +115,17 @@ impl<'a> OutsideServers<'a> {
 
     /// Returns a server that keeps a workload off `node`, because its delay from there is unknown.
     pub(super) fn unknown_from(&self, workload: &str, node: &str) -> Option<&'a TrafficEndpoint> {
+        self.unknown_above(MAX_UNKNOWN_SHARE, workload, node)
+    }
+
+    /// Returns a server whose delay from `node` is unknown, if such servers receive more than
+    /// `max_share` of a workload's calls.
+    pub(super) fn unknown_above(
+        &self,
+        max_share: f64,
+        workload: &str,
+        node: &str,
+    ) -> Option<&'a TrafficEndpoint> {
         let mut unknown = self.callees.get(workload)?.iter().filter(|(server, _)| {
             !self.modelled.contains(server)
                 || self.traffic.outside_round_trip_ms(node, server).is_none()
@@ -122,7 +133,7 @@ impl<'a> OutsideServers<'a> {
         let share: f64 = unknown.clone().map(|(_, share)| share).sum();
         unknown
             .next()
-            .filter(|_| share > MAX_UNKNOWN_SHARE)
+            .filter(|_| share > max_share)
             .map(|(server, _)| *server)
     }
 }

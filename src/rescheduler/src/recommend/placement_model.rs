@@ -23,6 +23,15 @@ pub(super) struct MovableReplica {
     pub(super) pod: usize,
 }
 
+/// The pods that a model lets move.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MovablePods<'a> {
+    /// The most promising replica of each workload, unless it has one of these blockers.
+    Unblocked(PodMoveBlockers),
+    /// These pods, by their index in the snapshot, to any node.
+    Given(&'a [usize]),
+}
+
 /// The weight of a replica's traffic with each node.
 type NodeTrafficWeights = BTreeMap<NodeIndex, f64>;
 
@@ -44,7 +53,7 @@ pub(super) struct PlacementModel<'a> {
 }
 
 struct ModelBuilder<'a> {
-    blockers: PodMoveBlockers,
+    pods: MovablePods<'a>,
     request: RecommendationRequest<'a>,
     assignment: PodAssignment<'a>,
     workloads: BTreeMap<String, Vec<usize>>,
@@ -61,7 +70,7 @@ struct ModelBuilder<'a> {
 impl<'a> PlacementModel<'a> {
     pub(super) fn new(
         request: RecommendationRequest<'a>,
-        blockers: PodMoveBlockers,
+        pods: MovablePods<'a>,
     ) -> Result<Self, RecommendError> {
         let workloads = request.snapshot.workloads();
         if let Some(entry) = request
@@ -81,7 +90,7 @@ impl<'a> PlacementModel<'a> {
         );
         let mut distances = NodeDistances::new(request)?;
         let mut builder = ModelBuilder {
-            blockers,
+            pods,
             request,
             assignment: PodAssignment::new(request.snapshot),
             workloads,
@@ -296,27 +305,42 @@ impl<'a> ModelBuilder<'a> {
         let mut services = vec![0; hosts.len()];
         let mut pinned: Vec<usize> = (0..hosts.len()).collect();
         if let Some(workload) = endpoint.local() {
-            match self.choose_replica(workload, &hosts, traffic_weights) {
-                Ok((replica, allowed)) => {
-                    let pod = self.workloads[workload][replica];
-                    let snapshot = self.request.snapshot;
-                    let demand = snapshot.demand(&snapshot.pods[pod]);
-                    let workload = workload.to_owned();
-                    services[replica] = self.services.len();
-                    pinned.remove(replica);
-                    self.services.push(Service {
-                        name: workload.clone(),
-                        demand: RESOURCES
-                            .map(|(name, scale, _)| demand.get(name) / scale)
-                            .into(),
-                        allowed: Some(allowed),
-                        current: Some(hosts[replica]),
-                        group: 0,
-                    });
-                    self.movable
-                        .insert(self.services.len() - 1, MovableReplica { workload, pod });
+            let snapshot = self.request.snapshot;
+            let mut chosen = Vec::new();
+            match self.pods {
+                MovablePods::Unblocked(kinds) => {
+                    match self.choose_replica(workload, &hosts, traffic_weights, kinds) {
+                        Ok((replica, allowed)) => {
+                            chosen.push((replica, workload.to_owned(), Some(allowed)))
+                        }
+                        Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
+                    }
                 }
-                Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
+                MovablePods::Given(pods) => {
+                    for (replica, pod) in self.workloads[workload].iter().enumerate() {
+                        if pods.contains(pod) {
+                            chosen.push((replica, snapshot.pods[*pod].metadata.name.clone(), None));
+                        }
+                    }
+                }
+            }
+            for (replica, name, allowed) in chosen {
+                let pod = self.workloads[workload][replica];
+                let demand = snapshot.demand(&snapshot.pods[pod]);
+                let workload = workload.to_owned();
+                services[replica] = self.services.len();
+                pinned.retain(|other| *other != replica);
+                self.services.push(Service {
+                    name,
+                    demand: RESOURCES
+                        .map(|(name, scale, _)| demand.get(name) / scale)
+                        .into(),
+                    allowed,
+                    current: Some(hosts[replica]),
+                    group: 0,
+                });
+                self.movable
+                    .insert(services[replica], MovableReplica { workload, pod });
             }
         }
         pinned.sort_by_key(|replica| hosts[*replica]);
@@ -347,6 +371,7 @@ impl<'a> ModelBuilder<'a> {
         workload: &str,
         hosts: &[NodeIndex],
         traffic_weights: &[NodeTrafficWeights],
+        kinds: PodMoveBlockers,
     ) -> Result<(usize, Vec<NodeIndex>), String> {
         let snapshot = self.request.snapshot;
         let replicas = &self.workloads[workload];
@@ -374,7 +399,7 @@ impl<'a> ModelBuilder<'a> {
                 continue;
             }
             let blockers = self.request.blockers(pod, replicas);
-            if let Some(why) = blockers.iter().find(|why| self.blockers.includes(why)) {
+            if let Some(why) = blockers.iter().find(|why| kinds.includes(why)) {
                 refusal = why.to_string();
                 continue;
             }

@@ -20,12 +20,11 @@ impl PlacementModel<'_> {
         self.response_ms = responses
             .filter(|_| arriving.calls >= Some(self.scale.requests.low))
             .map(|responses| responses.mean_ms)
-            .or(traffic.probed_response_ms)
             .filter(|ms| *ms >= MIN_RESPONSE_MS && self.request.objective == CostObjective::Calls);
         let Some(response_ms) = &mut self.response_ms else {
             return;
         };
-        // A mesh times requests at their caller, but sockets and probes omit the way to the entry.
+        // A mesh times requests at their caller, but sockets omit the way to the entry.
         let inbound = self.traffic.iter().filter(|link| {
             arriving.milliseconds.is_none()
                 && entries.iter().any(|entry| link.to.local() == Some(entry))

@@ -7,9 +7,6 @@ use super::RangeEstimate;
 use super::forecast::{GainForecast, forecast};
 use super::placement_model::PlacementModel;
 
-/// Losses on an edge below this share of the gain are not worth a warning.
-const NEGLIGIBLE: f64 = 0.01;
-
 impl GainForecast {
     fn is_safe(&self, tolerance: f64) -> bool {
         self.unbounded.is_empty() && self.gain.low >= -tolerance
@@ -76,9 +73,9 @@ impl PlacementModel<'_> {
     /// Returns `true` if a service is an end of a link that makes a forecast unsafe.
     fn adds_risk(&self, service: ServiceIndex, outlook: &GainForecast) -> bool {
         outlook
-            .lengthened
+            .losing
             .iter()
-            .map(|(index, _)| &self.traffic[*index])
+            .map(|index| &self.traffic[*index])
             .filter(|link| link.lacks_calls || outlook.unbounded.is_empty())
             .any(|traffic| {
                 traffic.callers.contains_key(&service) || traffic.targets.contains_key(&service)
@@ -104,17 +101,6 @@ impl PlacementModel<'_> {
                 self.scale.unit.amount(loss)
             )
         })
-    }
-
-    /// Returns the callers and callees of the edges that may become noticeably longer.
-    pub(super) fn lengthened(&self, outlook: &GainForecast) -> Vec<[String; 2]> {
-        outlook
-            .lengthened
-            .iter()
-            .filter(|(_, loss)| *loss > NEGLIGIBLE * outlook.gain.expected)
-            .map(|(index, _)| &self.traffic[*index])
-            .map(|traffic| [traffic.from.to_string(), traffic.to.to_string()])
-            .collect()
     }
 
     fn edge_name(&self, link: usize) -> String {

@@ -1,6 +1,5 @@
 //! The requests of the model application, and the probes and traffic totals that report them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -173,17 +172,6 @@ impl Cluster {
         }
         total
     }
-
-    /// Returns the calls per second that one endpoint of a workload received in each slot.
-    fn slot_rates(&self, workload: usize, seconds: &[Second]) -> BTreeMap<Slot, f64> {
-        let endpoints = self.endpoints(workload).len() as f64;
-        let reaches = usize::from(self.scenario.probe_path.reaches(workload));
-        let rates = seconds.iter().rev().zip(0..).map(|(second, age)| {
-            let calls = second.requests + (reaches * second.probes.len()) as f64;
-            (Slot::at(at(self.now - age)), calls / endpoints)
-        });
-        rates.collect()
-    }
 }
 
 impl TrafficAndDelaySource for Server {
@@ -192,7 +180,7 @@ impl TrafficAndDelaySource for Server {
         _: &dyn ApiClient,
         _: &ClusterSnapshot,
         window: Duration,
-        probes: Option<usize>,
+        _: Option<usize>,
     ) -> Result<TrafficGraph, TrafficError> {
         let cluster = self.cluster.lock();
         let length = window.as_secs().min(cluster.now - START);
@@ -201,6 +189,15 @@ impl TrafficAndDelaySource for Server {
         let front = TrafficEndpoint::Workload("front".to_owned());
         let arriving = cluster.arrivals(seconds);
         traffic.add(TrafficEndpoint::Unknown, front.clone(), &arriving);
+        if cluster.scenario.has_samples && cluster.scenario.sensor != Sensor::Mesh {
+            let times = traffic
+                .response_times
+                .entry((TrafficEndpoint::Unknown, front.clone()))
+                .or_default();
+            for second in seconds {
+                times.record(second.mean_ms, 8);
+            }
+        }
         let failed: f64 = seconds
             .iter()
             .map(|second| second.requests * second.failure_share)
@@ -216,12 +213,6 @@ impl TrafficAndDelaySource for Server {
                 TrafficEndpoint::Workload(workload.name.to_owned()),
                 &edge,
             );
-            for pod in cluster.endpoints(index).iter().filter(|_| probes.is_some()) {
-                let key = [workload.name, pod.node.unwrap()].map(str::to_owned);
-                traffic
-                    .slot_rates
-                    .insert(key, cluster.slot_rates(index, seconds));
-            }
         }
         let database = TrafficEndpoint::Outside("192.0.2.99:5432".to_owned());
         let mut queries = TrafficEdge::default();

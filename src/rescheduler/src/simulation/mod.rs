@@ -7,6 +7,7 @@
 
 mod application;
 mod audit;
+mod call_trees;
 mod cluster;
 mod objects;
 mod run;

@@ -54,6 +54,7 @@ pub(super) fn rescheduler(scenario: &Scenario) -> Document {
         "spec": {
             "mode": "Move",
             "policy": "exact",
+            "allowTradeOffs": scenario.allows_trade_offs,
             "entry": {"service": "front", "probe": (scenario.sensor == Sensor::Probe).then_some("/")},
             "trigger": {"every": "10s", "window": format!("{}s", scenario.window), "coolDown": "10s"},
         },

@@ -158,6 +158,7 @@ pub(super) struct Scenario {
     pub(super) has_samples: bool,
     /// True if pods of other namespaces measure the database's delay from every node.
     pub(super) is_database_shared: bool,
+    pub(super) allows_trade_offs: bool,
     /// The probability with which any request fails.
     pub(super) noise: f64,
     pub(super) window: u64,
@@ -182,6 +183,7 @@ impl Scenario {
             probe_path: ProbePath::Full,
             has_samples: false,
             is_database_shared: false,
+            allows_trade_offs: false,
             noise: 0.0,
             window: 30,
             step: 1,
@@ -227,6 +229,7 @@ impl Scenario {
             // Without samples, nothing shows a defect that a shallow probe misses.
             has_samples: probe_path == ProbePath::Shallow || rng.random(),
             is_database_shared: rng.random(),
+            allows_trade_offs: seed.is_multiple_of(2),
             noise: pick(rng, &[0.0, 0.0, 0.0, 0.02]),
             seed,
             workloads,

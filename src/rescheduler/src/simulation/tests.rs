@@ -336,10 +336,13 @@ fn an_outside_server_holds_its_caller_unless_the_move_is_known_to_pay() {
     for (is_database_shared, queries, fact) in [
         (false, 0.2, "state OutsideServer"),
         (true, 3.0, "state NothingToGain"),
+        (true, 0.2, "state TradeOff"),
         (true, 0.2, "round Kept"),
     ] {
         let scenario = Scenario {
             is_database_shared,
+            has_samples: true,
+            allows_trade_offs: fact == "round Kept",
             ..Scenario::plain(Defect::None)
         }
         .with("start", 0, Disturbance::Queries(queries));
@@ -352,8 +355,11 @@ fn an_outside_server_holds_its_caller_unless_the_move_is_known_to_pay() {
 
 #[test]
 fn users_outvote_a_faster_probe() {
-    let longer_round_trips =
-        Scenario::plain(Defect::None).with("move Starting", 0, Disturbance::Queries(3.0));
+    let longer_round_trips = Scenario {
+        has_samples: true,
+        ..Scenario::plain(Defect::None)
+    }
+    .with("move Starting", 0, Disturbance::Queries(3.0));
     let [slow, failing] = [Defect::Slow, Defect::Failing].map(|defect| Scenario {
         probe_path: ProbePath::Shallow,
         has_samples: true,
@@ -365,14 +371,27 @@ fn users_outvote_a_faster_probe() {
 }
 
 #[test]
-fn a_probe_that_misses_the_moved_pod_proves_nothing() {
-    let mut scenario = Scenario {
-        probe_path: ProbePath::WithoutApi,
+fn only_a_trade_off_needs_the_users_response_times() {
+    let safe = Scenario {
+        sensor: Sensor::None,
+        ..Scenario::plain(Defect::None)
+    };
+    check(&safe, &[("round Kept", 1)]);
+    let trade_off = Scenario {
+        is_database_shared: true,
+        allows_trade_offs: true,
+        ..Scenario::plain(Defect::None)
+    }
+    .with("start", 0, Disturbance::Queries(0.2));
+    check(&trade_off, &[("round Inconclusive", 1), ("round Kept", 0)]);
+}
+
+#[test]
+fn a_blocked_probe_starts_no_round() {
+    let scenario = Scenario {
+        probe_path: ProbePath::Blocked,
         ..Scenario::plain(Defect::Failing)
     };
-    let cluster = check(&scenario, &[("round Inconclusive", 1)]);
-    assert!(report(&cluster).contains("no probe reaches api"));
-    scenario.probe_path = ProbePath::Blocked;
     let cluster = check(&scenario, &[("state ProbeFailing", 1), ("requested", 0)]);
     assert!(report(&cluster).contains("cannot connect"));
 }

@@ -108,6 +108,17 @@ fn patch_keeps_own_terms_replaces_earlier_ones_and_spares_local_data() {
         json!({"matchLabels": {"app": "store"}})
     );
 
+    assert_eq!(
+        affinity["podAntiAffinity"][PREFERRED][0]["podAffinityTerm"],
+        json!({
+            "topologyKey": "kubernetes.io/hostname",
+            "labelSelector": {"matchLabels": {"app": "cart"}},
+            "matchLabelKeys": ["pod-template-hash"],
+        })
+    );
+    let (_, component) = patch.files.last().unwrap();
+    assert!(component.contains(r#"name: "cart", namespace: "shop|default""#));
+    assert!(component.contains("check-names.yaml"));
     snapshot.deployments[1] = object(crate::test_fixtures::deployment("cart", 1), &cart);
     assert_eq!(
         AffinityPatch::new(&snapshot, &traffic, &found).files,

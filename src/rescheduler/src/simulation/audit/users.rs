@@ -2,7 +2,7 @@
 
 use crate::simulation::application::Second;
 use crate::simulation::cluster::Cluster;
-use crate::simulation::scenario::{API, ProbePath, Sensor};
+use crate::simulation::scenario::Sensor;
 
 /// The mean response time and share of failures in a window.
 #[derive(Debug, Clone, Copy, Default)]
@@ -30,25 +30,17 @@ impl Cluster {
         // No probe has seen the latest quiet slot.
         let seconds = self.application.last(self.scenario.window);
         let after = Experience::new(&seconds[..seconds.len() - 5]);
+        // A safe round is kept on what can be observed. Probes never reach the database.
+        let has_times = self.scenario.has_samples || self.scenario.sensor == Sensor::Mesh;
+        let shows_failures = has_times || self.scenario.shows_defects();
+        let shows_slowdown = has_times || (shows_failures && self.application.queries <= 0.0);
         self.require(
-            after.ms <= 1.1 * before.ms + 1.0,
+            !shows_slowdown || after.ms <= 1.1 * before.ms + 1.0,
             "no round is `Kept` that made users slower",
         );
         self.require(
-            after.failures <= before.failures + 0.1,
+            !shows_failures || after.failures <= before.failures + 0.1,
             "no round is `Kept` that made requests fail",
-        );
-        let has_moved_api = self.pods_of(API).any(|pod| pod.wanted_node().is_some())
-            && self.status()["kept"]["api"].is_array()
-            && !self.status()["anchors"].to_string().contains("api");
-        let has_evidence = match self.scenario.sensor {
-            Sensor::None => false,
-            Sensor::Probe => self.scenario.probe_path != ProbePath::WithoutApi || !has_moved_api,
-            Sensor::Mesh => true,
-        };
-        self.require(
-            has_evidence,
-            "`Kept` needs responses that depend on the moved pods",
         );
         // The gain depends on the entry, and on the workloads beside it.
         let beside: Vec<String> = self

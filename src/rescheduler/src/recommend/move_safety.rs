@@ -1,0 +1,199 @@
+//! The rule for safe moves: no edge gets longer. Performs no I/O.
+//!
+//! No request then waits longer for the network, whatever the number and order of its calls.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::placement::{Placement, start};
+
+use super::forecast::lengthened_links;
+use super::placement_model::{MovablePods, PlacementModel};
+use super::{
+    CostObjective, MAX_UNASSIGNED, MoveRestrictions, RecommendationRequest, RecommendedMove,
+    describe_unknown,
+};
+use crate::cluster::ClusterSnapshot;
+use crate::traffic::{TrafficEndpoint, TrafficGraph};
+
+/// The effect of a set of moves on the lengths of the edges.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MoveSafety {
+    Safe,
+    /// The callers and callees of the edges that may get longer.
+    Lengthens(Vec<[String; 2]>),
+    /// The reason why the effect is unknown.
+    Unknown(String),
+}
+
+impl Default for MoveSafety {
+    fn default() -> Self {
+        Self::Unknown("the moves were not assessed".to_owned())
+    }
+}
+
+impl fmt::Display for MoveSafety {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Safe => f.write_str("no edge gets longer"),
+            Self::Lengthens(edges) => {
+                let names: Vec<String> = edges.iter().map(|ends| ends.join(" → ")).collect();
+                write!(f, "the moves may lengthen {}", names.join(", "))
+            }
+            Self::Unknown(why) => write!(f, "it is unknown whether an edge gets longer: {why}"),
+        }
+    }
+}
+
+impl MoveSafety {
+    /// Assesses any moves, given the cluster and its resolved traffic from before them.
+    pub fn assess(
+        snapshot: &ClusterSnapshot,
+        traffic: &TrafficGraph,
+        delays: Option<&DelayMatrix>,
+        moves: &[RecommendedMove],
+    ) -> Self {
+        let request = RecommendationRequest {
+            snapshot,
+            traffic,
+            delays,
+            objective: CostObjective::Calls,
+            entries: &[],
+            restrictions: &MoveRestrictions::default(),
+        };
+        assess(request, moves).unwrap_or_else(Self::Unknown)
+    }
+
+    pub fn is_safe(&self) -> bool {
+        *self == Self::Safe
+    }
+}
+
+/// Returns `true` if an objective and a policy follow the rule unless trade-offs are allowed. The
+/// others are baselines from the literature, or do not aim at response times.
+pub fn is_safe_by_default(objective: CostObjective, policy: &str) -> bool {
+    objective == CostObjective::Calls && matches!(policy, "search" | "exact")
+}
+
+fn assess(
+    request: RecommendationRequest<'_>,
+    moves: &[RecommendedMove],
+) -> Result<MoveSafety, String> {
+    if request.delays.is_none() {
+        return Err("the delays between the nodes are unknown".to_owned());
+    }
+    let targets = moves_by_pod(request.snapshot, moves)?;
+    let pods: Vec<usize> = targets.keys().copied().collect();
+    let model = PlacementModel::new(request, MovablePods::Given(&pods))
+        .map_err(|error| error.to_string())?;
+    let mut placement = start(&model.problem);
+    for (pod, step) in targets {
+        let (service, _) = model
+            .movable
+            .iter()
+            .find(|(_, movable)| movable.pod == pod)
+            .ok_or_else(|| format!("no traffic of {} was seen", step.workload))?;
+        let host = (0..model.nodes.len())
+            .find(|host| model.name(*host) == step.to)
+            .ok_or_else(|| format!("the delays of {} are unknown", step.to))?;
+        placement.set(*service, host);
+    }
+    let safety = model.safety(&placement);
+    let unassigned = request.traffic.unassigned_share(&model.scale.entries);
+    if safety.is_safe() && (request.traffic.is_incomplete || unassigned > MAX_UNASSIGNED) {
+        return Err("too much traffic was missed or is unassigned".to_owned());
+    }
+    Ok(safety)
+}
+
+fn moves_by_pod<'a>(
+    snapshot: &ClusterSnapshot,
+    moves: &'a [RecommendedMove],
+) -> Result<BTreeMap<usize, &'a RecommendedMove>, String> {
+    let workloads = snapshot.workloads();
+    let mut targets = BTreeMap::new();
+    for step in moves {
+        let mut replicas = workloads.get(&step.workload).cloned().unwrap_or_default();
+        replicas.retain(|index| {
+            let pod = &snapshot.pods[*index];
+            pod.node() == Some(step.from.as_str())
+                && step
+                    .pod
+                    .as_ref()
+                    .is_none_or(|name| *name == pod.metadata.name)
+        });
+        let [pod] = replicas[..] else {
+            return Err(format!(
+                "{} pods of {} on {} match the move",
+                replicas.len(),
+                step.workload,
+                step.from
+            ));
+        };
+        targets.insert(pod, step);
+    }
+    Ok(targets)
+}
+
+impl PlacementModel<'_> {
+    pub(super) fn safety(&self, placement: &Placement) -> MoveSafety {
+        let edges = self.lengthened(placement);
+        if !edges.is_empty() {
+            return MoveSafety::Lengthens(edges);
+        }
+        self.movable
+            .iter()
+            .filter(|(service, _)| self.problem.is_moved(**service, placement.node(**service)))
+            .find_map(|(service, movable)| {
+                self.unlocated_peer(&movable.workload)
+                    .or_else(|| self.unmeasured_server(&movable.workload, placement.node(*service)))
+            })
+            .map_or(MoveSafety::Safe, MoveSafety::Unknown)
+    }
+
+    /// Returns the callers and callees of the edges that may get longer.
+    pub(super) fn lengthened(&self, placement: &Placement) -> Vec<[String; 2]> {
+        lengthened_links(&self.problem, &self.traffic, placement)
+            .into_iter()
+            .map(|link| [link.from.to_string(), link.to.to_string()])
+            .collect()
+    }
+
+    /// Describes an edge of a workload whose length is unknown on every node.
+    pub(super) fn unlocated_peer(&self, workload: &str) -> Option<String> {
+        let traffic = self.request.traffic;
+        let from_users = (
+            TrafficEndpoint::Unknown,
+            TrafficEndpoint::Workload(workload.to_owned()),
+        );
+        if self.scale.entries.iter().any(|entry| entry == workload)
+            && traffic.edges.contains_key(&from_users)
+        {
+            return Some(format!("the callers of {workload} have no known location"));
+        }
+        let (from, to, _) = traffic.assigned().find(|(from, to, _)| {
+            [from.local(), to.local()].contains(&Some(workload))
+                && !matches!(to, TrafficEndpoint::Outside(_))
+                && !self
+                    .traffic
+                    .iter()
+                    .any(|link| link.from == *from && link.to == *to)
+        })?;
+        Some(format!("the delay of {from} → {to} is not measured"))
+    }
+
+    /// Describes an outside server that a workload calls, if its delay from `host` is unknown.
+    pub(super) fn unmeasured_server(&self, workload: &str, host: NodeIndex) -> Option<String> {
+        let node = self.name(host);
+        let server = self.outside.unknown_above(0.0, workload, node)?;
+        Some(format!(
+            "{workload} calls {}",
+            describe_unknown(server, node)
+        ))
+    }
+}
