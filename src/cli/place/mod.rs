@@ -48,7 +48,8 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 ))]
 #[command(group(
     ArgGroup::new("observed")
-        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "allow_trade_offs", "save", "patch"])
+        .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "save", "patch"])
+        .arg("allow_trade_offs")
         .multiple(true)
         .requires("cluster")
 ))]

@@ -148,7 +148,7 @@ impl<'a> NamespaceMonitor<'a> {
             .collect()
     }
 
-    /// Probes faster during a round, which shows harm and the probes' reach sooner.
+    /// Probes faster during a round, which shows harm sooner.
     pub(super) fn set_pace(&self, rounds: &RoundPlanner<'_>) {
         for probe in self.probes.series() {
             probe.set_idle(
