@@ -14,6 +14,7 @@ use super::lab_name_args::LabNameArgs;
 use super::lab_programs::{self, ProgramsArgs};
 use super::output_formatting::{self, json_instead};
 use longhaul_core::formats;
+use longhaul_testbed::enclosing_job;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
 
 /// Manage emulated nodes on this machine (up, exec, down, ...).
@@ -158,6 +159,11 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         let mut list = json!({ "labs": labs });
         if let Some(name) = lab::enclosing_lab() {
             list["enclosing"] = name.into();
+        }
+        if let Some(name) = enclosing_job::lab() {
+            list["job"] = json!({ "lab": name });
+        } else if let Some(name) = enclosing_job::project() {
+            list["job"] = json!({ "project": name });
         }
         list
     })? {

@@ -13,8 +13,8 @@ use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::plan::TestbedKind as PlanTestbed;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
-use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
 use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
+use longhaul_testbed::enclosing_job;
 use longhaul_testbed::hosts::InventorySelection;
 use longhaul_testbed::inventory::{Inventory, is_interface_name};
 use longhaul_testbed::lab::{LAB_VARIABLE, LabSelector, living};
@@ -221,17 +221,14 @@ pub(super) fn compose_project(
 
 /// Returns `true` in the test of a Compose project, where the labs of other jobs are not meant.
 pub(super) fn is_in_compose_job() -> bool {
-    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    (is_set(CI_PROJECT_VARIABLE) || MountedJob::find().is_some()) && !is_set(LAB_VARIABLE)
+    let has_lab = std::env::var_os(LAB_VARIABLE).is_some_and(|name| !name.is_empty());
+    !has_lab && (enclosing_job::project().is_some() || MountedJob::find().is_some())
 }
 
 /// Returns the Compose project of the enclosing `longhaul ci`, or else the one running from the
 /// working directory.
 fn current_project() -> anyhow::Result<Option<String>> {
-    if let Some(name) = std::env::var(CI_PROJECT_VARIABLE)
-        .ok()
-        .filter(|name| !name.is_empty())
-    {
+    if let Some(name) = enclosing_job::project() {
         return Ok(Some(name));
     }
     let name = running_project();

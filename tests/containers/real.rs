@@ -77,11 +77,15 @@ fn podman_starts_leave_no_gaps() {
 fn testcontainers_and_test_services_run_on_the_intended_network() {
     let page = include_str!("../../docs/testbeds/containers.md");
     assert!(page.contains(include_str!("test_cache.py")));
-    let packages = concat!(env!("CARGO_TARGET_TMPDIR"), "/testcontainers-4.13.2");
+    assert!(page.contains(include_str!("docker_conftest.py")));
+    let packages = concat!(
+        env!("CARGO_TARGET_TMPDIR"),
+        "/testcontainers-4.13.2-pytest-docker-3.2.6"
+    );
     // The test runs again in namespaces without a network, and finds the packages then.
     if !fs::exists(packages).unwrap() {
-        let install =
-            "-m pip install --quiet testcontainers==4.13.2 pytest==8.4.2 redis==6.4.0 --target";
+        let install = "-m pip install --quiet testcontainers==4.13.2 pytest==8.4.2 redis==6.4.0 \
+             pytest-docker==3.2.6 --target";
         assert!(
             Command::new("/usr/bin/python3")
                 .args(install.split(' '))

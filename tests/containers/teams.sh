@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # Backticks and variables in single quotes are meant.
-# Runs the set-ups of product teams: Testcontainers, a test in a container, and a test service.
+# Runs the set-ups of product teams: Testcontainers, pytest-docker, and tests in containers.
 mkdir -p image/bin
 for program in "$(command -v redis-server)" "$LONGHAUL"; do
     ldd "$program" | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory image
@@ -16,6 +16,50 @@ TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 TESTCON
     ci 0 --host-region eu --default-region us --require-traffic -- \
     env "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin test_cache.py
 said '`partition between host and all others` affected'
+
+# The recipe for pytest-docker, without the job's variables as under tox.
+mkdir tests
+cp "$SOURCE/tests/containers/docker_conftest.py" tests/conftest.py
+cat > tests/docker-compose.yml <<'END'
+services:
+  db: {image: "redis:7", ports: ["127.0.0.1::6379"], stop_signal: SIGKILL, labels: {longhaul.region: us}}
+END
+cat > tests/test_db.py <<'END'
+import time, pytest, redis
+
+# Compose 1 has another name, and lacks --wait.
+@pytest.fixture(scope="session")
+def docker_compose_command(): return "docker-compose"
+@pytest.fixture(scope="session")
+def docker_setup(): return ["up --build -d"]
+
+def test_db(docker_services, lab):
+    db = redis.Redis("127.0.0.1", docker_services.port_for("db", 6379), socket_timeout=2, retry=None)
+    db.ping()
+    start = time.monotonic()
+    db.ping()
+    assert time.monotonic() - start >= 0.079
+    with lab.partition("db"), pytest.raises(redis.TimeoutError):
+        db.ping()
+END
+ci 0 --compose tests/docker-compose.yml --host-region eu --require-traffic -- \
+    env -u LONGHAUL_PROJECT -u LONGHAUL_HOLDER -u LONGHAUL_LAB "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" \
+    /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin --rootdir . tests
+is_down
+
+# A second copy of the project, and a crash.
+cat > compose.yaml <<'END'
+services:
+  db:
+    image: "redis:7"
+    command: [sh, -c, "until test -e /end; do sleep 0.1; done; exit 3"]
+    stop_signal: SIGKILL
+    labels: {longhaul.region: us}
+END
+ci 2 --output results -- sh -c 'db=$(docker ps -q); docker exec "$db" sh -c ": > /end"; docker wait "$db"
+    docker-compose -p copy up -d; docker-compose -p copy down'
+said 'without delays in a second project, `copy`'
+grep 'service `db` exited with code 3' results/ci.json
 
 cat > compose.yaml <<'END'
 services:

@@ -53,21 +53,33 @@ def find_program() -> str:
 
 
 @functools.cache
-def _lab_of_this_node(program: str) -> str:
-    done = subprocess.run([program, "lab", "list", "--json"], capture_output=True, text=True)
+def _enclosing_job(program: str) -> dict[str, str]:
+    """Asks for the job's `lab` or `project`, as tools such as tox drop its variables."""
+    # The answer is cached, so it must not depend on a lab that one test has selected.
+    env = {name: value for name, value in os.environ.items() if name != "LONGHAUL_LAB" or not value}
+    argv = [program, "lab", "list", "--json"]
+    done = subprocess.run(argv, env=env, capture_output=True, text=True)
     if done.returncode != 0:
         raise LonghaulError(done.stderr.strip())
-    return str(json.loads(done.stdout).get("enclosing", ""))
+    answer = json.loads(done.stdout)
+    return {"lab": answer["enclosing"]} if "enclosing" in answer else answer.get("job", {})
 
 
 def enclosing_lab() -> str:
     """Returns the name of the lab that these tests run with, or an empty string."""
-    return os.environ.get("LONGHAUL_LAB") or _lab_of_this_node(find_program())
+    return os.environ.get("LONGHAUL_LAB") or _enclosing_job(find_program()).get("lab", "")
 
 
 def is_in_project() -> bool:
     """Returns whether these tests are those of `longhaul ci` with containers."""
-    return bool(os.environ.get("LONGHAUL_PROJECT")) or JOB_SOCKET.is_socket()
+    return JOB_SOCKET.is_socket() or bool(job_project())
+
+
+def job_project() -> str:
+    """Returns the Compose project of the enclosing `longhaul ci`, or an empty string."""
+    if not is_supported():
+        return ""
+    return os.environ.get("LONGHAUL_PROJECT") or _enclosing_job(find_program()).get("project", "")
 
 
 class Server:

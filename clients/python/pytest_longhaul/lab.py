@@ -21,7 +21,7 @@ open_labs: list[Lab] = []
 """The labs that are checked after each test, whichever fixture opened them."""
 
 new_evidence: list[dict[str, Any]] = []
-"""The records of partitions and changes that the plugin has yet to judge."""
+"""The records of faults that the plugin has yet to judge."""
 
 new_warnings: list[str] = []
 
@@ -60,6 +60,7 @@ class Lab:
         self._forwarders: list[Server] = []
         self._ports: dict[tuple[str, str, int], int] = {}
         self._faults: dict[object, list[str]] = {}
+        self._caused: list[Fault] = []
         self._judged: frozenset[int] = frozenset()
         self._source = (file and os.path.realpath(file), options)
         self._reported: list[str] = []
@@ -81,6 +82,8 @@ class Lab:
             self._env["LONGHAUL_LAB"] = self.name = started["lab"]
             new_warnings.extend(note for note in started["notes"] if note.startswith("warning"))
         elif outer or self._is_project:
+            if outer:
+                self._env["LONGHAUL_LAB"] = outer
             status = self._status()
             self.name = outer or status["testbed"]
             self._judged = frozenset(range(len(status.get("faults", []))))
@@ -129,7 +132,7 @@ class Lab:
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
         tag = f"--tag={secrets.randbits(52)}"
         self.call("set", *paths, *options, tag)
-        return Fault(lambda: self.call("set", "--clear", tag))
+        return self._track(lambda: self.call("set", "--clear", tag))
 
     def reject(
         self,
@@ -173,6 +176,18 @@ class Lab:
         if self._is_project:
             raise LonghaulError("only labs run programs; use the container engine's commands")
 
+    def _track(self, undo: Callable[[], object], *, needs_network: bool = False) -> Fault:
+        fault = Fault(undo)
+        # A program may become ready only after the network's faults have ended.
+        self._caused.insert(len(self._caused) if needs_network else 0, fault)
+        return fault
+
+    def _end_faults(self) -> None:
+        """Keeps a test's faults from reaching the next test of the same job."""
+        if self._holder is None:
+            for fault in self._caused:
+                fault.end()
+
     def _cause(self, start: list[str], end: list[str]) -> Fault:
         """Starts a fault that lasts until the last of all equal faults has ended."""
         self.call(*start)
@@ -183,7 +198,7 @@ class Lab:
             if self._faults.pop(token, None) and start not in self._faults.values():
                 self.call(*end)
 
-        return Fault(undo)
+        return self._track(undo)
 
     def _control(
         self, program: str, on: Iterable[str] | None, verb: str, state: str, undo_verb: str
@@ -198,7 +213,7 @@ class Lab:
             if nodes := affected & self._nodes_in_state(program, state):
                 self.call("lab", undo_verb, program, *_option("on", nodes))
 
-        return Fault(undo)
+        return self._track(undo, needs_network=True)
 
     def _nodes_in_state(self, program: str, state: str) -> frozenset[str]:
         return frozenset(

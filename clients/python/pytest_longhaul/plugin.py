@@ -22,7 +22,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--longhaul-require-traffic",
         action="store_true",
-        help="fail a test if one of its partitions or changes affects no packet",
+        help="fail a test if one of its faults affects nothing",
     )
     group.addoption(
         "--longhaul-skip-unsupported",
@@ -43,6 +43,7 @@ def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
     with _open(request) as opened:
         request.node.stash[OWN_LAB] = opened
         yield opened
+        opened._end_faults()
 
 
 def _marked_lab(item: pytest.Item) -> tuple[Path, list[str]] | None:

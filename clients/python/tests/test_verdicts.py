@@ -85,6 +85,10 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
     suite.makepyfile("""
         import socket, pytest, pytest_longhaul
 
+        def test_leaves_faults(lab):
+            lab.kill("redis")
+            lab.partition("db")
+
         def test_connect(lab):
             with lab.partition("app", "db"), pytest.raises(TimeoutError):
                 socket.create_connection(("db", 6379), 0.3)
@@ -96,7 +100,7 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
     """)
     program = os.environ.get("LONGHAUL", "longhaul")
     on_node = [program, "lab", "run", "lab.yaml", "--", program, "lab", "exec", "app", "--"]
-    suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120).assert_outcomes(passed=1)
+    suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120).assert_outcomes(passed=2)
 
 
 def leftovers(folder):

@@ -23,6 +23,8 @@ mod apply;
 #[doc(hidden)]
 pub mod ci;
 pub mod containers;
+#[doc(hidden)]
+pub mod enclosing_job;
 mod error;
 #[doc(hidden)]
 pub mod evidence;

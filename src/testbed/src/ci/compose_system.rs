@@ -1,6 +1,7 @@
 //! A Compose project as the subject of a job.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::Command;
 
 use longhaul_core::child::Start;
@@ -12,14 +13,12 @@ use crate::containers::{
     Adoption, ComposeCli, ComposeSelector, FailedRun, JobSettings, JobSocket, ProjectReadiness,
     ProjectSnapshot, RepeatedRun, ServiceRuns,
 };
+use crate::enclosing_job::CI_PROJECT_VARIABLE;
 use crate::lab::LAB_VARIABLE;
 use crate::port::{
     ConnectedTestbed, DelayHolder, HOLDER_VARIABLE, MonitorEvent, UnresolvedDelays, is_positional,
     this_command,
 };
-
-/// Environment variable that names the job's project to the commands of its test.
-pub const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
 
 #[derive(Debug, Clone)]
 pub struct ComposeOptions {
@@ -45,6 +44,8 @@ pub struct ComposeUnderTest {
     before: ProjectSnapshot,
     holder: DelayHolder,
     job: JobSettings,
+    /// The working directory of the test.
+    folder: PathBuf,
     testbed: ConnectedTestbed,
 }
 
@@ -66,7 +67,9 @@ impl ComposeUnderTest {
         let adopts = has_machine || options.default_region.is_some() || !compose.has_files();
         let job = JobSettings {
             socket: socket.into(),
-            adoption: adopts.then(Adoption::begin).transpose()?,
+            adoption: adopts
+                .then(|| Adoption::begin(&compose.project))
+                .transpose()?,
             runs: ServiceRuns::default(),
         };
         selector.job = Some(job.clone());
@@ -80,6 +83,8 @@ impl ComposeUnderTest {
             selector,
             holder,
             job,
+            folder: std::env::current_dir()
+                .map_err(|error| format!("cannot find the working directory: {error}"))?,
             testbed,
         })
     }
@@ -156,11 +161,21 @@ impl SystemUnderTest for ComposeUnderTest {
     }
 
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        if is_final {
-            self.testbed.watch_now()
-        } else {
-            self.testbed.watch()
+        if !is_final {
+            return self.testbed.watch();
         }
+        let mut events = self.testbed.watch_now()?;
+        // Only one final check follows the start of the test, so each copy is reported once.
+        events.extend(self.job.runs.copies(&self.folder));
+        Ok(events)
+    }
+
+    fn crashes(&self) -> Option<Vec<String>> {
+        self.job.runs.crashes()
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.job.runs.warnings(&self.folder)
     }
 
     fn begin_test(&self) {

@@ -123,7 +123,7 @@ impl<'a> Job<'a> {
             Err(EarlyExit::Signal(signal)) => Ok(128 + signal),
             Err(EarlyExit::Error(error)) => Err(error),
         };
-        self.results.crashes = self.system.crashes().map(<[_]>::to_vec);
+        self.results.crashes = self.system.crashes();
         match (outcome, self.system.clean_up(self.frontend)) {
             (Ok(0), Err(error)) => Err(error),
             (outcome, Err(error)) => {
@@ -394,6 +394,9 @@ impl<'a> Job<'a> {
         let next = self
             .config
             .step_delays(timeline.table(switch.step).map_err(mismatch)?);
+        self.system
+            .target()
+            .announce_step(cursor.reach_outage(switch.step))?;
         self.system.target().follow(&next)?;
         self.watch(false)?;
         self.results.steps.push(StepRecord {
@@ -410,6 +413,7 @@ impl<'a> Job<'a> {
     }
 
     fn note_steps_not_reached(&mut self, cursor: TimelineCursor) {
+        self.results.faults = cursor.missed_outages();
         let rest = cursor.not_reached();
         if let Some(first) = rest.first() {
             self.frontend.print(&format!(

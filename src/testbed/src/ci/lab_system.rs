@@ -100,12 +100,22 @@ impl SystemUnderTest for LabUnderTest {
                 .filter(|_| is_final)
                 .map(MonitorEvent::BlindSpot),
         );
+        if is_final {
+            for status in program_control::list(&self.testbed.identity.name)? {
+                events.extend(status.restarts.map(|count| {
+                    MonitorEvent::Note(format!(
+                        "note: restarts of program `{}` on `{}` after a failure: {count}",
+                        status.program, status.node
+                    ))
+                }));
+            }
+        }
         self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
         Ok(events)
     }
 
-    fn crashes(&self) -> Option<&[String]> {
-        Some(&self.crashes)
+    fn crashes(&self) -> Option<Vec<String>> {
+        Some(self.crashes.clone())
     }
 
     fn launcher(&self) -> Vec<OsString> {

@@ -17,7 +17,7 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::time::Duration;
 
-pub use self::compose_system::{CI_PROJECT_VARIABLE, ComposeOptions, ComposeUnderTest};
+pub use self::compose_system::{ComposeOptions, ComposeUnderTest};
 pub use self::error::CiError;
 pub use self::job::{Job, JobConfig};
 pub use self::lab_system::LabUnderTest;
@@ -75,8 +75,11 @@ pub trait SystemUnderTest {
 
     /// Describes the servers that have ended unplanned, or returns `None` if such ends cannot be
     /// distinguished from planned ones.
-    fn crashes(&self) -> Option<&[String]> {
-        None
+    fn crashes(&self) -> Option<Vec<String>>;
+
+    /// Describes the events of the test that do not fail the job.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
     }
 
     fn begin_test(&self) {}

@@ -255,7 +255,13 @@ impl TestbedAdapter for ComposeAdapter {
         holder: &DelayHolder,
     ) -> Result<(), TestbedError> {
         let name = &self.selector.name;
+        let adoption = self
+            .selector
+            .job
+            .as_ref()
+            .and_then(|job| job.adoption.as_ref());
         let settings = LockOwnerSettings {
+            adopts_from: adoption.map(|adoption| adoption.engine.clone()),
             default_region: self.selector.default_region.clone(),
             host_region: self.selector.host_region.clone(),
         };
@@ -275,6 +281,13 @@ impl TestbedAdapter for ComposeAdapter {
             &self.project_nodes,
             self.holder.is_none(),
         )
+    }
+
+    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        if let Some(reconciler) = &mut self.reconciler {
+            reconciler.announce_step(outage);
+        }
+        Ok(())
     }
 
     fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {

@@ -255,6 +255,15 @@ fn parse(line: &str) -> Option<ContainerEvent> {
                     .unwrap_or(0),
             }
         }
+        // Servers reload on these signals. If one stops a container, a `stop` event follows.
+        ("container", "kill")
+            if matches!(
+                text_at(&event, &["/Actor/Attributes/signal"]).parse::<i32>(),
+                Ok(libc::SIGHUP | libc::SIGUSR1 | libc::SIGUSR2)
+            ) =>
+        {
+            return None;
+        }
         ("container", "kill" | "stop") => ContainerAction::Stopped,
         ("container", "destroy" | "remove") => ContainerAction::Removed,
         ("network", "connect" | "disconnect") => ContainerAction::NetworksChanged,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::compose::{self, NO_REGION, ProjectNode, REGION};
 use super::engine_cli::ContainerFilter;
+use super::job_settings::is_reaper;
 use super::local_machine::LocalMachineNode;
 use super::published_ports::PublishedPort;
 use super::{Adoption, Container, procfs};
@@ -43,9 +44,7 @@ fn with_adopted(
         let Container {
             id, name, labels, ..
         } = &mut details.container;
-        // The reaper of Testcontainers removes all containers when it loses its connection.
-        if name.starts_with("testcontainers-ryuk") || labels.contains_key("org.testcontainers.ryuk")
-        {
+        if is_reaper(name, labels) {
             labels.insert(REGION.to_owned(), NO_REGION.to_owned());
         }
         if adoption.covers(id, labels) {

@@ -83,6 +83,9 @@ pub(super) struct Reconciler {
     redirects: PortRedirects,
     job: Option<JobSettings>,
     meter: FaultMeter,
+    /// The delays before the first step of a timeline, and the step of its latest outage.
+    original_delays: Option<UnresolvedDelays>,
+    outage: Option<usize>,
     rejections: ProjectRejections,
     next_lookup: Instant,
     /// The time of the first failure since the last success, and the number of failures.
@@ -116,6 +119,8 @@ impl Reconciler {
         Ok(Self {
             job,
             meter: FaultMeter::default(),
+            original_delays: None,
+            outage: None,
             rejections: ProjectRejections::default(),
             project: project.to_owned(),
             host_region: host_region
@@ -180,7 +185,7 @@ impl Reconciler {
         let mut has_changes = self.admission.is_holding();
         for event in self.events.take() {
             if let Some(job) = &self.job {
-                job.runs.note(&self.project, &event);
+                job.note(&self.project, &event);
                 has_changes |= job.adoption.is_some()
                     && matches!(event.action, ContainerAction::Started { .. });
             }
@@ -216,6 +221,13 @@ impl Reconciler {
             .engines
             .iter()
             .any(|engine| self.events.covers(*engine));
+        if let Some(job) = &self.job
+            && let Some(found) = self.project_nodes()
+        {
+            let nodes = found.nodes.iter().chain(&found.unconnected);
+            job.runs
+                .note_nodes(&self.project, nodes.map(|node| &node.container), has_events);
+        }
         self.next_lookup = Instant::now()
             + if has_events && self.is_connection_current {
                 POLL_WITH_EVENTS
@@ -230,18 +242,16 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         events: &mut Vec<MonitorEvent>,
     ) -> Result<(), TestbedError> {
-        let adopted = self
-            .admission
-            .runs
-            .guests
-            .iter()
-            .filter(|_| self.host_region.is_some());
+        let adoption = self.job.as_ref().and_then(|job| job.adoption.as_ref());
+        let adopted = self.admission.runs.guests.iter().filter(|id| {
+            self.host_region.is_some() && adoption.is_none_or(|adoption| adoption.is_undisputed(id))
+        });
         let mut project_nodes = ProjectNodes::look_up(
             &self.project,
             self.host_region.as_deref(),
             &self.engines,
             adopted.cloned().collect(),
-            self.job.as_ref().and_then(|job| job.adoption.as_ref()),
+            adoption,
         )?;
         if let Some(node) = project_nodes.nodes.first() {
             self.engines = vec![node.engine];

@@ -1,24 +1,50 @@
-//! Finds the runs of services whose failure the exit code of a job's test can hide.
+//! The log of the containers that start or exit during a job.
+
+mod accounting;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::compose::{self, PROJECT, SERVICE};
-use super::events::{ContainerAction, ContainerEvent};
+use super::Container;
+use super::compose::{self, Labels, PROJECT, SERVICE};
+
+/// Label with the folder of a project's first compose file.
+const FOLDER: &str = "com.docker.compose.project.working_dir";
 
 /// The lowest exit code that stands for a signal.
 const SIGNALLED: i64 = 128;
 
+/// The relation of a container to a job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Membership {
+    /// The container is delayed, or its packets are a gap.
+    Member,
+    /// The container is left out on purpose, or belongs to another job.
+    Excluded,
+    OtherProject(String),
+    NoProject,
+    /// The container has no project, and several jobs would adopt it.
+    Disputed,
+}
+
 #[derive(Debug)]
 struct ServiceRun {
     id: String,
-    service: String,
+    name: String,
+    labels: Labels,
+    membership: Membership,
+    /// The service, if Compose created the container for the job's project.
+    service: Option<String>,
     is_by_test: bool,
-    is_one_off: bool,
     is_stopped: bool,
+    has_exited_in_test: bool,
     exit_code: Option<i64>,
 }
 
 impl ServiceRun {
+    fn is_one_off(&self) -> bool {
+        compose::is_one_off(&self.labels)
+    }
+
     /// Returns the exit code if the run has ended by itself.
     fn result(&self) -> Option<i64> {
         self.exit_code
@@ -30,6 +56,36 @@ impl ServiceRun {
 struct RunLog {
     runs: Vec<ServiceRun>,
     has_test_started: bool,
+    /// True if the engine reports starts and exits.
+    has_events: bool,
+}
+
+impl RunLog {
+    fn latest(&mut self, id: &str) -> Option<&mut ServiceRun> {
+        self.runs.iter_mut().rfind(|run| run.id == id)
+    }
+
+    fn push(
+        &mut self,
+        project: &str,
+        id: &str,
+        name: &str,
+        labels: &Labels,
+        membership: Membership,
+    ) {
+        let is_service = compose::label(labels, PROJECT) == project;
+        self.runs.push(ServiceRun {
+            id: id.to_owned(),
+            name: name.to_owned(),
+            labels: labels.clone(),
+            membership,
+            service: is_service.then(|| compose::label(labels, SERVICE).to_owned()),
+            is_by_test: self.has_test_started,
+            is_stopped: false,
+            has_exited_in_test: false,
+            exit_code: None,
+        });
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -73,33 +129,70 @@ impl ServiceRuns {
         self.lock().has_test_started = true;
     }
 
-    pub(super) fn note(&self, project: &str, ContainerEvent { id, action }: &ContainerEvent) {
-        let log = &mut *self.lock();
-        match (action, log.runs.iter_mut().rfind(|run| run.id == *id)) {
-            (ContainerAction::Started { labels, .. }, _)
-                if compose::label(labels, PROJECT) == project =>
-            {
-                log.runs.push(ServiceRun {
-                    id: id.clone(),
-                    service: compose::label(labels, SERVICE).to_owned(),
-                    is_by_test: log.has_test_started,
-                    is_one_off: compose::is_one_off(labels),
-                    is_stopped: false,
-                    exit_code: None,
-                });
+    pub(super) fn note_start(
+        &self,
+        project: &str,
+        id: &str,
+        name: &str,
+        labels: &Labels,
+        membership: Membership,
+    ) {
+        let mut log = self.lock();
+        // A lookup can find a node before the engine reports its start.
+        let is_known = log
+            .latest(id)
+            .is_some_and(|run| run.membership == Membership::Member);
+        let membership = if is_known {
+            Membership::Member
+        } else {
+            membership
+        };
+        log.push(project, id, name, labels, membership);
+    }
+
+    pub(super) fn note_stop(&self, id: &str) {
+        if let Some(run) = self.lock().latest(id) {
+            run.is_stopped = true;
+        }
+    }
+
+    pub(super) fn note_exit(&self, id: &str, code: i64) {
+        let mut log = self.lock();
+        let has_test_started = log.has_test_started;
+        if let Some(run) = log.latest(id) {
+            run.exit_code = Some(code);
+            run.has_exited_in_test = has_test_started;
+        }
+    }
+
+    /// Records the nodes of a lookup, which include guests and containers older than the job.
+    pub(super) fn note_nodes<'a>(
+        &self,
+        project: &str,
+        nodes: impl Iterator<Item = &'a Container>,
+        has_events: bool,
+    ) {
+        let mut log = self.lock();
+        log.has_events = has_events;
+        for Container {
+            id, name, labels, ..
+        } in nodes
+        {
+            match log.latest(id) {
+                Some(run) => run.membership = Membership::Member,
+                None => log.push(project, id, name, labels, Membership::Member),
             }
-            (ContainerAction::Stopped, Some(run)) => run.is_stopped = true,
-            (ContainerAction::Exited { code }, Some(run)) => run.exit_code = Some(*code),
-            _ => {}
         }
     }
 
     /// Returns the test's last `compose run`, if that failed.
     pub(crate) fn failed(&self) -> Option<FailedRun> {
         let runs = &self.lock().runs;
-        let last = runs.iter().rfind(|run| run.is_by_test && run.is_one_off)?;
+        let last = runs
+            .iter()
+            .rfind(|run| run.is_by_test && run.service.is_some() && run.is_one_off())?;
         Some(FailedRun {
-            service: last.service.clone(),
+            service: last.service.clone()?,
             code: last
                 .exit_code
                 .filter(|code| *code != 0 && !last.is_stopped)?,
@@ -108,13 +201,16 @@ impl ServiceRuns {
 
     pub(crate) fn repeated(&self) -> Vec<RepeatedRun> {
         let runs = &self.lock().runs;
-        let services: std::collections::BTreeSet<_> = runs.iter().map(|run| &run.service).collect();
+        let services: std::collections::BTreeSet<_> =
+            runs.iter().filter_map(|run| run.service.as_ref()).collect();
         services
             .into_iter()
             .filter_map(|service| {
                 let [first, second] = [false, true].map(|is_by_test| {
                     runs.iter()
-                        .rfind(|run| run.service == *service && run.is_by_test == is_by_test)?
+                        .rfind(|run| {
+                            run.service.as_ref() == Some(service) && run.is_by_test == is_by_test
+                        })?
                         .result()
                 });
                 Some(RepeatedRun {

@@ -167,6 +167,21 @@ impl TestbedLock {
         read(&path_of(kind, name)).map(|contents| contents.settings)
     }
 
+    /// Returns the settings of the commands that hold other testbeds of this kind than `name`.
+    pub(crate) fn other_holders(kind: &str, name: &str) -> Vec<LockOwnerSettings> {
+        let prefix = lock_file_name(kind, "");
+        let own = lock_file_name(kind, name);
+        fs::read_dir(root())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|file| file.starts_with(&prefix) && *file != own)
+            .filter_map(|file| read(&root().join(file)))
+            .map(|contents| contents.settings)
+            .collect()
+    }
+
     /// Removes the lock file, which tells the owning command that its delays are being cleared.
     /// Returns `true` if the lock had an owner.
     pub(crate) fn revoke(kind: &str, name: &str) -> bool {
@@ -193,6 +208,8 @@ pub(crate) struct LockOwnerSettings {
     /// The region of the containers that have no label for it.
     pub(crate) default_region: Option<String>,
     pub(crate) host_region: Option<String>,
+    /// The address of the engine whose new containers the owner takes for its own.
+    pub(crate) adopts_from: Option<String>,
 }
 
 impl Drop for TestbedLock {

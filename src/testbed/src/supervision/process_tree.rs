@@ -23,6 +23,8 @@ use longhaul_core::processes::descendants;
 /// Hidden subcommand that runs the intermediate process.
 pub const COMMAND: &str = "run-tree";
 
+pub(crate) const PROCESS_NAME: &str = "lh-command";
+
 const TICK: Duration = Duration::from_millis(20);
 
 /// Grace period for processes to exit after a termination signal.
@@ -46,7 +48,7 @@ pub fn command(args: &[OsString]) -> Command {
 /// Entry point of the intermediate process. The arguments are its parent's PID and the command.
 /// Returns the exit code.
 pub fn main(arguments: &[OsString]) -> Result<u8, SupervisionError> {
-    set_name("lh-command");
+    set_name(PROCESS_NAME);
     let [parent, program, args @ ..] = arguments else {
         return Err(SupervisionError::MissingArguments);
     };

@@ -3,6 +3,7 @@
 use super::Job;
 use crate::ci::CiError;
 use crate::containers::{RepeatedRun, is_compose};
+use crate::evidence::EffectUnit;
 
 const NO_PACKETS: &str = "no packet was delayed during the test";
 
@@ -19,27 +20,30 @@ impl Job<'_> {
 
     /// Reports the evidence, and returns the reason why the test proves nothing, if there is one.
     pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Option<CiError>, CiError> {
-        let faults = self.system.target().evidence()?.unwrap_or_default().faults;
+        let mut faults = self.system.target().evidence()?.unwrap_or_default().faults;
+        faults.append(&mut self.results.faults);
         let mut unused = Vec::new();
         for record in &faults {
-            if record.packets > 0 {
+            if record.affected > 0 {
                 self.frontend.print(&record.to_string());
             } else {
-                self.warn(format!(
-                    "{record}; check that the test uses these paths while the fault lasts"
-                ));
+                self.warn(format!("{record}; {}", record.advice()));
                 unused.push(record.to_string());
             }
         }
         if self.results.gaps.is_empty()
-            && unused.len() == faults.len()
+            && faults
+                .iter()
+                .all(|record| record.affected == 0 || record.unit == EffectUnit::Programs)
             && !packets_before.is_empty()
             && packets_before == self.delayed_packets()?
         {
             let advice = self.system.advice_without_packets();
             self.frontend
                 .print(&format!("note: {NO_PACKETS}; {advice}"));
-            unused.extend(faults.is_empty().then(|| NO_PACKETS.to_owned()));
+            if unused.is_empty() {
+                unused.push(NO_PACKETS.to_owned());
+            }
         }
         let lateness = self.system.target().take_lateness_now();
         if let Some(note) = lateness.note() {
@@ -54,6 +58,9 @@ impl Job<'_> {
             .repeated_runs()
             .into_iter()
             .partition(RepeatedRun::hides_failure);
+        for warning in self.system.warnings() {
+            self.warn(warning);
+        }
         for run in harmless {
             self.warn(run.to_string());
         }
@@ -95,7 +102,7 @@ impl Job<'_> {
                 others: others.len(),
             });
         }
-        if let Some([first, others @ ..]) = self.system.crashes() {
+        if let Some([first, others @ ..]) = self.system.crashes().as_deref() {
             return Some(CiError::Crashes {
                 first: first.clone(),
                 others: others.len(),

@@ -13,8 +13,8 @@ use crate::containers::ComposeSelector;
 use crate::containers::compose_adapter::identity;
 use crate::evidence::TrafficEvidence;
 use crate::port::{
-    AdapterStatus, ConnectedTestbed, HOLDER_VARIABLE, RuleEditOutcome, TestbedAdapter,
-    TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
+    AdapterStatus, ConnectedTestbed, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
+    UnresolvedDelays, fit_members, mismatch,
 };
 use crate::rejection::{RejectOutcome, RejectRequest};
 use crate::{NodeResponses, Reachability, Testbed, TestbedError};
@@ -31,7 +31,7 @@ pub(in crate::containers) struct Client(Arc<UnixStream>);
 impl Client {
     /// Connects to the holder of a project, if it has one.
     pub(in crate::containers) fn connect(project: &str) -> Option<Self> {
-        let token = std::env::var(HOLDER_VARIABLE).ok();
+        let token = crate::enclosing_job::holder_token();
         addresses(project, token.as_deref())
             .ok()?
             .iter()
