@@ -63,7 +63,7 @@ runs the command, and removes what was started. Containers that start during the
 too. Containers that were already running stay up afterwards, without delays.
 
 Exit code: the command's own; 124 if --timeout expired; 2 if the setup failed, or if the test passed
-although the delays were interrupted or a server in the lab crashed.")]
+although the delays were interrupted or a server crashed.")]
 #[allow(clippy::struct_excessive_bools)] // Each is a flag.
 pub(super) struct CiArgs {
     /// Compose file; may be given several times [default: the files that Compose finds]
@@ -199,6 +199,7 @@ fn run_in_lab(
         &config.delays.table,
         &temporary_name(),
         ProgramFileLifetime::Temporary,
+        true,
     )?;
     let console = CiConsole::new(args)?;
     for note in notes {

@@ -108,7 +108,15 @@ fn run_virtual(args: &RunArgs, results: &Path) -> anyhow::Result<ExitCode> {
 fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Result<ExitCode> {
     let intended = args.lab.matrix.for_lab()?;
     let name = temporary_name();
-    let (lab, _, notes) = bring_up(&args.lab, &intended, &name, ProgramFileLifetime::Kept)?;
+    // Polling would keep virtual time from skipping idle periods.
+    let watches_sockets = !is_inside();
+    let (lab, _, notes) = bring_up(
+        &args.lab,
+        &intended,
+        &name,
+        ProgramFileLifetime::Kept,
+        watches_sockets,
+    )?;
     for note in notes {
         writeln!(terminal::errors(), "{note}")?;
     }
@@ -120,10 +128,13 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         &std::path::absolute(results)?,
         timeout,
     )?;
-    let findings =
-        LabHealthChecker::connect(&name).and_then(|mut health_checker| health_checker.check());
-    for finding in findings.iter().flatten() {
-        writeln!(terminal::errors(), "warning: {finding}")?;
+    if let Ok(mut health_checker) = LabHealthChecker::connect(&name) {
+        for finding in health_checker.check().iter().flatten() {
+            writeln!(terminal::errors(), "warning: {finding}")?;
+        }
+        if let Some(blind_spot) = health_checker.blind_spot() {
+            writeln!(terminal::errors(), "note: {blind_spot}")?;
+        }
     }
     // A node whose agent died has lost its delays without the command noticing.
     let statuses = testbed

@@ -54,7 +54,7 @@ pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
     };
     let name = args.name.clone().unwrap_or(default_name);
     let intended = args.lab.matrix.for_lab()?;
-    let (lab, backends, notes) = bring_up(&args.lab, &intended, &name, files)?;
+    let (lab, backends, notes) = bring_up(&args.lab, &intended, &name, files, args.until_eof)?;
     if args.detach {
         // Detach first, so that a closed pipe, as in `… | head -1`, does not stop the lab.
         announce(args, &lab.detach()?, &backends, &notes, out)?;

@@ -45,7 +45,7 @@ fn job_on_a_node_passes_with_planned_faults() {
         assert_eq!(job.summary["proved"], true);
         assert!(
             job.junit
-                .contains(r#"tests="5" failures="0" errors="0" skipped="0""#)
+                .contains(r#"tests="6" failures="0" errors="0" skipped="0""#)
         );
         let log = fs::read_to_string(user.folder().join("out/lab-logs/db-b.log"));
         assert_eq!(log.unwrap(), "listening\nlistening\n");
@@ -165,6 +165,49 @@ fn faults_report_their_packets_and_may_require_some() {
 }
 
 #[test]
+fn every_kind_of_fault_reports_its_effect() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    user.write(
+        "outages.csv",
+        "time,from,to,loss\n0,b,a,100%\n800,b,a,0%\n900,a,b,100%\n",
+    );
+    // A reset needs a way back, so the outage has a job of its own.
+    let commands = "./longhaul reject b:1; ./longhaul reject b:2
+bash -c ': < /dev/tcp/10.77.0.2/2' || true; ./longhaul reject b:2 --clear
+for action in pause kill kill; do ./longhaul lab $action db --on b; done";
+    for (options, script, expected) in [
+        (
+            "lab.yaml --on a",
+            commands,
+            &[
+                "`reject connections to b:1` met no traffic",
+                "`reject connections to b:2` affected ",
+                "`pause db on b` affected 1 program",
+                "`kill db on b` affected 1 program",
+                "`kill db on b` met no running program",
+            ][..],
+        ),
+        (
+            "net.csv --on b --timeline outages.csv",
+            "ping -4 -c 1 -W 1 a || true",
+            &[
+                "`timeline outage of step 1` affected 1 packet",
+                "`timeline outage of step 3` met no traffic",
+            ][..],
+        ),
+    ] {
+        let job = ci(&user, &format!("{options} --require-traffic"), script, 2);
+        let faults = job.summary["faults"].as_array().unwrap();
+        assert_eq!(faults.len(), expected.len(), "{}", job.stderr);
+        assert!(faults.iter().all(|fault| fault["command"] != "set"));
+        for part in expected {
+            assert!(job.stderr.contains(part), "{part}: {}", job.stderr);
+        }
+    }
+}
+
+#[test]
 fn replaced_fault_meets_no_traffic_and_a_broadcast_counts_once() {
     for user in User::all() {
         write_lab(&user);
@@ -232,4 +275,26 @@ fn node_is_recognised_without_the_environment() {
             job.stderr
         );
     }
+}
+
+#[test]
+fn job_is_recognised_without_the_environment() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    let script = "env -u LONGHAUL_LAB ./longhaul lab list --json";
+    let list: Value = ci(&user, "net.csv", script, 0).stdout.parse().unwrap();
+    assert!(list["job"]["lab"].as_str().unwrap().starts_with("run-"));
+}
+
+#[test]
+fn lab_run_names_a_socket_whose_connections_it_may_miss() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    // The server outlasts many scans.
+    let server = "import socket, time; s = socket.socket(socket.AF_UNIX); s.bind('s.sock'); \
+                  s.listen(); time.sleep(3)";
+    let command = "lab run net.csv -- ./longhaul lab exec b -- /usr/bin/python3 -c";
+    let arguments: Vec<&str> = command.split(' ').chain([server]).collect();
+    let output = describe(&user.run(&arguments));
+    assert!(output.contains("`b` serves s.sock"), "{output}");
 }

@@ -1,5 +1,6 @@
 """Compares the packets of each fault with a model, and looks for ways around the network."""
 
+import contextlib
 import json
 import random
 import socket
@@ -124,6 +125,7 @@ def test_exempt_stream_does_not_count_while_a_fault_begins(tmp_path):
 
 @pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
 def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch):
+    monkeypatch.setenv("LONGHAUL_UNIX_SOCKETS", "intercept")
     monkeypatch.chdir(tmp_path)
     start = f"from socket import *; s = socket(AF_UNIX, {kind});"
     serve = start + "s.bind('s'); s.type == SOCK_DGRAM or s.listen(); print(flush=True); input()"
@@ -138,6 +140,37 @@ def test_unix_socket_is_a_finding_only_between_nodes(kind, tmp_path, monkeypatch
             server.communicate(b"\n")
         with pytest.raises(LonghaulError, match="`app` connected to `db` through the Unix socket"):
             lab.check()
+
+
+@pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
+def test_polling_finds_open_unix_connections(kind, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with Lab(HERE / "net.csv") as lab, contextlib.ExitStack() as stack:
+
+        def start(node, code):
+            code = f"from socket import *; s = socket(AF_UNIX, {kind}); {code}; open(0).read()"
+            argv = lab.command(node, sys.executable, "-uc", code)
+            process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            stack.enter_context(process)
+            stack.callback(process.terminate)
+            assert process.stdout.readline()
+            return process
+
+        accept = "s.listen(); print(); kept = s.accept(), s.accept()"
+        serve = accept if kind == "SOCK_STREAM" else "print()"
+        server = start("db", f"s.bind('s'); {serve}; print()")
+        start("db", "s.connect('s'); print()")
+        lab.check()
+        start("app", "s.connect('s'); print()")
+        server.stdout.readline()
+        with pytest.raises(LonghaulError, match="`app` connected to `db` through the Unix socket"):
+            lab.check()
+
+
+def test_programs_get_no_filter():
+    argv = ["grep", "^Seccomp", "/proc/self/status"]
+    with Lab(HERE / "net.csv") as lab:
+        assert subprocess.check_output(lab.command("app", *argv)) == subprocess.check_output(argv)
 
 
 def test_old_connections_stay_dead_while_new_ones_work(lab):

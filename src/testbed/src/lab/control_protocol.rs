@@ -33,6 +33,8 @@ pub(super) enum LabRequest<R = Value> {
     Gaps,
     /// Report the packets of each fault and the Unix connections, if the lab is that of a test.
     Evidence,
+    /// Add a fault to that evidence.
+    Fault(super::job_evidence::FaultNotice),
     /// List the servers that listen only on loopback addresses.
     LoopbackServers,
     /// Forward `request` to the agent of `node`, and return its response.
@@ -130,6 +132,7 @@ pub(super) struct LabConfig {
 /// Properties of a lab that are fixed when it starts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[allow(clippy::struct_excessive_bools)] // The options are independent.
 pub struct LabOptions {
     /// Settings for access to the host's network; `None` for an isolated lab.
     pub outside: Option<HostNetworkAccess>,
@@ -144,6 +147,8 @@ pub struct LabOptions {
     pub is_wrapper: bool,
     /// True if the lab collects the evidence by which a test is judged.
     pub is_for_test: bool,
+    /// True to look for connections over Unix sockets, which `is_for_test` implies.
+    pub watches_sockets: bool,
 }
 
 impl LabOptions {

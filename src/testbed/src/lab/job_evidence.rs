@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,13 +10,17 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::Lab;
+use super::control_protocol::{LabRequest, LabResponse};
 use super::unix_connections::{ConnectionWatcher, UnixCrossings};
-use crate::evidence::{FaultMeter, FaultRecord, PacketCounter};
-use crate::network_namespace::{own_addresses, run_in};
+use crate::TestbedError;
+use crate::evidence::{ConnectionTally, FaultMeter, FaultRecord, PacketCounter, WireRecord};
+use crate::network_namespace::run_in;
+use crate::rejection::{RejectOutcome, RejectRule};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{Expiry, NameScope, Regions, Rules};
 use longhaul_shaping::Row;
-use longhaul_tc::nftables::TableLifetime;
+use longhaul_tc::nftables::{Table, TableFamily, TableLifetime};
 
 /// The file in the folder of a lab that collects evidence. Labs of earlier versions cannot be
 /// asked.
@@ -25,11 +28,47 @@ pub(super) const MARKER: &str = "evidence";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LabEvidence {
+    #[serde(
+        serialize_with = "WireRecord::write_all",
+        deserialize_with = "WireRecord::read_all"
+    )]
     pub(super) faults: Vec<FaultRecord>,
     pub(super) crossings: UnixCrossings,
 }
 
+/// A fault that another process causes.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum FaultNotice {
+    Action(FaultRecord),
+    /// The next rows are a step of a timeline, whose latest outage began at step `outage`.
+    Step {
+        outage: Option<usize>,
+    },
+    Rejection {
+        outcome: RejectOutcome,
+        node: NodeIndex,
+        table: String,
+    },
+    /// The table, and with it the counter, is about to be deleted.
+    RejectionEnds {
+        node: NodeIndex,
+        table: String,
+    },
+}
+
+impl FaultNotice {
+    pub(super) fn send(self, lab: &mut Lab) -> Result<(), TestbedError> {
+        if let LabResponse::Failed { message } = lab.exchange(LabRequest::Fault(self))? {
+            tracing::debug!("the lab of an earlier version does not count this fault: {message}");
+        }
+        Ok(())
+    }
+}
+
 pub(super) struct EvidenceCollector {
+    /// False if the lab only watches Unix sockets.
+    counts_packets: bool,
     scope: NameScope,
     networks: Arc<[OwnedFd]>,
     /// The row that was last sent to each node.
@@ -37,8 +76,13 @@ pub(super) struct EvidenceCollector {
     has_new_rows: bool,
     /// The next end of a fault. The agents end it without a request.
     next_expiry: Option<Expiry>,
-    /// Starts with the first fault, so that other labs pay nothing.
-    meter: Option<FaultMeter>,
+    /// Counts packets from the first fault on, so that other labs pay nothing.
+    meter: FaultMeter,
+    /// The rows before the first step of a timeline, and the step of its latest outage.
+    original: Option<Vec<Row>>,
+    outage: Option<usize>,
+    /// The rejections in force, by their node and table.
+    rejections: BTreeMap<(NodeIndex, String), (RejectRule, ConnectionTally)>,
     watcher: ConnectionWatcher,
 }
 
@@ -47,21 +91,31 @@ impl EvidenceCollector {
         folder: &Path,
         nodes: &[Node],
         networks: &Arc<[OwnedFd]>,
+        counts_packets: bool,
     ) -> io::Result<Self> {
-        std::fs::File::create(folder.join(MARKER))?;
+        if counts_packets {
+            std::fs::File::create(folder.join(MARKER))?;
+        }
         Ok(Self {
+            counts_packets,
             scope: NameScope::new(nodes, &Regions::default()),
             networks: Arc::clone(networks),
             rows: vec![Row::default(); nodes.len()],
             has_new_rows: false,
             next_expiry: None,
-            meter: None,
+            meter: FaultMeter::default(),
+            original: None,
+            outage: None,
+            rejections: BTreeMap::new(),
             watcher: ConnectionWatcher::start(folder, nodes, networks)?,
         })
     }
 
     /// Takes note of a request that applies or clears the row of `node`.
     pub(super) fn observe(&mut self, node: NodeIndex, request: &Value) {
+        if !self.counts_packets {
+            return;
+        }
         if let Some(row) = self.rows.get_mut(node) {
             *row = longhaul_core::json::from_value(request["apply"]["row"].clone())
                 .unwrap_or_default();
@@ -92,65 +146,77 @@ impl EvidenceCollector {
         let mut rules = Rules::newest(&self.rows).unwrap_or_default();
         rules.expire(Expiry::at(SystemTime::now()), None);
         self.next_expiry = rules.next_expiry();
-        let faults = rules.active_faults(&self.scope, &self.rows);
-        if faults.is_empty() && self.meter.is_none() {
+        let mut faults = rules.active_faults(&self.scope, &self.rows);
+        if let Some(original) = &self.original {
+            faults.extend(rules.timeline_faults(&self.scope, original, &self.rows, self.outage));
+        }
+        if faults.is_empty() && !self.meter.counts_packets() {
             return;
         }
         self.collect();
-        self.meter.get_or_insert_default().switch(
-            self.scope.nodes.iter().enumerate(),
-            &faults,
-            |node| {
+        self.meter
+            .switch(self.scope.nodes.iter().enumerate(), &faults, |node| {
                 run_in(&self.networks[node], || {
                     PacketCounter::on_node(TableLifetime::WithNamespace)
                 })
-            },
-        );
+            });
     }
 
     fn collect(&mut self) {
-        let Some(meter) = &mut self.meter else { return };
         let networks = &self.networks[..self.rows.len()];
-        let mut owners = None;
-        meter.collect(|address| {
-            if address.is_multicast()
-                || matches!(address, IpAddr::V4(address) if address.octets().ends_with(&[255, 255]))
-            {
-                return (0..networks.len()).collect();
+        self.meter.collect_in_lab(networks);
+    }
+
+    /// Takes note of a fault that the rows do not show.
+    pub(super) fn note(&mut self, notice: FaultNotice) {
+        match notice {
+            FaultNotice::Action(record) => self.meter.enter(record),
+            FaultNotice::Step { outage } => {
+                self.original.get_or_insert_with(|| self.rows.clone());
+                self.outage = outage;
             }
-            Vec::from_iter(
-                owners
-                    .get_or_insert_with(|| current_owners(networks))
-                    .get(&address)
-                    .copied(),
-            )
-        });
+            FaultNotice::Rejection {
+                outcome,
+                node,
+                table,
+            } => {
+                let rejection = self
+                    .rejections
+                    .entry((node, table))
+                    .or_insert_with(|| (outcome.rule, ConnectionTally::default()));
+                rejection.1.open += outcome.connections;
+                self.count_rejections();
+            }
+            FaultNotice::RejectionEnds { node, table } => {
+                self.count_rejections();
+                self.rejections.remove(&(node, table));
+                self.count_rejections();
+            }
+        }
+    }
+
+    fn count_rejections(&mut self) {
+        let mut active = Vec::new();
+        for ((node, name), (rule, tally)) in &mut self.rejections {
+            let table = match self.networks.get(*node) {
+                Some(network) => run_in(network, || Table::open(TableFamily::Inet, name)),
+                None => Err(io::ErrorKind::NotFound.into()),
+            };
+            if let Err(error) = &table {
+                tally.uncounted = Some(error.to_string());
+            }
+            active.push(tally.record(rule, table.iter().map(|table| (0, table))));
+        }
+        self.meter.switch_rejections(active);
     }
 
     pub(super) fn report(&mut self) -> LabEvidence {
         self.commit();
+        self.count_rejections();
         self.collect();
         LabEvidence {
-            faults: self
-                .meter
-                .as_ref()
-                .map(|meter| meter.evidence().faults)
-                .unwrap_or_default(),
+            faults: self.meter.evidence().faults,
             crossings: self.watcher.crossings(),
         }
     }
-}
-
-/// Returns the node of every address, including those that programs have added.
-fn current_owners(networks: &[OwnedFd]) -> BTreeMap<IpAddr, NodeIndex> {
-    networks
-        .iter()
-        .enumerate()
-        .flat_map(|(node, network)| {
-            run_in(network, own_addresses)
-                .unwrap_or_default()
-                .into_iter()
-                .map(move |address| (address, node))
-        })
-        .collect()
 }

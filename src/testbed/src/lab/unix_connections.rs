@@ -1,38 +1,47 @@
 //! Finds connections between nodes over Unix sockets, which no delay or partition affects.
 //!
 //! Nodes share the file system. The kernel keeps no trace of a short connection, and hiding socket
-//! files would keep programs from removing them. So programs run under a
-//! [filter](super::connect_filter), whose calls a thread of the holder inspects.
+//! files would keep programs from removing them. So a watcher either misses some connections or
+//! affects the programs, and the user chooses.
+
+mod interception;
+mod polling;
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::io::{self, IoSliceMut};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
-use std::os::unix::net::UnixDatagram;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::{fs, thread};
 
-use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sched::{CloneFlags, setns};
-use nix::sys::socket::MsgFlags;
-use nix::sys::stat::fstat;
-use nix::sys::uio::{RemoteIoVec, process_vm_readv};
-use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use super::connect_filter;
 use crate::port::DelayGap;
-use longhaul_agent::process_control::{receive_files, send_files};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_tc::unix_sockets::is_served_here;
 
-/// The socket in a lab's folder that takes a filter's descriptor, or the reason why there is none.
-pub(super) const SOCKET: &str = "filters";
+const VARIABLE: &str = "LONGHAUL_UNIX_SOCKETS";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WatchMethod {
+    Poll,
+    Intercept,
+    Ignore,
+}
+
+impl WatchMethod {
+    fn from_environment() -> io::Result<Self> {
+        let value = std::env::var_os(VARIABLE).unwrap_or_default();
+        match &*value.to_string_lossy() {
+            "" | "poll" => Ok(Self::Poll),
+            "intercept" => Ok(Self::Intercept),
+            "ignore" => Ok(Self::Ignore),
+            other => Err(io::Error::other(format!(
+                "invalid value `{}` for {VARIABLE}; expected `poll`, `intercept` or `ignore`",
+                OneLine(other)
+            ))),
+        }
+    }
+}
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct UnixCrossings {
@@ -45,30 +54,24 @@ pub(super) struct UnixCrossings {
 /// Shows the connections of this thread's future children to the lab in `folder`, if it watches
 /// them.
 pub fn watch_connections(folder: &Path) -> io::Result<()> {
-    let socket = UnixDatagram::unbound()?;
-    match socket.connect(folder.join(SOCKET)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        result => result?,
-    }
-    match connect_filter::install() {
-        Ok(listener) => send_files(
-            socket.as_fd(),
-            b"filter",
-            &[listener.as_raw_fd()],
-            MsgFlags::empty(),
-        )?,
-        // A process can have one such filter, and those on a node have inherited it.
-        Err(error)
-            if error.kind() == io::ErrorKind::ResourceBusy && super::enclosing_lab().is_some() => {}
-        Err(error) => {
-            socket.send(format!("seccomp failed, which needs Linux 5.7: {error}").as_bytes())?;
-        }
-    }
-    Ok(())
+    polling::request_scan(folder)?;
+    interception::install_filter(folder)
 }
 
-#[derive(Clone, Default)]
-pub(super) struct ConnectionWatcher(Arc<Mutex<UnixCrossings>>);
+#[derive(Default)]
+struct CrossingLog {
+    crossings: UnixCrossings,
+    /// The client and server of each gap.
+    reported: BTreeSet<[NodeIndex; 2]>,
+}
+
+#[derive(Clone)]
+pub(super) struct ConnectionWatcher {
+    method: WatchMethod,
+    nodes: Arc<[Node]>,
+    networks: Arc<[OwnedFd]>,
+    log: Arc<Mutex<CrossingLog>>,
+}
 
 impl ConnectionWatcher {
     pub(super) fn start(
@@ -76,148 +79,53 @@ impl ConnectionWatcher {
         nodes: &[Node],
         networks: &Arc<[OwnedFd]>,
     ) -> io::Result<Self> {
-        let watcher = Self::default();
-        if fs::read_link("/proc/self")? != Path::new("1") {
-            watcher.lock().blind_spot = Some("the lab could not mount /proc".to_owned());
-            return Ok(watcher);
-        }
-        let socket = UnixDatagram::bind(folder.join(SOCKET))?;
-        let mut inspector = CallInspector {
-            nodes: nodes.to_vec(),
+        let method = WatchMethod::from_environment()?;
+        tracing::debug!(?method, "watching Unix sockets");
+        let watcher = Self {
+            method,
+            nodes: nodes.into(),
             networks: Arc::clone(networks),
-            reported: BTreeSet::new(),
-            watcher: watcher.clone(),
+            log: Arc::default(),
         };
-        thread::Builder::new().spawn(move || inspector.run(&socket))?;
+        match method {
+            WatchMethod::Poll => polling::start(folder, watcher.clone())?,
+            WatchMethod::Intercept => interception::start(folder, watcher.clone())?,
+            WatchMethod::Ignore => {}
+        }
         Ok(watcher)
     }
 
-    fn lock(&self) -> MutexGuard<'_, UnixCrossings> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn crossings(&self) -> UnixCrossings {
-        self.lock().clone()
+        if self.method == WatchMethod::Poll {
+            polling::scan_now(self);
+        }
+        self.lock().crossings.clone()
     }
-}
 
-struct CallInspector {
-    nodes: Vec<Node>,
-    networks: Arc<[OwnedFd]>,
-    reported: BTreeSet<[NodeIndex; 2]>,
-    watcher: ConnectionWatcher,
-}
+    fn networks(&self) -> &[OwnedFd] {
+        &self.networks[..self.nodes.len()]
+    }
 
-impl CallInspector {
-    fn run(&mut self, socket: &UnixDatagram) {
-        let mut listeners: Vec<OwnedFd> = Vec::new();
-        loop {
-            let all = listeners.iter().map(AsFd::as_fd).chain([socket.as_fd()]);
-            let mut files: Vec<_> = all
-                .map(|file| PollFd::new(file, PollFlags::POLLIN))
-                .collect();
-            if poll(&mut files, PollTimeout::NONE).is_err() {
-                continue;
-            }
-            let events: Vec<_> = files
-                .iter()
-                .map(|file| file.revents().unwrap_or(PollFlags::empty()))
-                .collect();
-            for index in (0..listeners.len()).rev() {
-                if events[index].contains(PollFlags::POLLIN) {
-                    // This fails if the caller has been killed meanwhile.
-                    let _ = connect_filter::inspect(&listeners[index], |call| {
-                        if let Err(error) = self.observe(call) {
-                            self.watcher.lock().blind_spot =
-                                Some(format!("a connection could not be inspected: {error}"));
-                        }
-                    });
-                } else if events[index].contains(PollFlags::POLLHUP) {
-                    listeners.remove(index);
-                }
-            }
-            if let Ok((text, files)) = receive_files(socket.as_fd(), MsgFlags::MSG_DONTWAIT) {
-                if files.is_empty() {
-                    self.watcher.lock().blind_spot =
-                        Some(String::from_utf8_lossy(&text).into_owned());
-                }
-                listeners.extend(files);
-            }
+    fn lock(&self) -> MutexGuard<'_, CrossingLog> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_blind_spot(&self, reason: String) {
+        self.lock().crossings.blind_spot = Some(reason);
+    }
+
+    fn record(&self, client: NodeIndex, server: NodeIndex, path: &Path) {
+        let mut log = self.lock();
+        if log.reported.insert([client, server]) {
+            let cause = format!(
+                "connected to `{}` through the Unix socket {}, which bypasses delays and \
+                 partitions; connect by host name, or run the client on that node",
+                self.nodes[server].name,
+                OneLine(path.display())
+            );
+            log.crossings
+                .gaps
+                .push(DelayGap::now(self.nodes[client].name.clone(), cause));
         }
     }
-
-    fn observe(&mut self, call: &libc::seccomp_notif) -> io::Result<()> {
-        let Some(path) = socket_path(call)? else {
-            return Ok(());
-        };
-        let process = PathBuf::from(format!("/proc/{}", call.pid));
-        let views = [
-            ("/proc/self", ""),
-            ("/proc/thread-self", ""),
-            ("/dev/fd", "fd"),
-            ("/", "root"),
-        ];
-        let seen = views
-            .into_iter()
-            .find_map(|(prefix, entry)| {
-                Some(process.join(entry).join(path.strip_prefix(prefix).ok()?))
-            })
-            .unwrap_or_else(|| process.join("cwd").join(&path));
-        let (Ok(file), Ok(own)) = (fs::metadata(seen), fs::metadata(process.join("ns/net"))) else {
-            return Ok(());
-        };
-        let networks = &self.networks[..self.nodes.len()];
-        let client = networks
-            .iter()
-            .position(|network| fstat(network).is_ok_and(|found| found.st_ino == own.ino()));
-        let Some(client) = client.filter(|_| file.file_type().is_socket()) else {
-            return Ok(());
-        };
-        for (server, network) in networks
-            .iter()
-            .enumerate()
-            .filter(|(node, _)| *node != client)
-        {
-            setns(network, CloneFlags::CLONE_NEWNET)?;
-            if is_served_here(&path, &file)? && self.reported.insert([client, server]) {
-                let cause = format!(
-                    "connected to `{}` through the Unix socket {}, which bypasses delays and partitions; \
-                     connect by host name, or run the client on that node",
-                    self.nodes[server].name,
-                    OneLine(path.display())
-                );
-                self.watcher
-                    .lock()
-                    .gaps
-                    .push(DelayGap::now(self.nodes[client].name.clone(), cause));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Returns the file to which a call connects, if any.
-fn socket_path(call: &libc::seccomp_notif) -> io::Result<Option<PathBuf>> {
-    let mut address = [0; size_of::<libc::sockaddr_un>()];
-    let [base, len] =
-        connect_filter::address(call).map(|value| usize::try_from(value).unwrap_or_default());
-    let remote = RemoteIoVec {
-        base,
-        len: len.min(address.len()),
-    };
-    match process_vm_readv(
-        Pid::from_raw(call.pid.cast_signed()),
-        &mut [IoSliceMut::new(&mut address)],
-        &[remote],
-    ) {
-        Err(Errno::ESRCH | Errno::EFAULT) => return Ok(None),
-        result => result?,
-    };
-    let [first, second, path @ ..] = &address;
-    let is_unix = i32::from(u16::from_ne_bytes([*first, *second])) == libc::AF_UNIX;
-    let path = path
-        .split(|byte| *byte == 0)
-        .next()
-        .filter(|path| is_unix && !path.is_empty());
-    Ok(path.map(|path| OsStr::from_bytes(path).into()))
 }
