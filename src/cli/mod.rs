@@ -64,6 +64,7 @@ mod virtual_time;
 mod watch;
 mod workloads;
 mod wrap;
+mod wrap_messages;
 
 use std::io::Write;
 use std::os::unix::process::CommandExt;

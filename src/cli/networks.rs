@@ -51,7 +51,7 @@ fn print_clouds(
                    of the round trip.";
     writeln!(out, "{}", hanging("", heading, 0, width))?;
     for (name, table) in clouds {
-        let regions: Vec<&str> = table.names.iter().map(NodeName::as_str).collect();
+        let regions: Vec<String> = table.names.iter().map(with_place).collect();
         let [source, date] = [&table.metadata.source, &table.metadata.date]
             .map(|text| text.as_deref().unwrap_or_default());
         writeln!(
@@ -72,6 +72,55 @@ fn print_clouds(
         }
     }
     Ok(())
+}
+
+fn with_place(region: &NodeName) -> String {
+    let place = match region.as_str() {
+        "westeurope" => "Amsterdam",
+        "me-south-1" => "Bahrain",
+        "europe-west1" => "Belgium",
+        "ca-west-1" => "Calgary",
+        "us-west-1" => "California",
+        "af-south-1" => "Cape Town",
+        "uaenorth" => "Dubai",
+        "eu-west-1" | "northeurope" => "Dublin",
+        "eu-central-1" | "germanywestcentral" | "europe-west3" => "Frankfurt",
+        "ap-east-1" | "eastasia" => "Hong Kong",
+        "ap-south-2" => "Hyderabad",
+        "centralus" | "us-central1" => "Iowa",
+        "ap-southeast-3" => "Jakarta",
+        "southafricanorth" | "africa-south1" => "Johannesburg",
+        "eu-west-2" | "uksouth" | "europe-west2" => "London",
+        "ap-southeast-5" => "Malaysia",
+        "ap-southeast-4" => "Melbourne",
+        "mx-central-1" => "Mexico",
+        "eu-south-1" => "Milan",
+        "ca-central-1" | "northamerica-northeast1" => "Montreal",
+        "ap-south-1" | "asia-south1" => "Mumbai",
+        "us-east-2" => "Ohio",
+        "us-west-2" | "us-west1" => "Oregon",
+        "ap-northeast-3" => "Osaka",
+        "eu-west-3" | "francecentral" => "Paris",
+        "centralindia" => "Pune",
+        "ap-northeast-2" | "koreacentral" => "Seoul",
+        "ap-southeast-1" | "southeastasia" | "asia-southeast1" => "Singapore",
+        "us-east1" => "South Carolina",
+        "eu-south-2" => "Spain",
+        "eu-north-1" => "Stockholm",
+        "ap-southeast-2" | "australiaeast" | "australia-southeast1" => "Sydney",
+        "sa-east-1" | "brazilsouth" | "southamerica-east1" => "São Paulo",
+        "asia-east1" => "Taiwan",
+        "il-central-1" => "Tel Aviv",
+        "ap-southeast-7" => "Thailand",
+        "ap-northeast-1" | "japaneast" | "asia-northeast1" => "Tokyo",
+        "canadacentral" => "Toronto",
+        "me-central-1" => "UAE",
+        "us-east-1" | "eastus" | "eastus2" | "us-east4" => "Virginia",
+        "westus2" => "Washington",
+        "eu-central-2" => "Zurich",
+        _ => return region.to_string(),
+    };
+    format!("{region} ({place})")
 }
 
 fn print_profiles(width: usize, out: &mut dyn Write) -> io::Result<()> {

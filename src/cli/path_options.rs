@@ -27,11 +27,11 @@ pub(super) struct PathOptions {
     fields: ImpairmentArgs,
     /// Add a typical access network: 3g, lte, 5g, dsl, cable, poor-wifi, leo or geo
     #[arg(long, value_name = "NAME", group = "change")]
-    profile: Option<AccessProfile>,
-    /// Uplink bandwidth of the client or of FROM, shared by all its paths, or `none`
+    pub(super) profile: Option<AccessProfile>,
+    /// Uplink bandwidth of FROM, shared by all its paths, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     up: Option<RateOrNone>,
-    /// Downlink bandwidth of the client or of FROM, shared by all its paths, or `none`
+    /// Downlink bandwidth of FROM, shared by all its paths, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     down: Option<RateOrNone>,
 }

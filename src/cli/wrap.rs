@@ -1,29 +1,39 @@
 //! `longhaul wrap`: runs one command over an impaired network.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 
 use super::hold::print_notes;
 use super::matrix::print_note;
 use super::path_options::PathOptions;
+use super::selector_options::SelectorOptions;
 use super::shared_args::table_text;
 use super::terminal;
 use super::trace_selection::TimeWindowArgs;
+use super::wrap_messages::{describe_network, misplaced_option, start_remedy, summary_lines};
+use longhaul_core::sanitize::shown_path;
 use longhaul_core::topology::NodeName;
-use longhaul_formats::internal::open_regular_file;
-use longhaul_network::intended::{NameScope, Regions, Rules};
-use longhaul_network::timeline::TraceInput;
+use longhaul_core::{remedy, storage};
+use longhaul_formats::internal::{cloud_selection, open_regular_file};
+use longhaul_formats::{ReadOptions, read_bytes};
+use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, Rules};
+use longhaul_network::timeline::{Timeline, TraceInput};
 use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::judgement::queue_note_of;
+use longhaul_testbed::lab::Lab;
 use longhaul_testbed::lab::exec::SignalForwarder;
-use longhaul_testbed::lab::wrap::{self, WrapSummary, WrappedNetwork};
+use longhaul_testbed::lab::wrap::{
+    self, PublishedPort, ServerSelection, WrapConfig, WrappedNetwork,
+};
 
 /// Run a command over a slow or lossy network, including localhost.
 #[derive(Debug, Args)]
@@ -32,20 +42,35 @@ use longhaul_testbed::lab::wrap::{self, WrapSummary, WrappedNetwork};
 #[command(after_help = "\
 Examples:
   longhaul wrap --rtt 100ms --loss 1% -- curl localhost:8080
-  longhaul wrap --profile lte -- npm test
-  longhaul wrap --up 1mbit --down 20mbit      # a shell
+  longhaul wrap --only 5432 --rtt 80ms -- npm test        # only the database
+  longhaul wrap --publish 5173 --profile 3g -- npm start  # browser outside
+  longhaul wrap --up 1mbit --down 20mbit                  # a shell
+  longhaul wrap --between aws:us-east-1,eu-west-1 -- ./test.sh
   longhaul wrap --trace day.csv --path paris,tokyo -- ./test.sh
 
 The command reaches its own servers, those on this machine's loopback interface, and the internet.
 Delay, loss and rate apply to each direction; the side that opens a connection is the client.
-Inside, `longhaul set --rtt 300ms`, `partition` and `heal` change the network.
+Inside or from a second terminal, `longhaul set --rtt 300ms`, `partition` and `heal` change the
+network. Unix sockets are not impaired, and the machine's abstract ones (@name) are unreachable.
 
 Exit code: the command's own; 127 if it is not found; 2 an input or system error.")]
 #[command(mut_arg("since", |arg| arg.requires("trace")))]
 #[command(mut_arg("until", |arg| arg.requires("trace")))]
+#[command(mut_arg("up", |arg| arg.help("Bandwidth for all that clients send, such as 1mbit")))]
+#[command(mut_arg("down", |arg| arg.help("Bandwidth for all that clients receive")))]
+#[command(mut_arg("only", |arg| arg.value_name("SERVERS").help("Impair only these: PORT, HOST or HOST:PORT, separated by commas")))]
+#[command(mut_arg("except", |arg| arg.value_name("SERVERS").help("Leave these unimpaired, in the same form")))]
 pub(super) struct WrapArgs {
     #[command(flatten)]
     options: PathOptions,
+    #[command(flatten)]
+    selectors: SelectorOptions,
+    /// Open a TCP server inside to this machine, as 5173 or 8080:5173
+    #[arg(long, short, value_name = "PORT", value_delimiter = ',')]
+    publish: Vec<PublishedPort>,
+    /// Use the delay of two cloud regions, as in aws:us-east-1,eu-west-1
+    #[arg(long, value_name = "REGIONS", conflicts_with_all = ["trace", "path", "since", "until"])]
+    between: Option<String>,
     /// Follow a recording: a CSV trace (time,rtt… or of `measure --append`), or a Mahimahi trace
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
@@ -54,6 +79,15 @@ pub(super) struct WrapArgs {
     path: Option<[NodeName; 2]>,
     #[command(flatten)]
     window: TimeWindowArgs,
+    /// Name by which `set` and others find this among several networks
+    #[arg(long)]
+    name: Option<String>,
+    /// Write the command's packets to a pcap file
+    #[arg(long, value_name = "FILE")]
+    capture: Option<PathBuf>,
+    /// Print only warnings and errors
+    #[arg(long, short)]
+    quiet: bool,
     /// Program and its arguments, after `--` [default: $SHELL]
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -61,6 +95,12 @@ pub(super) struct WrapArgs {
 
 /// The bridge passes packets between loopback addresses, for which netem has no rules.
 const BACKENDS: [BackendChoice; 2] = [BackendChoice::Userspace; 2];
+
+/// Maximum number of ports for which `--publish` is suggested.
+const MAX_PUBLISH_HINTS: usize = 3;
+
+/// Marks the prompt of Bash, whose start-up files overwrite an inherited `PS1`.
+const MARK_PROMPT: &str = r#"PS1="(wrap) ${PS1#"(wrap) "}""#;
 
 /// Returns the note on a long default queue between the two nodes.
 fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<String> {
@@ -73,71 +113,169 @@ fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<String> {
     queue_note_of(&names, paths)
 }
 
+impl WrapArgs {
+    /// Prints lines on standard error; with `--quiet`, only the warnings.
+    fn report(&self, lines: impl IntoIterator<Item = String>) {
+        print_notes(
+            lines
+                .into_iter()
+                .filter(|line| !self.quiet || line.starts_with("warning: ")),
+        );
+    }
+
+    fn timeline(&self, file: &Path, scope: &NameScope) -> anyhow::Result<Timeline> {
+        let text;
+        let recording = open_regular_file(file).and_then(TraceInput::from_recording);
+        let input = if let Some(recording) = recording {
+            recording
+        } else {
+            text = table_text(file)?;
+            TraceInput::from_text(&text)
+        };
+        let timeline = wrapped_trace::load(
+            file,
+            input,
+            self.window.selection(),
+            self.path.clone(),
+            scope,
+            &|note| {
+                if !self.quiet {
+                    print_note(note);
+                }
+            },
+        )?;
+        Ok(timeline)
+    }
+
+    fn opening_line(&self, scope: &NameScope, rows: &[Row], lab: &str) -> String {
+        let mut parts = vec![describe_network(scope, rows, self.options.profile)];
+        parts.extend(
+            self.trace
+                .as_deref()
+                .map(|file| format!("then as in {}", shown_path(file))),
+        );
+        for (word, selectors) in [
+            ("only", &self.selectors.only),
+            ("except", &self.selectors.except),
+        ] {
+            if !selectors.is_empty() {
+                let texts: Vec<String> = selectors.iter().map(ToString::to_string).collect();
+                parts.push(format!("{word} {}", texts.join(",")));
+            }
+        }
+        for PublishedPort {
+            address,
+            local,
+            port,
+        } in &self.publish
+        {
+            let outside = address.map_or_else(
+                || format!("localhost:{local}"),
+                |host| std::net::SocketAddr::new(host, *local).to_string(),
+            );
+            parts.push(format!("port {port} is published at {outside}"));
+        }
+        format!("longhaul: {}; lab {lab}", parts.join("; "))
+    }
+
+    fn program(&self) -> Command {
+        if let Some((program, arguments)) = self.command.split_first() {
+            let mut command = Command::new(program);
+            command.args(arguments);
+            return command;
+        }
+        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
+        let mut command = Command::new(shell.unwrap_or_else(|| "sh".into()));
+        let mut hook = std::env::var_os("PROMPT_COMMAND").unwrap_or_default();
+        hook.push("\n");
+        hook.push(MARK_PROMPT);
+        command.env("PROMPT_COMMAND", hook);
+        command
+    }
+}
+
+/// Returns the rows with the delays between two cloud regions.
+fn region_rows(regions: &str, scope: &NameScope) -> anyhow::Result<Vec<Row>> {
+    const FORM: &str = "--between takes two regions of one cloud, as in aws:us-east-1,eu-west-1; \
+                        `longhaul networks` lists them";
+    let source = Path::new(regions);
+    ensure!(cloud_selection(source).is_some(), FORM);
+    let network = IntendedNetwork::load(source, ReadOptions::default(), read_bytes)?;
+    ensure!(network.matrix().names().len() == 2, FORM);
+    Ok((0..2)
+        .map(|from| Row::from_matrix(network.matrix(), &scope.nodes, from))
+        .collect())
+}
+
+fn create_capture(file: &Path) -> anyhow::Result<File> {
+    ensure!(
+        !storage::is_output(file),
+        "standard output belongs to the command; name a file for --capture"
+    );
+    File::create(file)
+        .map_err(remedy::writing)
+        .with_context(|| format!("cannot write {}", shown_path(file)))
+}
+
 pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let scope = NameScope::new(&wrap::nodes(), &Regions::default());
-    let unimpaired = [Row::default(), Row::default()];
-    let timeline = match &args.trace {
-        Some(file) => {
-            let text;
-            let recording = open_regular_file(file).and_then(TraceInput::from_recording);
-            let input = if let Some(recording) = recording {
-                recording
-            } else {
-                text = table_text(file)?;
-                TraceInput::from_text(&text)
-            };
-            let window = args.window.selection();
-            let ends = args.path.clone();
-            Some(wrapped_trace::load(
-                file,
-                input,
-                window,
-                ends,
-                &scope,
-                &print_note,
-            )?)
-        }
-        None => None,
+    let timeline = args
+        .trace
+        .as_deref()
+        .map(|file| args.timeline(file, &scope))
+        .transpose()?;
+    let base = match (&timeline, &args.between) {
+        (Some(timeline), _) => wrapped_trace::first_rows(timeline, &scope),
+        (None, Some(regions)) => region_rows(regions, &scope)?,
+        (None, None) => vec![Row::default(); 2],
     };
-    let base = timeline.as_ref().map_or_else(
-        || unimpaired.to_vec(),
-        |timeline| wrapped_trace::first_rows(timeline, &scope),
-    );
     let mut rules = Rules::default();
     for change in args.options.wrapped_changes()? {
         rules.record(&change, &scope, &Regions::default(), &base)?;
     }
     let rows = rules.as_base(&scope, &base);
-    print_notes(queue_note(&scope, &rows));
-    let (mut lab, isolation) = wrap::start_lab()?;
+    let selection = ServerSelection::resolve(&args.selectors.only, &args.selectors.except)?;
+    let name = args.name.clone().unwrap_or_else(wrap::wrapper_name);
+    let (mut lab, reach) = wrap::start_lab(&name)?;
+    let config = WrapConfig {
+        has_outside: reach.has_outside(),
+        selection,
+        published: args.publish.clone(),
+        capture: args.capture.as_deref().map(create_capture).transpose()?,
+    };
     let testbed: &mut dyn Testbed = &mut lab;
     match timeline {
         Some(timeline) => wrapped_trace::start(testbed, &timeline, &rules, &scope, &BACKENDS)?,
-        None => drop(testbed.apply(rows, &BACKENDS)?),
+        None => drop(testbed.apply(rows.clone(), &BACKENDS)?),
     }
-    print_notes(
-        isolation
-            .as_ref()
-            .map(|why| format!("note: the command reaches only localhost; {why}")),
-    );
     let signals = SignalForwarder::start()?;
-    let network = WrappedNetwork::connect(&mut lab, isolation.is_none())?;
-    let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
-    let program = args
-        .command
-        .first()
-        .cloned()
-        .or(shell)
-        .unwrap_or_else(|| "sh".into());
-    let mut command = Command::new(&program);
-    command.args(args.command.iter().skip(1));
+    let network = WrappedNetwork::connect(&mut lab, config)?;
+    args.report([args.opening_line(&scope, &rows, &name)]);
+    args.report(queue_note(&scope, &rows));
+    args.report(reach.note());
+    args.report(reach.warning());
+    args.report(network.ssh_warning().map(|text| format!("warning: {text}")));
+    if args.options.is_empty() && args.trace.is_none() && args.between.is_none() {
+        args.report(misplaced_option(&args.command));
+    }
+    run_command(args, lab, network, &signals)
+}
+
+fn run_command(
+    args: &WrapArgs,
+    mut lab: Lab,
+    network: WrappedNetwork,
+    signals: &SignalForwarder,
+) -> anyhow::Result<ExitCode> {
+    let command = args.program();
+    let program = command.get_program().to_owned();
     if args.command.is_empty() {
-        print_notes([
+        args.report([
             "this shell's network is impaired until `exit`; change it with `longhaul set`"
                 .to_owned(),
         ]);
     }
-    let child = match network.spawn(command, &signals) {
+    let child = match network.spawn(command, signals) {
         Ok(child) => child,
         Err(error) => {
             writeln!(
@@ -153,9 +291,18 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
             }));
         }
     };
-    let status = signals.wait(child)?;
-    match network.finish(&mut lab) {
-        Ok(summary) => print_notes(summary_lines(&summary)),
+    let mut hints_left = if args.quiet { 0 } else { MAX_PUBLISH_HINTS };
+    let status = network.wait(child, signals, move |port| {
+        if hints_left > 0 {
+            hints_left -= 1;
+            print_notes([format!(
+                "note: the server on port {port} has had no connection; to reach it from outside \
+                 `wrap`, add --publish {port}"
+            )]);
+        }
+    })?;
+    match network.finish(&mut lab, signals) {
+        Ok(summary) => args.report(summary_lines(&summary)),
         // A command that has passed may have done so without its impairments.
         Err(error) if status.success() => {
             anyhow::bail!("the network failed while the command was running: {error}")
@@ -172,39 +319,4 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(
         code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2),
     ))
-}
-
-/// Returns the remedy for a program that cannot start, which may be an impairment without `--`.
-fn start_remedy(program: &std::ffi::OsStr, error: &std::io::Error) -> &'static str {
-    let word = program.to_string_lossy();
-    let is_impairment = word.parse::<longhaul_core::units::Span>().is_ok()
-        || word.ends_with('%')
-        || ["delay", "rtt", "loss", "rate", "3g", "4g", "5g", "lte"].contains(&&*word);
-    if [".csv", ".yaml", ".yml"]
-        .iter()
-        .any(|suffix| word.ends_with(suffix))
-    {
-        return "; to run a command in the network of a file, use `longhaul lab run FILE -- COMMAND`";
-    }
-    if is_impairment {
-        return "; give each impairment as an option, as in `--rtt 100ms --jitter 5ms` or \
-                `--profile lte`";
-    }
-    longhaul_core::remedy::for_program(program, error)
-}
-
-fn summary_lines(summary: &WrapSummary) -> Vec<String> {
-    let mut lines: Vec<String> = summary
-        .warnings
-        .iter()
-        .map(|text| format!("warning: {text}"))
-        .collect();
-    lines.extend(summary.lateness.note());
-    lines.push(match (summary.impaired, summary.carried) {
-        (None, sent) => format!("longhaul: packets on loopback: {sent}; `clear` has removed the count of impaired ones"),
-        (Some([0, 0]), 0) => "warning: no packet was impaired; the command sent none, or used only Unix sockets; for containers, use `longhaul set --containers`".to_owned(),
-        (Some([0, 0]), sent) => format!("warning: no packet was impaired; {sent} passed while no option or `set` applied to them"),
-        (Some([up, down]), _) => format!("longhaul: impaired packets: {} ({up} from clients, {down} from servers)", up + down),
-    });
-    lines
 }

@@ -68,3 +68,11 @@ fn wrapped_command_reaches_outer_network_with_one_delay() {
         );
     }
 }
+
+#[test]
+fn wrap_impairs_only_the_selected_hosts() {
+    for user in User::all() {
+        let expected = "a page outside\na page outside\ncode 28\n";
+        assert_eq!(run_script(&user, "select"), expected, "as {}", user.name());
+    }
+}

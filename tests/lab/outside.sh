@@ -27,6 +27,14 @@ until curl -s -o /dev/null http://203.0.113.2/; do sleep 0.05; done
 : > requests
 state() { ip -o link show | cut -d : -f 2; ip -4 address; ip route; nft list ruleset; }
 state > before
+if [ "$3" = select ]; then
+  for selector in --only=81 --except=203.0.113.2:80; do
+    $as_user "$longhaul" wrap "$selector" --loss 100% -- curl -s --max-time 30 http://203.0.113.2/
+  done
+  $as_user "$longhaul" wrap --only 203.0.113.2 --loss 100% -- curl -s --max-time 1 http://203.0.113.2/ 2> notes || echo "code $?"
+  grep 'met no packet' notes || true
+  exit
+fi
 if [ "$3" = wrap ]; then
   $as_user "$longhaul" wrap --rtt 200ms -- curl -s --max-time 30 -w '%{time_total}\n' http://203.0.113.2/
   exit

@@ -102,7 +102,8 @@ fn own_and_relayed_servers_are_delayed_once() {
         ));
         assert_exchanges(&printed, 40.0);
         assert!(
-            notes.starts_with("note: the command reaches only localhost; "),
+            notes.starts_with("longhaul: rtt 40ms; lab ")
+                && notes.contains("note: the command reaches only localhost; "),
             "{notes}"
         );
         assert!(
@@ -127,7 +128,7 @@ fn own_and_relayed_servers_are_delayed_once() {
 #[test]
 fn unreachable_destinations_fail_at_once() {
     on_own_machine(|user| {
-        let connect = "import socket; socket.socket(type=socket.SOCK_DGRAM).sendto(b'x', ('203.0.113.2', 53))";
+        let connect = "import socket; socket.socket().connect(('203.0.113.2', 53))";
         let output = wrap(user, "--rtt 2ms", &[PYTHON, "-c", connect])
             .output()
             .unwrap();
@@ -270,7 +271,7 @@ fn command_keeps_its_surroundings_and_exit_status() {
                 "ping -c 1 127.0.0.1; ./longhaul clear",
                 "`clear` has removed the count",
             ),
-            ("sleep 5 > /dev/null 2>&1 &", "left processes behind (1)"),
+            ("sleep 5 > /dev/null 2>&1 &", " (pid "),
             ("./longhaul wrap -- true", "inside another `wrap`"),
         ] {
             let (_, notes) = outputs(wrap(user, "--rtt 2ms", &["sh", "-c", script]));
@@ -289,5 +290,111 @@ fn command_keeps_its_surroundings_and_exit_status() {
             Some(Signal::SIGTERM as i32)
         );
         assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
+    });
+}
+
+#[test]
+fn selectors_spare_other_servers() {
+    on_own_machine(|user| {
+        with_server(user, || {
+            // Total loss would stop the exchanges if they took the path.
+            for (options, change, intended_ms, expected) in [
+                (
+                    "--only localhost:8080,9 --rtt 20ms",
+                    "true",
+                    20.0,
+                    "--only 9 met no packet",
+                ),
+                (
+                    "--only 127.0.0.2 --loss 100%",
+                    "true",
+                    0.0,
+                    "such as tcp:8080, udp:8080",
+                ),
+                (
+                    "--except 8080 --profile 3g --rtt 100ms",
+                    "./longhaul partition",
+                    0.0,
+                    "rtt 400ms (300ms of it from 3g)",
+                ),
+                (
+                    "",
+                    "./longhaul set --only 8080 --rtt 20ms",
+                    20.0,
+                    "busiest: tcp:8080, udp:8080",
+                ),
+                (
+                    "",
+                    "./longhaul partition --only 9",
+                    0.0,
+                    "the rule for port 9 met no packet",
+                ),
+                (
+                    "",
+                    "./longhaul partition --except 8080",
+                    0.0,
+                    "no impairments yet",
+                ),
+            ] {
+                let script = format!("{change} && exec {PYTHON} wrap.py rtt 8080");
+                let (printed, notes) = outputs(wrap(user, options, &["sh", "-c", &script]));
+                assert_exchanges(&printed, intended_ms);
+                assert!(notes.contains(expected), "{options} {change}: {notes}");
+            }
+        });
+    });
+}
+
+#[test]
+fn second_terminal_cuts_one_port_of_the_only_wrap() {
+    on_own_machine(|user| {
+        let script = "echo ready; read go
+            for port in 81 82; do curl --noproxy '*' -s -m 2 127.0.0.1:$port; echo $?; done";
+        let (mut wrapped, stdout) = start(wrap(user, "--rtt 2ms", &["sh", "-c", script]));
+        user.succeed(&["partition", "--only", "81"]);
+        assert!(user.succeed(&["status"]).contains("for tcp:81,udp:81"));
+        writeln!(wrapped.stdin.take().unwrap()).unwrap();
+        // The codes of curl for a timeout and for a refusal.
+        assert_eq!(std::io::read_to_string(stdout).unwrap(), "28\n7\n");
+        assert!(wrapped.wait().unwrap().success());
+    });
+}
+
+#[test]
+fn quiet_named_wrap_captures_its_first_packet() {
+    on_own_machine(|user| {
+        let script = "echo $LONGHAUL_LAB; ping -c 1 127.0.0.1 > /dev/null";
+        let options = "--quiet --name demo --capture demo.pcap --rtt 2ms";
+        let (printed, notes) = outputs(wrap(user, options, &["sh", "-c", script]));
+        assert_eq!(printed, "demo\n");
+        assert!(
+            notes.lines().all(|line| line.starts_with("warning: ")),
+            "{notes}"
+        );
+        let mut size = user.command_for("stat");
+        size.args(["-c", "%s", "demo.pcap"]);
+        // The file's header, and two packets of 84 bytes with 32 bytes of headers each.
+        assert!(outputs(size).0.trim().parse::<u64>().unwrap() >= 256);
+    });
+}
+
+#[test]
+fn misplaced_impairments_get_a_remedy() {
+    on_own_machine(|user| {
+        for (words, remedy) in [
+            (&["wrap", "50", "true"][..], "--rtt 100ms"),
+            (
+                &["wrap", "aws:us-east-1,eu-west-1", "--", "true"],
+                "--between",
+            ),
+            (
+                &["wrap", "true", "--rtt", "5ms"],
+                "--rtt goes to the command",
+            ),
+            (&["wrap", "./longhaul", "partition", "5s"], "--for 5s"),
+        ] {
+            let printed = describe(&user.run(words));
+            assert!(printed.contains(remedy), "{printed}");
+        }
     });
 }

@@ -304,6 +304,9 @@ subjects:
       - "--trace=both.csv --path=b,a"
       - COMMAND=true
       - --delay=9ms
+      - "!--delay --between=aws:us-east-1,eu-west-1"
+      - --only=80
+      - --except=80
       - --link=br
       - FROM=pair --region-file=regions.yaml
       - --jitter=2ms --distribution=normal
@@ -347,6 +350,10 @@ subjects:
       containers: {<<: *containers, settings: "FROM=web TO=db --delay=5ms --containers=web,db"}
       cluster: {<<: *cluster, settings: FROM=a TO=b --delay=5ms --kube}
   - name: wrap
+    exempt:
+      --only --except --publish: change only connections; see tests/lab
+      --name --capture --quiet: leave the network as it is; see tests/lab/wrap.rs
+      --force: protects the file of --capture, as that of `lab capture`
     samples: *path-options
     forms:
       plain:
@@ -354,6 +361,7 @@ subjects:
         settings: --delay=5ms -- COMMAND=longhaul STATUS=status JSON=--json
         keep: '"(does|downlink)": .*|^    "(from|node|link|between) .*'
   - name: partition
+    samples: [--only=80, --except=80]
     elsewhere: *lab-name
     forms:
       lab:
@@ -361,7 +369,7 @@ subjects:
         settings: A=a B=b
         samples: [A=c, B=c]
         run: longhaul heal > /dev/null; @ && longhaul status --json
-        keep: '^file .*|"(does|from|to)": .*|this ends at'
+        keep: '^file .*|"(does|from|to|only|except)": .*|this ends at'
       hosts: {<<: *hosts, settings: A=a --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "A=web --containers=web,db"}
       cluster: {<<: *cluster, settings: A=a --kube}

@@ -1,6 +1,6 @@
 //! Counts the packets of each server, and tracks the data on its way to relays. Performs no I/O.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,9 @@ use longhaul_shaping::TransportProtocol;
 const MAX_SERVERS: usize = 1 << 16;
 /// Number of unanswered flows at which the older half is forgotten.
 const MAX_UNANSWERED: usize = 1 << 13;
+
+/// Number of datagrams whose fragments may be interleaved.
+const MAX_FRAGMENTED: usize = 64;
 
 /// Time for a relay to pass on data that has arrived.
 const RELAY_TIME: Duration = Duration::from_millis(200);
@@ -42,6 +45,8 @@ pub struct BridgeActivity {
     /// Packets to and from each server. Those of other hosts count only if they cross the path.
     pub packets: BTreeMap<ServerAddress, u64>,
     unanswered: HashMap<Endpoints, Unanswered>,
+    /// The servers of recent datagrams, whose later fragments have no ports.
+    fragmented: VecDeque<(u32, ServerAddress)>,
 }
 
 /// The data that a client has sent to a relayed server since the last answer.
@@ -112,10 +117,9 @@ impl BridgeActivity {
         })
     }
 
-    pub(super) fn count(&mut self, frame: &[u8], is_upstream: bool) {
-        let Some(flow) = frame_parser::flow(frame, LinkLayer::Ethernet) else {
-            return;
-        };
+    /// Counts a frame, and returns its server.
+    pub(super) fn count(&mut self, frame: &[u8], is_upstream: bool) -> Option<ServerAddress> {
+        let flow = frame_parser::flow(frame, LinkLayer::Ethernet)?;
         let mut server = ServerAddress {
             host: if is_upstream {
                 flow.destination
@@ -124,10 +128,22 @@ impl BridgeActivity {
             },
             port: endpoints(&flow, is_upstream).map(|ends| (ends.protocol, ends.server.port())),
         };
-        if self.packets.len() >= MAX_SERVERS && !self.packets.contains_key(&server) {
-            server.host = Ipv4Addr::UNSPECIFIED.into();
+        if let Some(fragment) = flow.fragment {
+            if fragment.is_first {
+                self.fragmented.push_front((fragment.datagram, server));
+                self.fragmented.truncate(MAX_FRAGMENTED);
+            }
+            let first = self.fragmented.iter().find(|(datagram, first)| {
+                *datagram == fragment.datagram && first.host == server.host
+            });
+            server = first.map_or(server, |(_, first)| *first);
         }
-        *self.packets.entry(server).or_default() += 1;
+        let mut key = server;
+        if self.packets.len() >= MAX_SERVERS && !self.packets.contains_key(&key) {
+            key.host = Ipv4Addr::UNSPECIFIED.into();
+        }
+        *self.packets.entry(key).or_default() += 1;
+        Some(server)
     }
 
     pub(super) fn sent_to_relay(&mut self, frame: &[u8], now: Instant) {

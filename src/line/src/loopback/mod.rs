@@ -83,10 +83,14 @@ impl BridgeEnd {
 
     /// Closes the sockets in the background, as the kernel takes milliseconds for each.
     pub fn close(self) {
-        for sockets in self.sources {
-            std::thread::spawn(|| drop(sockets));
+        let mut sockets = vec![self.loopback, self.link];
+        for mut source in self.sources {
+            sockets.append(&mut source.sockets);
         }
-        std::thread::spawn(|| drop((self.loopback, self.link)));
+        for socket in sockets {
+            // If no thread can be spawned, the socket is closed here.
+            let _ = std::thread::Builder::new().spawn(move || drop(socket));
+        }
     }
 }
 
@@ -118,12 +122,13 @@ pub struct LoopbackBridge {
 
 impl LoopbackBridge {
     /// Carries frames until `stop` is readable. `is_relayed` tells whether a server is on the
-    /// second node.
+    /// second node. Unless a server `is_selected`, its frames are delivered without the path.
     pub fn run(
         &self,
         stop: BorrowedFd<'_>,
         activity: &Mutex<BridgeActivity>,
         mut is_relayed: impl FnMut(Endpoints) -> bool,
+        is_selected: impl Fn(ServerAddress) -> bool,
     ) -> io::Result<()> {
         let mut priority = PriorityGuard::acquire();
         let mut pool = BufferPool::default();
@@ -189,7 +194,8 @@ impl LoopbackBridge {
                             is_relayed: true,
                         },
                     };
-                    self.depart(&packet, leg, &mut activity)
+                    let server = activity.count(packet.frame(), leg.is_upstream);
+                    self.depart(&packet, leg, server.is_none_or(&is_selected), &mut activity)
                 } else {
                     self.arrive(&packet, side, &mut activity)
                 };
@@ -209,14 +215,22 @@ impl LoopbackBridge {
         Ok(())
     }
 
-    fn depart(&self, packet: &Packet, leg: Leg, activity: &mut BridgeActivity) -> nix::Result<()> {
-        activity.carried += 1;
-        activity.count(packet.frame(), leg.is_upstream);
+    fn depart(
+        &self,
+        packet: &Packet,
+        leg: Leg,
+        is_selected: bool,
+        activity: &mut BridgeActivity,
+    ) -> nix::Result<()> {
         if leg.is_relayed && leg.is_upstream {
             activity.sent_to_relay(packet.frame(), Instant::now());
         } else if leg.is_relayed {
             activity.sent_by_relay(packet.frame());
         }
+        if !is_selected {
+            return self.deliver(packet, leg, activity);
+        }
+        activity.carried += 1;
         let [first, second] = &self.ends;
         let (from, to) = if leg.is_upstream {
             (first, second)
@@ -247,7 +261,18 @@ impl LoopbackBridge {
             return Ok(());
         };
         let [is_upstream, is_relayed] = [is_upstream, is_relayed].map(|flag| flag != 0);
-        let is_for_relay = is_upstream && is_relayed;
+        self.deliver(
+            packet,
+            Leg {
+                is_upstream,
+                is_relayed,
+            },
+            activity,
+        )
+    }
+
+    fn deliver(&self, packet: &Packet, leg: Leg, activity: &mut BridgeActivity) -> nix::Result<()> {
+        let is_for_relay = leg.is_upstream && leg.is_relayed;
         if is_for_relay {
             activity.arrived_at_relay(packet.frame(), Instant::now());
         }
@@ -256,7 +281,7 @@ impl LoopbackBridge {
             &end.loopback,
             packet,
             [0; 6],
-            source_address(is_upstream, is_relayed),
+            source_address(leg.is_upstream, leg.is_relayed),
         )
     }
 }

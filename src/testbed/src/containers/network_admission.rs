@@ -61,8 +61,19 @@ pub(super) struct NetworkAdmission {
     is_machine_left_out: bool,
 }
 
-fn is_cut(path: &PathImpairments) -> bool {
-    path.all.expected_loss() >= 1.0 && path.ports.is_empty()
+fn is_cut(row: &Row, receiver: &longhaul_core::topology::Node) -> bool {
+    let path: PathImpairments = row.to_node(receiver);
+    let prefixes = receiver.prefixes();
+    // A port that `--except` spares is an exclusion if it has no impairment.
+    let spares_port = row
+        .rules
+        .as_ref()
+        .is_some_and(|rules| rules.has_port_filters)
+        && row
+            .exclusions
+            .iter()
+            .any(|selector| prefixes.contains(&selector.prefix));
+    path.all.expected_loss() >= 1.0 && path.ports.is_empty() && !spares_port
 }
 
 fn guard_error(error: impl std::fmt::Display) -> TestbedError {
@@ -287,7 +298,7 @@ impl NetworkAdmission {
         };
         let mut paths = Vec::new();
         for (from, row) in rows.into_iter().enumerate() {
-            let cut = (0..nodes.len()).filter(|to| is_cut(&row.to_node(&nodes[*to])));
+            let cut = (0..nodes.len()).filter(|to| is_cut(row, &nodes[*to]));
             paths.extend(cut.map(|to| (from, to)));
         }
         monitor.cut(project_nodes, &paths).map_err(guard_error)

@@ -51,6 +51,10 @@ impl Rules {
             if !self.changes_base(setting, scope, rows) && !is_waiting() {
                 continue;
             }
+            let ports = super::PortFilter {
+                only: Vec::from_iter(setting.service),
+                except: setting.except.clone(),
+            };
             let effect = setting.effect.to_string();
             let is_sum = matches!(setting.effect, SettingEffect::Shift(_));
             faults.push(ActiveFault {
@@ -59,12 +63,13 @@ impl Rules {
                     "{:?}",
                     (
                         &setting.paths,
+                        &ports,
                         setting.until,
                         setting.tag,
                         (!is_sum).then_some(&effect)
                     )
                 ),
-                target: setting.paths.to_string(),
+                target: format!("{}{ports}", setting.paths),
                 effect: Some(effect),
                 paths: self.affected_paths(index, scope, rows, &current),
             });
@@ -73,18 +78,18 @@ impl Rules {
         for cut in &self.cuts {
             let paths: BTreeMap<_, _> = paths_cut_by(std::slice::from_ref(cut), scope)
                 .into_iter()
-                .map(|path| (path, AffectedServices::all()))
+                .map(|path| (path, AffectedServices::filtered(&cut.ports)))
                 .collect();
             for hidden in faults
                 .iter_mut()
-                .filter(|fault| fault.command == FaultCommand::Set)
+                .filter(|fault| fault.command == FaultCommand::Set && cut.ports.is_empty())
             {
                 hidden.paths.retain(|path, _| !paths.contains_key(path));
             }
             faults.push(ActiveFault {
                 command: FaultCommand::Partition,
-                key: cut.stated.to_string(),
-                target: cut.stated.to_string(),
+                key: cut.to_string(),
+                target: cut.to_string(),
                 effect: None,
                 paths,
             });

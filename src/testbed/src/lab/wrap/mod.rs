@@ -7,43 +7,52 @@
 //!         ── eth0 ── server ── gateway ── other destinations
 //! ```
 
+mod bypass;
+mod recording;
 mod relay;
+mod selection;
+mod ssh_config;
+mod startup;
+mod summary;
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
 use std::io::{self, PipeWriter};
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
-use std::process::Command;
-use std::sync::{Arc, Mutex, mpsc};
+use std::panic;
+use std::process::{Command, ExitStatus};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use std::{fs, panic};
 
 use nix::sched::{CloneFlags, setns};
-use nix::sys::stat::{fstat, stat};
 use nix::unistd::{getegid, geteuid};
 
-use self::relay::{ServerLocator, lock};
+use self::bypass::Bypass;
+use self::recording::Recording;
+pub use self::relay::{PublishedPort, RelayFailure};
+use self::relay::{Relays, lock};
+pub use self::selection::ServerSelection;
+use self::ssh_config::SshConfigCopies;
+pub use self::startup::{Reach, start_lab};
+pub use self::summary::WrapSummary;
 use super::addressing::{self, hardware_address};
 use super::exec::SignalForwarder;
 use super::gateway::no_masquerading;
+pub use super::lab_lookup::wrapper_name;
 use super::lab_process::raise_file_limit;
 use super::masquerade::masquerade;
-use super::{
-    HostNetworkAccess, LAB_VARIABLE, Lab, LabOptions, NODE_INTERFACE, enter_network, enter_user,
-    system, temporary_name, uplink,
-};
-use crate::judgement::LatenessReport;
+use super::{LAB_VARIABLE, Lab, NODE_INTERFACE, enter_network, enter_user, system};
 use crate::{Testbed, TestbedError};
-use longhaul_agent::entry_points::lab_environment;
 use longhaul_agent::lab_link;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::child::Child;
 use longhaul_core::topology::{Node, NodeName};
+use longhaul_network::intended::Rules;
 use longhaul_tc::line::loopback::{BridgeActivity, BridgeEnd, LoopbackBridge, source_address};
 use longhaul_tc::namespaces::enter_user_namespace;
 use longhaul_tc::nftables::{Hook, Rule, TableEdit, TableLifetime};
-use longhaul_tc::tcp_sockets::TcpSockets;
 
 pub const CLIENT: &str = "client";
 pub const SERVER: &str = "server";
@@ -71,10 +80,8 @@ const ROUTER_SYSCTLS: [(&str, u8); 3] = [
     ("conf/eth0/send_redirects", 0),
 ];
 
-/// Time for a relay to pass on data that has arrived.
-const RELAY_TIME: Duration = Duration::from_millis(200);
-/// Time in which TCP sends lost data again, besides round trips.
-const RETRANSMIT_TIME: Duration = Duration::from_secs(1);
+/// Time for which a server must have listened in vain before it is reported.
+const UNVISITED_TIME: Duration = Duration::from_secs(1);
 /// Maximum wait for the data that a command has left on its way.
 const MAX_DRAIN: Duration = Duration::from_secs(30);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
@@ -109,59 +116,14 @@ pub(super) fn is_inside_wrapper() -> bool {
     lab.is_some_and(|lab| is_wrapper_lab(&lab))
 }
 
-/// Starts the lab. The second result is the reason if only loopback is reachable.
-pub fn start_lab() -> Result<(Lab, Option<String>), TestbedError> {
-    // All labs use the same addresses, so the outer lab's names would lead to the wrong nodes.
-    if let Some(outer) = super::enclosing_lab() {
-        return Err(format!(
-            "`wrap` cannot run on a node of lab `{outer}`, as it would hide the other nodes; \
-             impair this node with `longhaul set NODE`, as in `--profile lte`"
-        )
-        .into());
-    }
-    let names: Vec<NodeName> = nodes().into_iter().map(|node| node.name).collect();
-    let environment = lab_environment(names.len());
-    let start = |outside| {
-        let options = LabOptions {
-            outside,
-            is_wrapper: true,
-            ..LabOptions::default()
-        };
-        Lab::start_with_options(
-            &temporary_name(),
-            &names,
-            SOURCE,
-            environment.clone(),
-            options,
-        )
-    };
-    let access = HostNetworkAccess::detect().map_err(|error| TestbedError::from(error.to_string()));
-    let connected = access.and_then(|outside| {
-        let lab = start(Some(outside))?;
-        uplink::start(&lab.info().name).map(|()| lab)
-    });
-    let reason = match connected {
-        Ok(lab) => return Ok((lab, None)),
-        Err(_) if is_inside_wrapper() => {
-            "inside another `wrap`, that means only the servers that were started there".to_owned()
-        }
-        Err(error) => error.to_string(),
-    };
-    // Without a default route, programs fail at once instead of waiting for an answer.
-    Ok((start(None)?, Some(reason)))
-}
-
-/// What a command's packets have met.
-#[derive(Debug, Clone, Default)]
-pub struct WrapSummary {
-    /// Impaired packets from clients and from servers, or `None` if `clear` has removed the counts.
-    pub impaired: Option<[u64; 2]>,
-    /// Packets on loopback, impaired or not.
-    pub carried: u64,
-    /// Packets that the emulation sent late or lost by mistake.
-    pub lateness: LatenessReport,
-    /// Problems that the user must know about.
-    pub warnings: Vec<String>,
+#[derive(Debug, Default)]
+pub struct WrapConfig {
+    /// True if the lab has a gateway to other hosts.
+    pub has_outside: bool,
+    pub selection: ServerSelection,
+    pub published: Vec<PublishedPort>,
+    /// The file for a capture of the command's packets.
+    pub capture: Option<File>,
 }
 
 /// The network of a wrapped command.
@@ -170,66 +132,98 @@ pub struct WrappedNetwork {
     client: OwnedFd,
     /// The user and group to become again, if the lab has a user namespace.
     identity: Option<(u32, u32)>,
+    ssh: SshConfigCopies,
+    selection: ServerSelection,
+    bypass: Option<Bypass>,
+    recording: Option<Recording>,
+    relays: Relays,
     activity: Arc<Mutex<BridgeActivity>>,
     stop: PipeWriter,
-    bridge: JoinHandle<Result<Option<String>, TestbedError>>,
+    bridge: JoinHandle<Result<(), TestbedError>>,
 }
 
 impl WrappedNetwork {
     /// Connects the loopback interfaces. The calling process must be single-threaded, as it enters
     /// the lab's user namespace.
-    pub fn connect(lab: &mut Lab, has_outside: bool) -> Result<Self, TestbedError> {
-        let (client, server) = (lab.namespaces(0)?, lab.namespaces(1)?);
+    pub fn connect(lab: &mut Lab, config: WrapConfig) -> Result<Self, TestbedError> {
+        let WrapConfig {
+            has_outside,
+            selection,
+            published,
+            capture,
+        } = config;
+        let client = lab.namespaces(0)?;
+        let server = lab.namespaces(1)?;
         let own = (geteuid().as_raw(), getegid().as_raw());
-        let machine = open_lookups()?;
-        client.user.as_ref().map(enter_user).transpose()?;
+        let mut ssh = SshConfigCopies::default();
+        if let Some(user) = &client.user {
+            ssh = SshConfigCopies::prepare(&lab.info().name);
+            enter_user(user)?;
+        }
         let (near, far) = thread::scope(|scope| {
-            let near = scope
-                .spawn(|| Ok::<_, TestbedError>((prepare_node(&client.net, 0)?, open_lookups()?)));
+            let near = scope.spawn(|| prepare_node(&client.net, 0));
             let far = scope.spawn(|| {
                 let end = prepare_node(&server.net, 1)?;
-                has_outside.then(route_outside).transpose().map(|_| end)
+                has_outside.then(route_outside).transpose()?;
+                let needs_bypass = has_outside && !selection.is_everything();
+                let bypass =
+                    needs_bypass.then(|| Bypass::build(&client.net, &server.net, &selection));
+                Ok::<_, TestbedError>((end, bypass.transpose()?))
             });
             (joined(near.join()), joined(far.join()))
         });
-        let ((near, own_sockets), far) = (near?, far?);
-        let (proxies, new_proxies) = mpsc::channel();
-        thread::spawn(move || relay::serve(new_proxies));
-        let mut locator = ServerLocator {
-            own: own_sockets,
-            machine,
-            proxies,
-            proxied: HashSet::new(),
-            failure: None,
-        };
+        let near = near?;
+        let (far, bypass) = far?;
+        let (relays, mut locator) = Relays::start(&client.net, &server.net, &published)?;
+        let recording = capture
+            .map(|file| Recording::start(lab, file))
+            .transpose()?;
         let (stopped, stop) = io::pipe().map_err(system("cannot create a pipe"))?;
         let activity = Arc::<Mutex<BridgeActivity>>::default();
         let shared = Arc::clone(&activity);
+        let impaired = selection.clone();
         let bridge = thread::spawn(move || {
             enter_network(&server.net)?;
-
             let bridge = LoopbackBridge { ends: [near, far] };
-            let carried = bridge.run(stopped.as_fd(), &shared, |ends| locator.is_relayed(ends));
+            let carried = bridge.run(
+                stopped.as_fd(),
+                &shared,
+                |ends| locator.is_relayed(ends),
+                |address| impaired.selects(address),
+            );
             carried.map_err(system("cannot carry the packets of the loopback interface"))?;
             bridge.ends.into_iter().for_each(BridgeEnd::close);
-            Ok(locator.failure)
+            Ok(())
         });
         Ok(Self {
             lab: lab.info().name.clone(),
             identity: client.user.is_some().then_some(own),
             client: client.net,
+            ssh,
+            selection,
+            bypass,
+            recording,
+            relays,
             activity,
             stop,
             bridge,
         })
     }
 
+    /// Returns a warning if ssh will refuse its configuration.
+    pub fn ssh_warning(&self) -> Option<String> {
+        self.ssh.warning()
+    }
+
     /// Starts `command` in the client's network. Everything else stays that of this process.
     pub fn spawn(&self, mut command: Command, signals: &SignalForwarder) -> io::Result<Child> {
         command.env(LAB_VARIABLE, &self.lab);
-        let (network, identity) = (self.client.try_clone()?, self.identity);
+        let network = self.client.try_clone()?;
+        let identity = self.identity;
+        let ssh = self.ssh.clone();
         let child = signals.spawn(command, move || {
             setns(&network, CloneFlags::CLONE_NEWNET)?;
+            ssh.mount()?;
             identity.map_or(Ok(()), |(user, group)| {
                 enter_user_namespace(user, group).map_err(io::Error::other)
             })
@@ -239,61 +233,106 @@ impl WrappedNetwork {
         Ok(child)
     }
 
-    /// Lets the data that the command has sent arrive, and disconnects the loopback interfaces.
-    pub fn finish(self, lab: &mut dyn Testbed) -> Result<WrapSummary, TestbedError> {
-        let mut warnings = Vec::new();
-        let statuses = self.drain(lab, &mut warnings)?;
-        let left = processes_in(&self.client);
-        warnings.extend((left > 0).then(|| {
-            format!("the command has left processes behind ({left}), which lose their network now")
-        }));
-        drop(self.stop);
-        warnings.extend(joined(self.bridge.join())?);
-        let activity = *lock(&self.activity);
-        let [client, server] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
-        let LatenessReport(mut lateness) = LatenessReport::from_statuses(&statuses);
-        lateness = lateness.in_series(activity.lateness);
-        // The backends' counts include the drops of their devices, but do not outlast `clear`.
-        lateness.dropped = lateness.dropped.max(client.dropped + server.dropped) + activity.dropped;
-        Ok(WrapSummary {
-            impaired: statuses
-                .iter()
-                .all(|status| status.traffic.is_some())
-                .then(|| {
-                    [(client, server), (server, client)]
-                        .map(|(from, to)| from.impaired.max(to.impaired_incoming))
-                }),
-            carried: activity.carried,
-            lateness: LatenessReport(lateness),
-            warnings,
+    /// Waits for the command, and reports each port on which it listens without a connection.
+    pub fn wait(
+        &self,
+        child: Child,
+        signals: &SignalForwarder,
+        mut on_unvisited: impl FnMut(u16) + Send,
+    ) -> io::Result<ExitStatus> {
+        let Self {
+            relays, activity, ..
+        } = self;
+        let (running, exited) = mpsc::channel::<()>();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut reported = BTreeSet::new();
+                let mut earlier: Vec<u16> = Vec::new();
+                let mut has_exited = false;
+                while !has_exited {
+                    has_exited =
+                        exited.recv_timeout(UNVISITED_TIME) != Err(RecvTimeoutError::Timeout);
+                    let ports = relays.unvisited_ports(&lock(activity));
+                    for port in &ports {
+                        if (has_exited || earlier.contains(port)) && reported.insert(*port) {
+                            on_unvisited(*port);
+                        }
+                    }
+                    earlier = ports;
+                }
+            });
+            let status = signals.wait(child);
+            drop(running);
+            status
         })
+    }
+
+    /// Lets the data that the command has sent arrive, and disconnects the loopback interfaces.
+    pub fn finish(
+        self,
+        lab: &mut dyn Testbed,
+        signals: &SignalForwarder,
+    ) -> Result<WrapSummary, TestbedError> {
+        let mut warnings = Vec::new();
+        let drained = self.drain(lab, signals, &mut warnings);
+        warnings.extend(self.recording.and_then(Recording::finish));
+        let statuses = drained?;
+        warnings.extend(summary::leftover_warning(&self.client));
+        warnings.extend(self.relays.failures().iter().map(ToString::to_string));
+        drop(self.stop);
+        joined(self.bridge.join())?;
+        let activity = lock(&self.activity).clone();
+        let mut servers: Vec<_> = activity.packets.keys().copied().collect();
+        if let Some(bypass) = &self.bypass {
+            servers.extend(bypass.servers()?);
+        }
+        let rules = Rules::newest(statuses.iter().map(|status| &status.row))
+            .map_err(|error| error.to_string())?;
+        let mut summary = WrapSummary::new(
+            &statuses,
+            &activity,
+            &self.selection,
+            &servers,
+            &rules.named_services(),
+        );
+        summary.warnings.extend(warnings);
+        Ok(summary)
     }
 
     /// Waits for the packets to servers that outlive the command, and returns the final statuses.
     fn drain(
         &self,
         lab: &mut dyn Testbed,
+        signals: &SignalForwarder,
         warnings: &mut Vec<String>,
     ) -> Result<Vec<NodeStatus>, TestbedError> {
         let started = Instant::now();
         loop {
             let statuses = lab.status()?;
-            let paths = statuses.iter().flat_map(|status| &status.row.paths);
-            let round_trip: Duration = paths
-                .map(|path| Duration::from_nanos(path.impairment.delay.as_nanos()))
+            let round_trip: Duration = statuses
+                .iter()
+                .filter_map(|status| {
+                    status
+                        .row
+                        .paths
+                        .iter()
+                        .map(|path| path.impairment.delay.as_nanos())
+                        .max()
+                })
+                .map(Duration::from_nanos)
                 .sum();
-            let activity = *lock(&self.activity);
-            let patience = match activity.undelivered {
-                0 => round_trip + RELAY_TIME,
-                _ => 2 * round_trip + RETRANSMIT_TIME,
-            };
-            let is_relaying = activity
-                .unanswered_since
-                .is_some_and(|since| since.elapsed() < patience);
+            let is_relaying = self
+                .relays
+                .is_delivering(&lock(&self.activity), round_trip, started);
             let [client, server] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
-            let has_other_traffic = client.impaired + server.impaired > activity.carried;
+            let has_other_traffic =
+                client.impaired + server.impaired > lock(&self.activity).carried;
             let is_sending = has_other_traffic && client.held > 0;
             if !is_relaying && !is_sending {
+                return Ok(statuses);
+            }
+            if signals.is_interrupted() {
+                warnings.push("interrupted; data that was still on its way is lost".to_owned());
                 return Ok(statuses);
             }
             if started.elapsed() > MAX_DRAIN {
@@ -308,29 +347,8 @@ impl WrappedNetwork {
     }
 }
 
-/// Counts the processes in a network namespace, other than longhaul's.
-fn processes_in(network: &OwnedFd) -> usize {
-    let identity = |file: &Path| stat(file).ok().map(|file| (file.st_dev, file.st_ino));
-    let wanted = fstat(network).ok().map(|file| (file.st_dev, file.st_ino));
-    let own = identity(Path::new("/proc/self/exe"));
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes
-        .map(|entry| entry.path())
-        .filter(|process| identity(&process.join("ns/net")) == wanted)
-        .filter(|process| {
-            identity(&process.join("exe")).is_some_and(|program| Some(program) != own)
-        })
-        .count()
-}
-
 fn joined<T>(result: thread::Result<T>) -> T {
     result.unwrap_or_else(|panic| panic::resume_unwind(panic))
-}
-
-fn open_lookups() -> Result<TcpSockets, TestbedError> {
-    TcpSockets::open().map_err(system(
-        "cannot look up sockets (this needs a kernel with sock_diag)",
-    ))
 }
 
 fn write_sysctls(settings: &[(&str, u8)]) -> Result<(), TestbedError> {

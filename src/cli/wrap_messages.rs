@@ -1,0 +1,161 @@
+//! The lines that `longhaul wrap` prints before and after its command.
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+
+use longhaul_core::units::Delay;
+use longhaul_formats::internal::cloud_selection;
+use longhaul_network::intended::{AccessProfile, NameScope};
+use longhaul_shaping::{Impairment, Row};
+use longhaul_testbed::lab::wrap::WrapSummary;
+
+/// Maximum number of ports that one line names.
+const SHOWN_PORTS: usize = 3;
+
+/// Describes the effective network, as in `rtt 400ms (300ms of it from 3g), up 768kbit`.
+pub(super) fn describe_network(
+    scope: &NameScope,
+    rows: &[Row],
+    profile: Option<AccessProfile>,
+) -> String {
+    let [up, down] = [0, 1].map(|from| rows[from].to_node(&scope.nodes[1 - from]).all);
+    let rtt = Delay::from_nanos(up.delay.as_nanos() + down.delay.as_nanos());
+    let share = profile
+        .filter(|profile| 2 * profile.one_way().as_nanos() < rtt.as_nanos())
+        .map(|profile| format!(" ({}ms of it from {profile})", profile.figures().rtt_ms));
+    let mut parts = Vec::new();
+    if rtt != Delay::ZERO {
+        parts.push(format!("rtt {rtt}{}", share.unwrap_or_default()));
+    }
+    let [sent, received] = [&up, &down].map(beyond_delay);
+    if sent == received {
+        parts.extend(sent.map(|text| format!("{text} each way")));
+    } else {
+        parts.extend(sent.map(|text| format!("{text} from clients")));
+        parts.extend(received.map(|text| format!("{text} from servers")));
+    }
+    parts.extend(up.uplink.map(|link| format!("up {}", link.rate)));
+    parts.extend(
+        rows[0]
+            .downlink
+            .as_ref()
+            .map(|downlink| format!("down {}", downlink.link.rate)),
+    );
+    if parts.is_empty() {
+        return "no impairments yet".to_owned();
+    }
+    parts.join(", ")
+}
+
+/// Describes an impairment without its uplink, and without the delay, which is its first word.
+fn beyond_delay(impairment: &Impairment) -> Option<String> {
+    let text = impairment.clone().with_uplink(None).to_string();
+    text.split_once(' ').map(|(_, rest)| rest.to_owned())
+}
+
+/// Returns a warning if an argument of `command` seems to be meant for `wrap`.
+pub(super) fn misplaced_option(command: &[OsString]) -> Option<String> {
+    let (program, arguments) = command.split_first()?;
+    let option = arguments
+        .iter()
+        .filter_map(|argument| argument.to_str()?.split('=').next())
+        .find(|name| ["--rtt", "--delay", "--loss", "--rate", "--profile"].contains(name))?;
+    (!Path::new(program).ends_with("longhaul")).then(|| {
+        format!("warning: {option} goes to the command; put the options of `wrap` before it")
+    })
+}
+
+/// Returns the remedy for a program that cannot start, which may be an impairment without `--`.
+pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static str {
+    let word = program.to_string_lossy();
+    let is_impairment = word.parse::<longhaul_core::units::Span>().is_ok()
+        || word.ends_with('%')
+        || word.parse::<u32>().is_ok()
+        || word.parse::<AccessProfile>().is_ok()
+        || ["delay", "rtt", "loss", "rate"].contains(&&*word);
+    if [".csv", ".yaml", ".yml"]
+        .iter()
+        .any(|suffix| word.ends_with(suffix))
+    {
+        return "; to run a command in the network of a file, use `longhaul lab run FILE -- COMMAND`";
+    }
+    if cloud_selection(Path::new(program)).is_some() {
+        return "; for the delay between two regions, put --between before them";
+    }
+    if word == "offline" {
+        return "; use `--loss 100%`, or `longhaul partition` while the command runs";
+    }
+    if is_impairment {
+        return "; give each impairment as an option, as in `--rtt 100ms --jitter 5ms` or \
+                `--profile lte`";
+    }
+    longhaul_core::remedy::for_program(program, error)
+}
+
+pub(super) fn summary_lines(summary: &WrapSummary) -> Vec<String> {
+    let mut lines: Vec<String> = summary
+        .warnings
+        .iter()
+        .map(|text| format!("warning: {text}"))
+        .collect();
+    lines.extend(
+        summary
+            .lateness
+            .note()
+            .map(|note| note.replacen("note: ", "warning: ", 1)),
+    );
+    lines.push(closing_line(summary));
+    lines
+}
+
+fn closing_line(summary: &WrapSummary) -> String {
+    let sent = summary.carried;
+    let Some([up, down]) = summary.impaired else {
+        return format!(
+            "longhaul: packets on loopback: {sent}; `clear` has removed the count of impaired ones"
+        );
+    };
+    let total = up + down;
+    if total == 0 {
+        return format!(
+            "warning: no packet was impaired; {}",
+            why_unimpaired(summary)
+        );
+    }
+    let counts =
+        format!("longhaul: impaired packets: {total} ({up} from clients, {down} from servers)");
+    if summary.busiest.is_empty() {
+        return counts;
+    }
+    let ports: Vec<String> = summary
+        .busiest
+        .iter()
+        .take(SHOWN_PORTS)
+        .map(|(service, _)| service.to_string())
+        .collect();
+    format!("{counts}; busiest: {}", ports.join(", "))
+}
+
+fn why_unimpaired(summary: &WrapSummary) -> String {
+    if summary.carried > 0 {
+        return format!(
+            "{} passed while no option or `set` applied to them",
+            summary.carried
+        );
+    }
+    if summary.spared.is_empty() {
+        return "the command sent none, or used only Unix sockets; for containers, use \
+                `longhaul set --containers`"
+            .to_owned();
+    }
+    let ports: Vec<String> = summary
+        .spared
+        .iter()
+        .take(SHOWN_PORTS)
+        .map(ToString::to_string)
+        .collect();
+    format!(
+        "the command used servers that are not selected, such as {}",
+        ports.join(", ")
+    )
+}
