@@ -113,7 +113,7 @@ pub(super) struct CiArgs {
     /// applies
     #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
     tolerance: ToleranceArg,
-    /// Fail if the delays or a fault affect no packet
+    /// Fail if the delays or a fault affect nothing
     #[arg(long)]
     require_traffic: bool,
     /// Stop the command after this time

@@ -248,6 +248,8 @@ class Lab:
     def _take_evidence(self, report: dict[str, Any], *, is_final: bool) -> None:
         """Hands the faults that have ended to the plugin, or all of them if `is_final`."""
         for index, record in enumerate(report.get("faults", [])):
+            if record["command"] == "timeline":
+                continue  # The job judges these.
             if index not in self._judged and (is_final or not record["active"]):
                 self._judged |= {index}
                 new_evidence.append(record)

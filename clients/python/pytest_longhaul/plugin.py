@@ -123,13 +123,16 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 
 def _judge_evidence(item: pytest.Item, *, may_fail: bool = True) -> None:
-    """Records the packets of each fault for JUnit, and reports the faults that had none."""
+    """Records the effect of each fault for JUnit, and reports the faults that had none."""
     __tracebackhide__ = True
     unused = []
     while new_evidence:
         record = new_evidence.pop(0)
-        item.user_properties.append((f"packets of {record['fault']}", record["packets"]))
-        if record["packets"] == 0:
+        unit = record.get("unit", "packets")
+        item.user_properties.append((f"{unit} of {record['fault']}", record["packets"]))
+        if record["packets"] == 0 and unit == "programs":
+            unused.append(f"`{record['fault']}` affected no program; check that one was running")
+        elif record["packets"] == 0:
             why = record["uncounted"]
             problem = f"could not be counted ({why})" if why else "met no traffic"
             unused.append(f"`{record['fault']}` {problem}; check that the test uses these paths")
