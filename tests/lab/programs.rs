@@ -378,6 +378,30 @@ programs:
 }
 
 #[test]
+fn near_miss_of_a_filter_is_no_pass() {
+    const PLAN: &str = r#"strategies: [{name: web}]
+programs:
+  duration: 1s
+  start: [{name: web, on: b, run: sleep 99}]
+  load: [{on: a, shell: true, run: 'printf "st\nok\nERROR\n" > "$results/r.csv"'}]
+  metrics: [{name: e, what: errors, unit: count, from: r.csv, column: st, where: {st: error}, take: count}]
+timeline: [{at: 100ms, do: {stop: web}}]
+claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
+"#;
+    let user = &User::all()[0];
+    user.write("net.csv", MATRIX);
+    user.write("plan.yaml", &format!("{HEAD}{PLAN}"));
+    let printed = describe(&user.run(&["run", "plan.yaml", "--output", "out"]));
+    for part in [
+        "? unclear: no error",
+        "the metric has no value because no row of r.csv has `st: error` (seen: `ERROR`, `ok`)",
+        "note: The metric “errors” (`e`)",
+    ] {
+        assert_eq!(printed.matches(part).count(), 1, "{part}: {printed}");
+    }
+}
+
+#[test]
 fn input_without_its_apparent_effect_is_named() {
     let user = &User::all()[0];
     user.write("net.csv", "0,1\n1,0\n");

@@ -47,6 +47,11 @@ impl TrialOutcome {
     }
 }
 
+/// Returns the first words of a caveat about one metric. Verdicts on the metric repeat such caveats.
+pub fn caveat_subject(name: &str, what: &str) -> String {
+    format!("The metric “{what}” (`{name}`)")
+}
+
 /// The definition of a metric that trials report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct MetricSpec {

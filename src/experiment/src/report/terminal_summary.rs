@@ -176,7 +176,7 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
             );
         }
         if let Some(caution) = &claim.caution {
-            let _ = writeln!(text, "  caution:    {caution}");
+            let _ = writeln!(text, "  caution:    {}", OneLine(caution));
         }
         if let Some(needs) = &claim.needs {
             let _ = writeln!(text, "  needs:      {needs}");

@@ -12,9 +12,10 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::plan::{Claim, ClaimSource, MAX_REPETITIONS, SweepPointSelection};
-use crate::run::MetricDescription;
-use crate::trial_outcome::limits;
+use crate::plan::{Claim, ClaimSource, ExpectedResult, MAX_REPETITIONS, SweepPointSelection};
+use crate::plural::counted;
+use crate::run::{MetricDescription, occurrences};
+use crate::trial_outcome::{caveat_subject, limits};
 use longhaul_report::statistics::{DistributionAssumption, IntervalMethod, MIN_TOPOLOGIES};
 
 use self::combine_sweep_points::{at_best_point, name_exceptions, over_points};
@@ -44,7 +45,7 @@ pub struct JudgedClaim {
     /// that is above 5 %.
     #[serde(rename = "mayMiss")]
     pub may_miss: Option<f64>,
-    /// [`Self::may_miss`] as a sentence.
+    /// The trials' caveats about the metric, and [`Self::may_miss`] as a sentence.
     #[serde(skip)]
     pub(crate) caution: Option<String>,
     /// The result at each sweep point at which the claim was judged.
@@ -157,9 +158,12 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     let (may_miss, caution) = may_miss(topologies, results.description.repetitions)
         .filter(|_| is_inferred && claim.assume != Some(DistributionAssumption::Deterministic))
         .unzip();
+    let mut cautions =
+        metric.map_or_else(Vec::new, |metric| metric_caveats(claim, metric, results));
+    cautions.extend(caution);
     JudgedClaim {
         may_miss,
-        caution,
+        caution: (!cautions.is_empty()).then(|| cautions.join("; ")),
         points: verdict.points,
         id: claim.id.clone(),
         source: claim.source.as_ref().map(source_in_words),
@@ -172,6 +176,51 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
         needs: None,
         trials: verdict.trials,
         ours: claim.ours.clone(),
+    }
+}
+
+/// Returns the first caveats that the trials of a claim have about its metric.
+fn metric_caveats(claim: &Claim, metric: &MetricDescription, results: &RunResults) -> Vec<String> {
+    const MAX_CAVEATS: usize = 2;
+    let subject = caveat_subject(&metric.name, &metric.what);
+    let points = selected_points(claim, results);
+    let caveats = results
+        .records
+        .iter()
+        .filter(|record| !record.caveats.is_empty() && points.contains(&record.point))
+        .filter(|record| {
+            let point = &results.description.points[record.point];
+            claim
+                .topology
+                .as_ref()
+                .is_none_or(|name| point.topology(name) == Some(record.topology))
+                && point
+                    .strategies
+                    .get(record.strategy)
+                    .is_some_and(|strategy| involves(claim, &strategy.name))
+        })
+        .flat_map(|record| &record.caveats)
+        .filter_map(|caveat| caveat.strip_prefix(&subject));
+    occurrences(caveats)
+        .into_iter()
+        .take(MAX_CAVEATS)
+        .map(|(text, count)| {
+            format!(
+                "in {}, the metric{}",
+                counted(count, "trial"),
+                text.trim_end_matches('.')
+            )
+        })
+        .collect()
+}
+
+fn involves(claim: &Claim, strategy: &str) -> bool {
+    match &claim.expectation {
+        ExpectedResult::Between { of, .. } => of == strategy,
+        ExpectedResult::Ratio { of, over: than, .. }
+        | ExpectedResult::Above { of, than, .. }
+        | ExpectedResult::Below { of, than, .. } => of == strategy || than == strategy,
+        _ => true,
     }
 }
 

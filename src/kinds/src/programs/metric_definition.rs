@@ -1,5 +1,7 @@
 //! Computes a plan's metrics as statistics of the values that programs output. Performs no I/O.
 
+mod unmatched_rows;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -227,30 +229,6 @@ impl ResultFileColumn {
         }))
     }
 
-    /// Returns a caveat if the filter matches no row, which a count of 0 would hide. A Boolean
-    /// filter on Boolean cells needs none, as it cannot be misspelt.
-    pub(super) fn unmatched_filter(
-        &self,
-        tables: &[ResultTable],
-    ) -> Result<Option<String>, ColumnError> {
-        let file = &self.file;
-        if !self.only.is_empty() && tables.iter().all(|table| table.rows.is_empty()) {
-            return Ok(Some(format!("{file} has no rows")));
-        }
-        let mut is_boolean = true;
-        for table in tables {
-            if !self.cells(table, &self.name)?.is_empty() {
-                return Ok(None);
-            }
-            for (name, value) in &self.only {
-                let index = self.column_index(table, name)?;
-                is_boolean &= boolean(value).is_some()
-                    && table.rows.iter().all(|row| boolean(&row[index]).is_some());
-            }
-        }
-        Ok((!is_boolean).then(|| format!("no row of {file} matches its `where`")))
-    }
-
     /// Returns the mean and count of the values in each second of the load that has any.
     pub(super) fn seconds(
         &self,
@@ -446,19 +424,6 @@ mod tests {
                 .excluded_rows("put", &take, &tables)
                 .expect("columns");
             assert_eq!(found.map(|count| (count.excluded, count.rows)), expected);
-        }
-        for (text, expected) in [
-            ("ms,ok\n", Some("put.csv has no rows")),
-            (
-                "ms,ok\n1,yes\n",
-                Some("no row of put.csv matches its `where`"),
-            ),
-            ("ms,ok\n1,False\n", None),
-            ("ms,ok\n1,True\n1,error\n", None),
-        ] {
-            let table = ResultTable::from_csv("put", text).expect("a table");
-            let found = column.unmatched_filter(&[table]).expect("columns");
-            assert_eq!(found.as_deref(), expected, "{text}");
         }
     }
 

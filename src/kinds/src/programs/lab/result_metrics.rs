@@ -4,12 +4,12 @@ use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use super::environment::TrialEnvironment;
-use crate::programs::metric_definition::{LoadPeriod, MetricSource, ResultFileColumn, Statistic};
+use crate::programs::metric_definition::{LoadPeriod, MetricSource, ResultFileColumn};
 use crate::programs::printed_metrics;
 use crate::programs::{ProgramsScenario, json_columns};
 use longhaul_core::sanitize::excerpt;
 use longhaul_experiment::result_table::{FullPrecision, ResultTable, TableRow};
-use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_experiment::trial_outcome::{TrialOutcome, caveat_subject};
 
 /// Computes the metrics of a trial whose programs have exited.
 pub(super) fn outcome(
@@ -41,14 +41,22 @@ pub(super) fn outcome(
                 )?),
                 MetricSource::Column(column) => {
                     excluded.extend(column.excluded_rows(&metric.name, take, &tables)?);
-                    if *take == Statistic::Count
-                        && let Some(reason) = column.unmatched_filter(&tables)?
-                    {
+                    let mut value = column.metric(take, metric.unit, &tables, period)?;
+                    if let Some(unmatched) = column.unmatched_rows(take, &tables)? {
+                        if !unmatched.is_zero {
+                            value = f64::NAN;
+                        }
+                        let subject = caveat_subject(&metric.name, &metric.what);
+                        let state = if value.is_nan() {
+                            "has no value"
+                        } else {
+                            "is 0"
+                        };
                         outcome
                             .caveats
-                            .push(format!("`{}` is 0 because {reason}.", metric.name));
+                            .push(format!("{subject} {state} because {}.", unmatched.reason));
                     }
-                    column.metric(take, metric.unit, &tables, period)?
+                    value
                 }
             };
             let factor = if take.is_of_rows() {
