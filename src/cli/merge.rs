@@ -9,6 +9,7 @@ use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::{self, MergeSummary};
 use longhaul_experiment::plan::TestbedKind;
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::{RunDirectory, RunLock};
 use longhaul_report::plot::PageFormat;
 
@@ -45,8 +46,8 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     report(&summary, &args.output, out)?;
     writeln!(
         out,
-        "{} runs merged into {}",
-        args.runs.len(),
+        "{} merged into {}",
+        counted(args.runs.len(), "run"),
         args.output.display()
     )?;
     if summary.missing.is_empty() {
@@ -56,7 +57,9 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     if left > 0 {
         writeln!(
             out,
-            "{left} trials are missing; merge their shards too, or run them with {}",
+            "{} {} missing; merge the other shards too, or run the rest with {}",
+            counted(left, "trial"),
+            if left == 1 { "is" } else { "are" },
             resume_command(&args.output)
         )?;
     }

@@ -17,6 +17,7 @@ use longhaul_core::storage;
 use longhaul_core::terminal;
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::plan::{PlanError, PlanOverride, TestbedOptions};
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::{InputDigests, PlanFileCopies, RunDirectory};
 use longhaul_experiment::trials::Plan;
 use longhaul_kinds::KINDS;
@@ -327,9 +328,9 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
     }
     let _ = writeln!(
         text,
-        "\n  {} trials: {} repetitions, seed {}",
-        trials.len(),
-        plan.repetitions,
+        "\n  {}: {}, seed {}",
+        counted(trials.len(), "trial"),
+        counted(plan.repetitions as usize, "repetition"),
         plan.seed
     );
     text + &notes(plan) + &note_lines(&plan.undecidable_claims())

@@ -206,7 +206,15 @@ pub(super) fn conclude(
     format: PageFormat,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let report = report::make(directory, description)?;
+    print_and_write(&report::make(directory, description)?, output, format, out)
+}
+
+pub(super) fn print_and_write(
+    report: &report::Report,
+    output: &Path,
+    format: PageFormat,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     // Print first, as the disk may be full. A closed pipe, as in `… | head`, must not prevent
     // writing the files.
     let summary = report.summary(terminal::columns(std::io::stdout()));

@@ -209,7 +209,7 @@ fn until_decided_option_stops_once_all_claims_have_verdicts() {
     let printed = expect_exit(folder, "run plan.yaml --until-decided 64 --output run", 0);
     assert_has(
         &printed,
-        "1 claims are unclear after 1 repetitions; continuing to 4",
+        "1 claim is unclear after 1 repetition; continuing to 4",
     );
     assert_has(&printed, "✓ held: slower");
     assert_has(&printed, "widened for interim check");

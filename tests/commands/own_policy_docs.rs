@@ -137,7 +137,7 @@ fn failing_program_fails_only_its_trial() {
         "question: {\"hello\":\"longhaul/policy/v1\"",
         "no such table",
         "2 trials run; results are in run",
-        "1 trials left",
+        "1 trial left",
     ] {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }

@@ -272,7 +272,7 @@ fn repeat_says_whether_it_matches() {
         "run first/plan.yaml --output one --trial p0-t0-r1-s0",
         0,
     );
-    assert_has(&printed, "differs from the original first in 1 of 1 trials");
+    assert_has(&printed, "differs from the original first in 1 of 1 trial");
     assert_has(&printed, ", trial p0-t0-r1-s0\n");
     assert!(
         !printed.contains("repetitions") && !printed.contains("of 16"),

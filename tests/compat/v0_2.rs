@@ -98,7 +98,7 @@ fn assert_reported_and_resumed(name: &str) {
     fs::remove_dir_all(copy.join(FIRST_TRIAL)).unwrap();
     let line = format!("run {name}/plan.yaml --repetitions 1 --output {name} --resume");
     let printed = run(folder.path(), &line);
-    assert!(printed.contains("1 trials run"), "{printed}");
+    assert!(printed.contains("1 trial run"), "{printed}");
     assert_same_fields(&stored(name).join(FIRST_TRIAL), &copy.join(FIRST_TRIAL));
 }
 

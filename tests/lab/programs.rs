@@ -396,6 +396,7 @@ claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
         "? unclear: no error",
         "the metric has no value because no row of r.csv has `st: error` (seen: `ERROR`, `ok`)",
         "note: The metric “errors” (`e`)",
+        "`stop` freezes a program",
     ] {
         assert_eq!(printed.matches(part).count(), 1, "{part}: {printed}");
     }

@@ -261,7 +261,7 @@ fn stopped_run_cleans_up_and_is_resumable() {
                     describe(&ended)
                 );
                 let printed = String::from_utf8_lossy(&ended.stdout);
-                assert!(printed.contains("1 trials left"), "{printed}");
+                assert!(printed.contains("1 trial left"), "{printed}");
                 assert!(!folder.join("work").exists());
             } else {
                 assert_eq!(ended.status.signal(), Some(9));

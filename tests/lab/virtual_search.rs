@@ -85,7 +85,7 @@ timeline:
     let resumed = search(&user, "--repetitions 5 --until-failure --resume", 1);
     assert_has(
         &resumed,
-        &["3 of 5 seeds failed", "1 trials run, with no new failures"],
+        &["3 of 5 seeds failed", "1 trial run, with no new failures"],
     );
 }
 
@@ -250,7 +250,7 @@ faults: {kinds: partition, count: 3}"#,
     assert_eq!(again.status.code(), Some(1));
     assert_has(
         &describe(&again),
-        &["a stale value", "matches the original", "1 of 1 trials"],
+        &["a stale value", "matches the original", "1 of 1 trial"],
     );
     let control = ["run", "run/plan.yaml", "--seeds", "1", "--set", "faults=[]"];
     let [printed, _] = run(&user, &control, 0);

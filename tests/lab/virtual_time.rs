@@ -432,7 +432,7 @@ fn rare_failure_is_found_and_replayed() {
     let printed = describe(&output);
     assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(
-        printed.contains("matches the original search in 1 of 1 trials"),
+        printed.contains("matches the original search in 1 of 1 trial"),
         "{printed}"
     );
     let [capture, log] = ["packets.pcap", "all.log"].map(|file| {

@@ -9,6 +9,7 @@ use longhaul_experiment::execute::virtual_time::RecordingMode;
 use longhaul_experiment::execute::{FailedTrial, RunSummary};
 use longhaul_experiment::failure_reason::is_undecided;
 use longhaul_experiment::plan::TestbedKind;
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::session::RunSession;
 
@@ -28,7 +29,8 @@ pub(super) fn finish(
     let count = summary.run + summary.failed.len();
     writeln!(
         out,
-        "{count} trials run; results are in {}",
+        "{} run; results are in {}",
+        counted(count, "trial"),
         folder.display()
     )?;
     if summary.left == 0 {
@@ -98,8 +100,8 @@ pub(super) fn finish(
     };
     writeln!(
         out,
-        "{} trials left; {action} with longhaul run {}{common}{more} --output {} --resume",
-        summary.left - failures,
+        "{} left; {action} with longhaul run {}{common}{more} --output {} --resume",
+        counted(summary.left - failures, "trial"),
         args.plan_arguments(),
         quoted(&folder.to_string_lossy())
     )?;
@@ -123,9 +125,12 @@ pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
         let others = match all - 1 {
             0 => String::new(),
             more if failed.iter().any(|trial| is_undecided(&trial.why)) => {
-                format!("\n  {more} more trials of {strategy} did not pass")
+                format!(
+                    "\n  {} of {strategy} did not pass",
+                    counted(more, "more trial")
+                )
             }
-            more => format!("\n  {more} more trials of {strategy} failed"),
+            more => format!("\n  {} of {strategy} failed", counted(more, "more trial")),
         };
         let _ = writeln!(
             crate::cli::terminal::errors(),

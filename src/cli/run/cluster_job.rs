@@ -12,6 +12,7 @@ use crate::cli::merge::{report, resume_command, trials_left};
 use crate::cli::terminal;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::engine::{ENGINES, JobEngine, first_error};
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::session::{JobOptions, JobOutcome};
 use longhaul_kubernetes::parse_image;
 
@@ -101,7 +102,8 @@ pub(super) fn conclude(
     let record = if args.record { " --record" } else { "" };
     writeln!(
         out,
-        "{left} trials left; continue with {}{options}{}{record}",
+        "{} left; continue with {}{options}{}{record}",
+        counted(left, "trial"),
         attach_command(args.job.on.as_deref().unwrap_or_default(), run),
         args.kernel.as_flags()
     )?;

@@ -7,6 +7,7 @@ use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::FailedTrial;
 use longhaul_experiment::failure_reason::reason;
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::search::{ReplayOutcome, ShrinkOutcome, ShrunkTrial};
 use longhaul_experiment::session::{FailureFindings, RunSession};
@@ -64,7 +65,10 @@ fn shrunk_lines(shrunk: &ShrunkTrial) -> Vec<String> {
     let ShrunkTrial { drawn, trials, .. } = shrunk;
     let mut lines = vec![match shrunk.faults.len() {
         0 => "the trial also fails without any of the random faults".to_owned(),
-        left => format!("shrunk in {trials} trials; faults left: {left} of {drawn}"),
+        left => format!(
+            "shrunk in {}; faults left: {left} of {drawn}",
+            counted(*trials, "trial")
+        ),
     }];
     lines.extend(shrunk.faults.iter().map(|fault| format!("  - {fault}")));
     if shrunk.replay != ReplayOutcome::Identical {

@@ -28,6 +28,7 @@ use super::virtual_time::VirtualTimeArgs;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::Shard;
 use longhaul_experiment::execute;
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::report;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::session::{
@@ -200,10 +201,8 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         let notes = super::plan::note_lines(&plan.undecidable_claims());
         write!(super::terminal::errors(), "{notes}")?;
     }
-    // The summary has the notes too, but it comes late for real programs, and a shard has none.
-    if !plan.testbed.is_simulated() || args.shard.is_some() {
-        write!(super::terminal::errors(), "{}", super::plan::notes(plan))?;
-    }
+    let notes = super::plan::note_lines(&early_notes(args, plan));
+    write!(super::terminal::errors(), "{notes}")?;
     let mut session = RunSession::new(prepared)?;
     // Block signals before any thread starts, so that none of them receives one.
     stop_on_signal(&session)?;
@@ -216,10 +215,19 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     };
     writeln!(
         out,
-        "{undecided} claims are unclear after {} repetitions",
-        session.plan().repetitions
+        "{}",
+        progress_lines::unclear_claims(undecided, session.plan().repetitions)
     )?;
     Ok(ExitCode::from(u8::from(undecided > 0)))
+}
+
+/// Returns the notes to print before the trials. The summary comes late for real programs, and a
+/// shard has none.
+fn early_notes(args: &RunArgs, plan: &Plan) -> Vec<String> {
+    if plan.testbed.is_simulated() && args.shard.is_none() {
+        return Vec::new();
+    }
+    plan.notes()
 }
 
 /// Converts a session's error to the one that the command reports.
@@ -268,7 +276,9 @@ fn conclude(
             report::make(&directory, &description)?.write(folder, PageFormat::default())?;
         }
         None => {
-            super::report::conclude(&directory, &description, folder, PageFormat::default(), out)?;
+            let mut report = report::make(&directory, &description)?;
+            report.omit_notes(&early_notes(args, session.plan()));
+            super::report::print_and_write(&report, folder, PageFormat::default(), out)?;
         }
     }
     print_failures(&summary.failed, &directory);
@@ -280,7 +290,11 @@ fn conclude(
         failure_search::examine(session, &directory, &summary.failed, out)?;
     }
     if session.known_failures() > 0 && summary.left == 0 {
-        writeln!(out, "{} trials run, with no new failures", summary.run)?;
+        writeln!(
+            out,
+            "{} run, with no new failures",
+            counted(summary.run, "trial")
+        )?;
         return Ok(ExitCode::from(1));
     }
     finish(&summary, args, session, out)

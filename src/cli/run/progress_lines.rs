@@ -12,6 +12,7 @@ use crate::cli::progress::TrialProgress;
 use crate::cli::terminal;
 use longhaul_core::sanitize::shown_path;
 use longhaul_experiment::execute::about;
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::session::{SessionEvent, SessionObserver, TrialObserver};
 
 /// Without a terminal, shorter runs print no progress.
@@ -32,8 +33,9 @@ impl SessionObserver for ProgressPrinter<'_> {
                 let engine = job.engine.name();
                 writeln!(
                     self.out,
-                    "job {} on {engine} runs {trials} trials; to attach again: {}",
+                    "job {} on {engine} runs {}; to attach again: {}",
                     job.handle.id,
+                    counted(trials, "trial"),
                     attach_command(engine, run)
                 )?;
                 self.out.flush()?;
@@ -44,8 +46,8 @@ impl SessionObserver for ProgressPrinter<'_> {
                 next,
             } => writeln!(
                 self.out,
-                "{undecided} claims are unclear after {repetitions} repetitions; continuing to \
-                 {next} repetitions"
+                "{}; continuing to {next} repetitions",
+                unclear_claims(undecided, repetitions)
             )?,
         }
         Ok(())
@@ -62,6 +64,15 @@ impl SessionObserver for ProgressPrinter<'_> {
         };
         Arc::new(TrialBar { bar, log })
     }
+}
+
+pub(super) fn unclear_claims(count: usize, repetitions: u32) -> String {
+    let verb = if count == 1 { "is" } else { "are" };
+    format!(
+        "{} {verb} unclear after {}",
+        counted(count, "claim"),
+        counted(repetitions as usize, "repetition")
+    )
 }
 
 /// Progress in whole lines, for pipes and files, which cannot show a bar.
@@ -99,7 +110,11 @@ impl ProgressLog {
 }
 
 fn progress_line(ended: usize, count: usize, left: Duration) -> String {
-    format!("{ended} of {count} trials done, {} left", about(left))
+    format!(
+        "{ended} of {} done, {} left",
+        counted(count, "trial"),
+        about(left)
+    )
 }
 
 struct TrialBar {

@@ -63,7 +63,7 @@ pub mod lab;
 pub mod link_change_event;
 pub mod metric_validity;
 pub mod plan;
-mod plural;
+pub mod plural;
 pub mod program_failure;
 pub mod report;
 pub mod result_table;

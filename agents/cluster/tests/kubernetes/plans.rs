@@ -64,7 +64,8 @@ fn metrics(cluster: &Cluster, text: &str, trials: usize) -> String {
         plan.display(),
         run.display()
     ));
-    ran.printed(&format!("{trials} trials run"));
+    let noun = if trials == 1 { "trial" } else { "trials" };
+    ran.printed(&format!("{trials} {noun} run"));
     std::fs::read_to_string(run.join("metrics.csv")).unwrap()
 }
 
@@ -188,7 +189,7 @@ fn programs_run_and_are_cleaned_up() {
         let output = file(output);
         format!("run {} --output {}", plan.display(), output.display())
     };
-    cluster.longhaul(&run("one")).printed("1 trials run");
+    cluster.longhaul(&run("one")).printed("1 trial run");
     let metrics = fs::read_to_string(file("one/metrics.csv")).unwrap();
     assert_eq!(values(&metrics, "written"), [3.0], "{metrics}");
     assert_eq!(processes_with(&sleeps), 0);
@@ -244,7 +245,7 @@ fn external_program_balances_requests(cluster: &Cluster) {
         file("plan.yaml").display(),
         run.display()
     );
-    cluster.longhaul(&command).printed("1 trials run");
+    cluster.longhaul(&command).printed("1 trial run");
     let requests = fs::read_to_string(run.join("trials/p0-t0-r0-s0/requests.csv")).unwrap();
     let sent = requests.lines().count() - 1;
     // A late reply sends a request to the nearest instance instead, which can happen on a busy

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::run_history;
 use crate::kind_traits::TrialRecord;
 use crate::plan::{DrawDefault, NodeDraws, TestbedKind, TrialId};
+use crate::plural::counted;
 use crate::run::{
     DirectoryError, GuestKernel, InputDigests, PlanFileCopies, Provenance, ProvenanceMismatch,
     RunDescription, RunDirectory, missing_trials,
@@ -198,7 +199,8 @@ fn check_trials(runs: &[SourceRun], points: &[Vec<Vec<usize>>]) -> Result<Vec<St
         }
     }
     let note = format!(
-        "{differing} trials ran more than once with different results; the first result of each is kept"
+        "{} ran more than once with different results; the first result of each is kept",
+        counted(differing, "trial")
     );
     Ok(Vec::from_iter((differing > 0).then_some(note)))
 }

@@ -8,6 +8,7 @@ use super::merge::SourceRun;
 use crate::kind_traits::TrialRecord;
 use crate::lab::packet_and_log_recorder;
 use crate::plan::{TestbedKind, TrialId};
+use crate::plural::counted;
 use crate::run::{DirectoryError, Provenance, ProvenanceMismatch, TRIALS, list_trials, read_json};
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_testbed::lab::program::LOGS;
@@ -96,13 +97,15 @@ impl fmt::Display for RerunComparison {
         } else if self.differing.is_empty() {
             writeln!(
                 f,
-                "matches the original {original} in {count} of {count} trials"
+                "matches the original {original} in {count} of {}",
+                counted(count, "trial")
             )?;
         } else {
             writeln!(
                 f,
-                "differs from the original {original} in {} of {count} trials: {}",
+                "differs from the original {original} in {} of {}: {}",
                 self.differing.len(),
+                counted(count, "trial"),
                 list_trials(&self.differing)
             )?;
         }

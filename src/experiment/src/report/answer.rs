@@ -80,12 +80,8 @@ pub(super) fn section(
     let mut others: Vec<&JudgedClaim> = judged.iter().collect();
     if let Some(index) = main_claim(judged) {
         let claim = others.remove(index);
-        let source = claim
-            .source
-            .as_ref()
-            .map_or_else(String::new, |source| format!(" ({source})"));
         blocks.push(Block::Heading(headline(claim)));
-        blocks.push(Block::Text(format!("Expected{source}: {}", claim.expected)));
+        blocks.push(Block::Text(expectation(claim)));
         blocks.extend(observed(claim));
         blocks.extend(values.map(Block::Text));
     } else if let Some(values) = values {
@@ -112,6 +108,39 @@ pub(super) fn section(
     titled(ANSWER_SECTION, blocks)
 }
 
+/// States the tested bounds. They are attributed to the source only if the claim does not deviate.
+fn expectation(claim: &JudgedClaim) -> String {
+    let expected = &claim.expected;
+    match (&claim.source, &claim.deviation) {
+        (None, _) => format!("Expected: {expected}"),
+        (Some(source), None) => format!("Expected ({source}): {expected}"),
+        (Some(source), Some(deviation)) => {
+            format!("Tested here as: {expected}. This deviates from {source}: {deviation}")
+        }
+    }
+}
+
+/// Splits the evidence of a verdict that depends on the topology or sweep point into its findings.
+pub(super) fn finding_lines(claim: &JudgedClaim, evidence: &str) -> Vec<String> {
+    if claim.verdict != Verdict::Depends {
+        return vec![evidence.to_owned()];
+    }
+    let mut text = evidence.replacen("; assumes ", "\nassumes ", 1);
+    for verdict in [
+        Verdict::Held,
+        Verdict::Exceeded,
+        Verdict::NotHeld,
+        Verdict::Unclear,
+    ] {
+        let word = verdict.word();
+        text = text.replace(
+            &format!("; {word} "),
+            &format!("\n{} {word} ", verdict.sign()),
+        );
+    }
+    text.lines().map(str::to_owned).collect()
+}
+
 /// States the evidence for a verdict. Findings that disagree get a line each.
 fn observed(claim: &JudgedClaim) -> Vec<Block> {
     let label = if has_interval(claim) {
@@ -119,21 +148,13 @@ fn observed(claim: &JudgedClaim) -> Vec<Block> {
     } else {
         "Observed:"
     };
-    let mut evidence = claim.evidence();
+    let evidence = claim.evidence();
     if claim.verdict != Verdict::Depends {
         return vec![Block::Text(format!("{label} {evidence}"))];
     }
-    for verdict in [Verdict::Held, Verdict::Exceeded, Verdict::NotHeld] {
-        let word = verdict.word();
-        evidence = evidence.replace(
-            &format!("; {word} "),
-            &format!("\n{} {word} ", verdict.sign()),
-        );
-    }
-    let evidence = evidence.replacen("; assumes ", "\nassumes ", 1);
     vec![
         Block::Text(label.to_owned()),
-        Block::List(evidence.lines().map(str::to_owned).collect()),
+        Block::List(finding_lines(claim, &evidence)),
     ]
 }
 
@@ -155,17 +176,33 @@ fn caution(caveats: &[String], place: &str) -> Option<Block> {
     }))
 }
 
-/// Lists a few claims. Of many, it counts the verdicts and lists the first that are refuted.
+/// Counts the claims of each verdict, as in `3 held, 1 unclear`.
+fn verdict_counts(claims: &[&JudgedClaim]) -> String {
+    let counts: Vec<String> = occurrences(claims.iter().map(|claim| claim.verdict.word()))
+        .into_iter()
+        .map(|(verdict, count)| format!("{count} {verdict}"))
+        .collect();
+    counts.join(", ")
+}
+
+/// Returns the claims that are refuted, followed by those that are refuted in part.
+fn refuted(mut claims: Vec<&JudgedClaim>) -> Vec<&JudgedClaim> {
+    claims.retain(|claim| matches!(claim.verdict, Verdict::NotHeld | Verdict::Depends));
+    claims.sort_by_key(|claim| claim.verdict != Verdict::NotHeld);
+    claims
+}
+
+/// Lists a few claims. Of many, it lists the first that are refuted.
 fn other_claims(mut claims: Vec<&JudgedClaim>) -> Vec<Block> {
-    let mut blocks = Vec::new();
+    if claims.is_empty() {
+        return Vec::new();
+    }
+    let mut blocks = vec![Block::Heading(format!(
+        "Other claims: {}",
+        verdict_counts(&claims)
+    ))];
     if claims.len() > MAX_OTHER_CLAIMS {
-        let counts: Vec<String> = occurrences(claims.iter().map(|claim| claim.verdict.word()))
-            .into_iter()
-            .map(|(verdict, count)| format!("{count} {verdict}"))
-            .collect();
-        blocks.push(Block::Text(format!("Other claims: {}.", counts.join(", "))));
-        claims.retain(|claim| matches!(claim.verdict, Verdict::NotHeld | Verdict::Depends));
-        claims.sort_by_key(|claim| claim.verdict != Verdict::NotHeld);
+        claims = refuted(claims);
         claims.truncate(MAX_OTHER_CLAIMS);
     }
     if !claims.is_empty() {
@@ -174,15 +211,29 @@ fn other_claims(mut claims: Vec<&JudgedClaim>) -> Vec<Block> {
     blocks
 }
 
-/// Returns lines that set the main claim beside its result, if it is from a publication.
+/// Returns lines that set the main claim beside its result, if it is from a publication. They also
+/// name every other claim that is refuted.
 pub(super) fn beside_source(judged: &[JudgedClaim]) -> Option<String> {
-    let claim = &judged[main_claim(judged)?];
-    Some(format!(
-        "paper:       {} ({})\ntested as:   {}\nthis run:    {}; {}\n",
-        OneLine(claim.says.trim()),
-        OneLine(claim.source.as_ref()?),
-        OneLine(&claim.expected),
-        claim.verdict.word(),
-        OneLine(&claim.seen)
-    ))
+    let mut others: Vec<&JudgedClaim> = judged.iter().collect();
+    let claim = others.remove(main_claim(judged)?);
+    let mut lines = vec![
+        format!(
+            "paper:       {} ({})",
+            OneLine(claim.says.trim()),
+            OneLine(claim.source.as_ref()?)
+        ),
+        format!("tested as:   {}", OneLine(&claim.expected)),
+        format!(
+            "this claim:  {}; {}",
+            claim.verdict.word(),
+            OneLine(&claim.seen)
+        ),
+    ];
+    if !others.is_empty() {
+        lines.push(format!("the others:  {}", verdict_counts(&others)));
+    }
+    for other in refuted(others) {
+        lines.push(format!("             {}", OneLine(headline(other))));
+    }
+    Some(lines.join("\n") + "\n")
 }

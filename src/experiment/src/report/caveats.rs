@@ -2,6 +2,7 @@
 
 use super::results::RunResults;
 use crate::plan::TestbedKind;
+use crate::plural::counted;
 use crate::run::RunDescription;
 
 pub(super) fn caveats(results: &RunResults) -> Vec<String> {
@@ -75,7 +76,10 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
     let failed = results.metadata.failed.len() - results.final_failures().len();
     if failed > 0 && done < planned {
         return Some(format!(
-            "{done} of {planned} trials have passed, and {failed} have not; all numbers are based on those that passed"
+            "{} of {} passed, and {} did not; all numbers are based on those that passed",
+            results.records.len(),
+            counted(planned, "trial"),
+            results.metadata.failed.len()
         ));
     }
     // The plan of a shrunk failure selects only that trial. If the command line has asked for
@@ -88,7 +92,10 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
             .iter()
             .any(|id| Some(&id.to_string()) == selected);
     (done < planned && !is_whole_part && !is_single_failure).then(|| {
-        format!("{done} of {planned} trials have finished; all numbers are based on those")
+        format!(
+            "{done} of {} finished; all numbers are based on those",
+            counted(planned, "trial")
+        )
     })
 }
 

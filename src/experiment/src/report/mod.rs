@@ -269,6 +269,13 @@ impl Report {
         self.summary.text(columns)
     }
 
+    /// Leaves notes that the user has already seen out of the summary. The page keeps them.
+    pub fn omit_notes(&mut self, notes: &[String]) {
+        for note in notes {
+            self.summary.remove_note(note);
+        }
+    }
+
     /// Returns the last lines for a terminal: a published main claim beside its result, and the
     /// path of the main figure in `output`.
     pub fn closing_lines(&self, output: &Path) -> String {

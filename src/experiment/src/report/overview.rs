@@ -115,9 +115,9 @@ pub(super) fn by_topology(
         .map(|topology| topology.name.as_str());
     let head: Vec<&str> = std::iter::once("strategy").chain(names).collect();
     let caption = format!(
-        "{}, by topology: mean (minimum–maximum) over {} repetitions",
+        "{}, by topology: mean (minimum–maximum) over {}",
         metric.heading(),
-        results.description.repetitions
+        counted(results.description.repetitions as usize, "repetition")
     );
     page_blocks::table(caption, &head, rows.collect())
 }

@@ -123,8 +123,10 @@ impl fmt::Display for MissingValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} in {} of {} trials",
-            self.label, self.count, self.total
+            "{} in {} of {}",
+            self.label,
+            self.count,
+            counted(self.total, "trial")
         )
     }
 }

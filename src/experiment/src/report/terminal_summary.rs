@@ -46,6 +46,12 @@ impl TerminalSummary {
         let _ = writeln!(self.after, "note: {}", OneLine(note));
     }
 
+    pub(super) fn remove_note(&mut self, note: &str) {
+        self.after = self
+            .after
+            .replace(&format!("note: {}\n", OneLine(note)), "");
+    }
+
     /// Formats the summary, splitting the tables to fit `columns` characters if that is given.
     pub fn text(&self, columns: Option<usize>) -> String {
         let mut parts = Vec::new();
@@ -134,7 +140,11 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     let mut text = String::new();
     let done = results.done();
     let name = OneLine(&results.description.name);
-    let _ = writeln!(text, "{name} ({done} of {} trials)", results.planned());
+    let _ = writeln!(
+        text,
+        "{name} ({done} of {})",
+        counted(results.planned(), "trial")
+    );
     if let Some(phrase) = versions(results) {
         let _ = writeln!(text, "trials run by {}", OneLine(phrase));
     }
@@ -166,7 +176,8 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
             let _ = writeln!(text, "  source:     {}", OneLine(source));
         }
         let _ = writeln!(text, "  expected:   {}", OneLine(&claim.expected));
-        let _ = writeln!(text, "  observed:   {}", OneLine(&claim.seen));
+        let findings = answer::finding_lines(claim, &OneLine(&claim.seen).to_string());
+        let _ = writeln!(text, "  observed:   {}", findings.join("\n              "));
         for assumption in &claim.assumes {
             let _ = writeln!(
                 text,

@@ -11,6 +11,7 @@ use super::results::{RunResults, split_key};
 use super::trial_biases::{self, TrialBiases};
 use crate::kind_traits::TrialRecord;
 use crate::metric_validity::{Flaw, Requirement};
+use crate::plural::counted;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -114,7 +115,7 @@ impl fmt::Display for TrialCounts {
         ]
         .into_iter()
         .filter(|(count, _)| *count > 0)
-        .map(|(count, what)| format!("{count} of {} trials {what}", self.planned))
+        .map(|(count, what)| format!("{count} of {} {what}", counted(self.planned, "trial")))
         .chain(self.flaw.iter().chain(&overload).map(Flaw::to_string))
         .collect();
         f.write_str(&parts.join(", "))
@@ -301,9 +302,9 @@ impl RunResults<'_> {
         let retried = self.metadata.retried.len();
         let repaired = (retried > 0).then(|| {
             format!(
-                "{retried} of {} trials failed in an earlier attempt, and count with their later \
+                "{retried} of {} failed in an earlier attempt, and count with their later \
                  result; earlier-failure.txt in each trial's folder has the reason",
-                self.planned()
+                counted(self.planned(), "trial")
             )
         });
         groups

@@ -141,7 +141,10 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     } = verdict.trials;
     let mut seen = verdict.seen;
     if retried > 0 {
-        seen = format!("{seen}; {retried} of {planned} trials succeeded only when run again");
+        seen = format!(
+            "{seen}; {retried} of {} succeeded only when run again",
+            counted(planned, "trial")
+        );
     }
     let mut assumes = verdict.assumes;
     // A violation of an invariant is a fact, which no further trial can change.
@@ -241,8 +244,9 @@ fn may_miss(topologies: usize, repetitions: u32) -> Option<(f64, String)> {
         _ => (topologies * repetitions as usize, "trials", "in"),
     };
     let share = 1.0 - RISK.powf(1.0 / count as f64);
+    let sample = if count == 1 { "trial" } else { noun };
     let text = format!(
-        "{count} {noun} cannot rule out an outcome that occurs {all} {:.0} % of all {noun}",
+        "{count} {sample} cannot rule out an outcome that occurs {all} {:.0} % of all {noun}",
         100.0 * share
     );
     (share > RISK).then_some((share, text))

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::metrics::CrossDomainAffinityRow;
 use longhaul_consensus::{DomainModel, ServiceLocations};
 use longhaul_experiment::kind_traits::{PointDescription, TrialTables};
+use longhaul_experiment::plural::counted;
 use longhaul_experiment::result_table::{ResultTable, TableRow};
 use longhaul_report::page::SectionFigure;
 use longhaul_report::plot::DomainMap;
@@ -73,7 +74,10 @@ pub(super) fn figure(point: &PointDescription, trials: &[TrialTables]) -> Option
         outcomes.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         for ((cut, homes), count) in outcomes.into_iter().take(MAX_OUTCOMES) {
             let name = &strategy.name;
-            let title = format!("After, {name}: affinity {cut} in {count} of {total} trials");
+            let title = format!(
+                "After, {name}: affinity {cut} in {count} of {}",
+                counted(total, "trial")
+            );
             placements.push((title, homes));
         }
     }

@@ -351,7 +351,7 @@ fn unfinished_run_reports_progress() {
         let folder = tempfile::tempdir().expect("a folder");
         run_sweep(ONE_AXIS, trials, folder.path());
         let (judged, summary, text) = compose(folder.path());
-        let progress = format!("{trials} of 24 trials have finished");
+        let progress = format!("{trials} of 24 trials finished");
         assert!(text.contains(&progress) && summary.contains(&progress));
         check(&text);
         let verdict = judged[0].verdict;

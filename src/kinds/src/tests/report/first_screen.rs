@@ -123,3 +123,31 @@ fn refuted_claim_is_named_among_many() {
     assert_has(top, &["✗ not held: under 1 ms"]);
     assert_has(&terminal, &["figures/claim-1.svg"]);
 }
+
+#[test]
+fn held_main_claim_hides_neither_its_deviation_nor_other_verdicts() {
+    let (terminal, page) = outputs(
+        "  - {name: wan, uniform: {nodes: 2, delay: 70ms}}
+repetitions: 2
+claims:
+  - {says: fast, source: {paper: P}, deviation: our bound, metric: p50, of: only, atMost: 1s, invariant: true}
+  - {says: faster, metric: p50, of: only, atMost: 100ms, assume: deterministic}
+",
+    );
+    let (top, _) = page.split_once("<nav").expect("contents");
+    assert_has(
+        top,
+        &[
+            "Tested here as: ",
+            "deviates from P: our bound",
+            "Other claims: 1 depends</h3>",
+        ],
+    );
+    assert_has(
+        &terminal,
+        &[
+            "✗ not held on wan",
+            "the others: 1 depends ± depends: faster",
+        ],
+    );
+}
