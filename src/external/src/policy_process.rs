@@ -9,7 +9,7 @@ mod transcript;
 
 use std::ffi::OsStr;
 use std::io::{ErrorKind, Read, Write};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
@@ -84,6 +84,8 @@ pub struct PolicyProcess {
     received: Vec<u8>,
     stderr_tail: Vec<u8>,
     timeout: Duration,
+    /// The time for which the next question may stay unread before its timeout begins.
+    startup_time: Duration,
     transcript: Transcript,
 }
 
@@ -142,6 +144,7 @@ impl PolicyProcess {
             received: Vec::new(),
             stderr_tail: Vec::new(),
             timeout,
+            startup_time: Duration::ZERO,
             transcript: Transcript::default(),
         })
     }
@@ -159,6 +162,24 @@ impl PolicyProcess {
 
     pub(crate) const fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
+    }
+
+    /// Gives the program up to `time` to read its first question, in addition to the timeout.
+    pub(crate) fn with_startup_time(mut self, time: Duration) -> Self {
+        self.startup_time = time;
+        self
+    }
+
+    #[allow(unsafe_code)] // `nix` has no safe form of this request.
+    fn has_unread_input(&self) -> bool {
+        let Some(input) = &self.input else {
+            return false;
+        };
+        let mut bytes: nix::libc::c_int = 0;
+        // SAFETY: the pipe is open, and FIONREAD writes one `c_int`.
+        let status =
+            unsafe { nix::libc::ioctl(input.as_raw_fd(), nix::libc::FIONREAD, &raw mut bytes) };
+        status == 0 && bytes > 0
     }
 
     /// Returns the standard error since the last call.
@@ -246,13 +267,18 @@ impl PolicyProcess {
 
     /// Blocks until the program prints a complete line, and returns it.
     fn line(&mut self) -> Result<String, ReplyError> {
-        let deadline = Instant::now() + self.timeout;
+        let mut deadline = Instant::now() + self.timeout;
+        let latest = deadline + std::mem::take(&mut self.startup_time);
         let mut searched = 0;
         loop {
             if let Some(line) = self.take_line(searched)? {
                 return Ok(line);
             }
             searched = self.received.len();
+            if deadline < latest && self.has_unread_input() {
+                // The program may read the question at any time before the next check.
+                deadline = latest.min(Instant::now() + EXIT_POLL_INTERVAL + self.timeout);
+            }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Err(ReplyError::silent(self.timeout));

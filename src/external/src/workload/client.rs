@@ -37,9 +37,11 @@ pub(super) struct WorkloadClient<'a> {
     history: &'a File,
     number: usize,
     adapter: Option<PolicyProcess>,
-    /// The extra time for a new adapter. It grows until one has answered.
+    /// The extra time for the first answer of an adapter that connects only after it has read a
+    /// request. Once one has answered, it stays fixed during the load, where faults cause timeouts.
     startup_allowance: Duration,
     has_answered: bool,
+    is_load_over: bool,
     /// Number of attempted writes. It is part of each written value, so even a retry has its own.
     writes: usize,
 }
@@ -63,6 +65,7 @@ impl<'a> WorkloadClient<'a> {
             adapter: None,
             startup_allowance: Duration::ZERO,
             has_answered: false,
+            is_load_over: false,
             writes: 0,
         }
     }
@@ -80,6 +83,7 @@ impl<'a> WorkloadClient<'a> {
         if self.number >= servers.len() {
             return Ok(());
         }
+        self.is_load_over = true;
         let deadline = Instant::now() + settings.recovery;
         for &kind in &settings.types {
             // These reads also precede the last write, which would hide what a register has lost.
@@ -227,14 +231,16 @@ impl<'a> WorkloadClient<'a> {
                     Path::new("."),
                     timeout + self.startup_allowance,
                 )
-                .map_err(|error| error.cause)?,
+                .map_err(|error| error.cause)?
+                .with_startup_time(MAX_STARTUP.saturating_sub(self.startup_allowance)),
             ),
         };
         adapter.forget_conversation();
         let answer = adapter.ask(request);
         adapter.set_timeout(timeout);
         self.has_answered |= answer.is_ok();
-        if !self.has_answered && matches!(answer, Err(ReplyError::Silent(_))) {
+        if (self.is_load_over || !self.has_answered) && matches!(answer, Err(ReplyError::Silent(_)))
+        {
             self.startup_allowance = MAX_STARTUP
                 .min(self.config.settings.recovery)
                 .min(2 * self.startup_allowance + timeout);
@@ -264,4 +270,42 @@ fn parse_reply(answer: &str, operation: Operation) -> Result<Value, ReplyError> 
         "`{}`; expected {expected}",
         excerpt(answer)
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::WorkloadSettings;
+
+    #[test]
+    fn every_new_adapter_starts_outside_the_timeout() {
+        let config = DriverConfig {
+            settings: WorkloadSettings {
+                types: vec![DataType::Register],
+                clients: 1,
+                keys: 1,
+                interval: Duration::ZERO,
+                timeout: Duration::from_secs(1),
+                recovery: Duration::ZERO,
+            },
+            node: "a".to_owned(),
+            servers: vec!["a".to_owned()],
+            history: "unused".into(),
+            duration: None,
+            seed: 1,
+        };
+        // Each process answers once, and then hangs.
+        let script = r#"sleep 1.5; read -r line; echo '{"outcome": "ok"}'; exec sleep 99"#;
+        let command = ["sh", "-c", script].map(str::to_owned);
+        let history = tempfile::tempfile().expect("a file");
+        let mut client = WorkloadClient::new(&config, &command, &history, 0);
+        let write = Operation {
+            kind: DataType::Register,
+            key: 0,
+            is_read: false,
+        };
+        for expected in [true, false, true] {
+            assert_eq!(client.perform(write).expect("an outcome"), expected);
+        }
+    }
 }
