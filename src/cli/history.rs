@@ -27,7 +27,8 @@ Examples:
 
 Exit code: 0 passed, 1 failed, 2 undecided or an input error.")]
 pub(super) struct HistoryArgs {
-    /// Files with one operation on each line, as JSON; they are checked together
+    /// Files with one operation on each line, as JSON, or Jepsen's history.edn; they are checked
+    /// together
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Check to apply; may be given twice [default: linearizable for registers, noLostWrites for
@@ -46,7 +47,7 @@ const EXAMPLE_LINE: &str = r#"{"op":"write","value":1,"start":0,"end":1,"outcome
 /// Adds an example to an error in the first line, which suggests a file of another format.
 fn with_example(error: &InvalidHistory) -> String {
     match error {
-        InvalidHistory::Line(error) if error.line == 1 => {
+        InvalidHistory::Line(error) if error.suggests_other_format() => {
             format!("{error}; write one JSON object per line, such as {EXAMPLE_LINE}")
         }
         _ => error.to_string(),

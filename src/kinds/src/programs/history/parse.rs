@@ -1,5 +1,8 @@
 //! Parses the lines of a history. Performs no I/O.
 
+mod jepsen;
+mod jepsen_syntax;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -10,7 +13,7 @@ use longhaul_experiment::plan::plain_text;
 /// Maximum length of a line, whose value takes many times as much memory while it is parsed.
 const MAX_LINE_BYTES: usize = 16_000_000;
 
-#[derive(Deserialize)]
+#[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum OperationKind {
     Read,
@@ -49,6 +52,13 @@ pub struct HistoryError {
     problem: HistoryLineError,
 }
 
+impl HistoryError {
+    /// Returns `true` if the file may have another format altogether.
+    pub const fn suggests_other_format(&self) -> bool {
+        self.line == 1 && !matches!(self.problem, HistoryLineError::Jepsen(_))
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 enum HistoryLineError {
     #[error("{}", OneLine(short(&.0.to_string().replace(" at line 1 ", " at "), 160)))]
@@ -63,12 +73,17 @@ enum HistoryLineError {
     TooMany,
     #[error("the line has more than {MAX_LINE_BYTES} bytes; spread the elements over more keys")]
     TooLong,
+    #[error("invalid Jepsen event: {0}")]
+    Jepsen(#[from] jepsen::JepsenError),
 }
 
-/// Parses a history. Blank lines and unknown fields are ignored.
+/// Parses a history, which may be Jepsen's. Blank lines and unknown fields are ignored.
 pub fn parse(text: &str) -> Result<Vec<ClientOperation>, HistoryError> {
     let mut operations = Vec::new();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    if let Some(events) = jepsen_syntax::EventReader::detect(text) {
+        return jepsen::operations(events);
+    }
     for (line, text) in (1..).zip(text.lines()) {
         if operations.len() == MAX_OPERATIONS && !text.trim().is_empty() {
             let problem = HistoryLineError::TooMany;
@@ -85,7 +100,10 @@ fn parse_line(text: &str) -> Result<ClientOperation, HistoryLineError> {
     if text.len() > MAX_LINE_BYTES {
         return Err(HistoryLineError::TooLong);
     }
-    let line: HistoryLine = serde_json::from_str(text)?;
+    operation(serde_json::from_str(text)?)
+}
+
+fn operation(line: HistoryLine) -> Result<ClientOperation, HistoryLineError> {
     let values = line.value.iter().chain(&line.expected);
     if values.chain([&line.key]).any(is_inexact) {
         return Err(HistoryLineError::Inexact);
