@@ -66,13 +66,15 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     Ok(ExitCode::from(1))
 }
 
-/// Returns the number of missing trials. In virtual time a failure is a result.
+/// Returns the number of missing trials. A violation is a result, as is any failure in virtual
+/// time.
 pub(super) fn trials_left(summary: &MergeSummary, run: &Path) -> anyhow::Result<usize> {
     let (directory, description) = RunDirectory::existing(run)?;
     let is_virtual = TestbedKind::named(&description.testbed) == Some(TestbedKind::Virtual);
     let missing = summary.missing.iter();
     Ok(missing
         .filter(|id| !is_virtual || !directory.has_failed(**id))
+        .filter(|id| directory.violation(**id).is_none())
         .count())
 }
 

@@ -366,7 +366,12 @@ programs:
         let output = user.run(&["run", "plan.yaml", "--output", "out"]);
         let printed = describe(&output);
         assert_eq!(output.status.code(), Some(1), "{printed}");
-        for part in ["exit code 3", "`much` in column `ms`", "2 trials left"] {
+        for part in [
+            "exit code 3",
+            "`much` in column `ms`",
+            "1 trial showed a violation",
+            "1 trial left",
+        ] {
             assert!(printed.contains(part), "{part}: {printed}");
         }
         let out = user.folder().join("out");
@@ -374,6 +379,37 @@ programs:
         assert_eq!(log.unwrap(), "last words\n");
         assert!(out.join("trials/p0-t0-r0-s2/trial.json").exists());
         assert!(out.join("report.html").exists());
+    }
+}
+
+#[test]
+fn search_in_real_time_stops_at_a_violation_which_resuming_keeps() {
+    // The load fails only once, like a race.
+    const PLAN: &str = "repetitions: 2
+strategies: [{name: store}]
+programs:
+  duration: 1s
+  load: [{on: a, shell: true, run: 'if mkdir $MARKER; then echo lost; exit 1; fi', env: {MARKER: FOLDER/seen}}]
+";
+    let user = &User::all()[0];
+    user.write("net.csv", MATRIX);
+    let plan = PLAN.replace("FOLDER", user.folder().to_str().unwrap());
+    user.write("plan.yaml", &format!("{HEAD}{plan}"));
+    for (option, expected) in [
+        ("--until-failure", "(1 of 2 trials)"),
+        ("--resume", "(2 of 2 trials)"),
+    ] {
+        let output = user.run(&["run", "plan.yaml", "--output", "out", option]);
+        let printed = describe(&output);
+        assert_eq!(output.status.code(), Some(1), "{printed}");
+        for part in [expected, "1 trial run", "1 trial showed a violation"] {
+            assert!(printed.contains(part), "{part}: {printed}");
+        }
+        assert!(!printed.contains("--resume"), "{printed}");
+        let log = user
+            .folder()
+            .join("out/failed/p0-t0-r0-s0/logs/load-1-a.log");
+        assert_eq!(std::fs::read_to_string(log).unwrap(), "lost\n");
     }
 }
 

@@ -7,7 +7,7 @@ use super::RunArgs;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::virtual_time::RecordingMode;
 use longhaul_experiment::execute::{FailedTrial, RunSummary};
-use longhaul_experiment::failure_reason::is_undecided;
+use longhaul_experiment::failure_reason::{is_undecided, is_violation};
 use longhaul_experiment::plan::TestbedKind;
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
@@ -24,9 +24,13 @@ pub(super) fn finish(
     let folder = session.folder();
     let options = session.options();
     let is_virtual = plan.testbed == TestbedKind::Virtual;
-    // In virtual time a failure is a result, which another attempt would only repeat.
-    let failures = if is_virtual { summary.failed.len() } else { 0 };
-    let count = summary.run + summary.failed.len();
+    // A violation is a result. In virtual time every failure is, as it would only recur.
+    let failures = summary
+        .failed
+        .iter()
+        .filter(|trial| is_virtual || is_violation(&trial.why))
+        .count();
+    let count = summary.run + summary.failed.len() - session.kept_violations();
     writeln!(
         out,
         "{} run; results are in {}",
@@ -61,38 +65,18 @@ pub(super) fn finish(
             "replay the first {what} with: longhaul run {copy}{common}{record} --trial {}",
             first.id
         )?;
-        if args.until_failure || summary.left == failures {
-            return Ok(ExitCode::from(1));
-        }
+    } else if failures > 0 {
+        writeln!(
+            out,
+            "{} showed a violation; the evidence stays in {}",
+            counted(failures, "trial"),
+            folder.join("failed").display()
+        )?;
     }
-    let flags = [
-        (args.record, " --record"),
-        (args.until_failure, " --until-failure"),
-    ];
-    let flags = flags
-        .into_iter()
-        .filter(|(is_given, _)| *is_given)
-        .map(|(_, flag)| flag.to_owned());
-    let more: String = flags
-        .chain(
-            args.only
-                .iter()
-                .map(|name| format!(" --only {}", quoted(name))),
-        )
-        .chain(args.workers.map(|count| format!(" --workers {count}")))
-        .chain(
-            options
-                .selection
-                .trial
-                .iter()
-                .map(|id| format!(" --trial {id}")),
-        )
-        .chain(args.shard.map(|shard| format!(" --shard {shard}")))
-        .chain(
-            args.until_decided
-                .map(|limit| format!(" --until-decided {limit}")),
-        )
-        .collect();
+    if failures > 0 && (args.until_failure || summary.left == failures) {
+        return Ok(ExitCode::from(1));
+    }
+    let more = selection_flags(args, &options.selection.trial);
     let action = if summary.left == summary.failed.len() {
         "as they did not pass, try them again"
     } else {
@@ -106,6 +90,32 @@ pub(super) fn finish(
         quoted(&folder.to_string_lossy())
     )?;
     Ok(ExitCode::from(1))
+}
+
+/// Returns the options that a resumed run needs again, each preceded by a space.
+fn selection_flags(args: &RunArgs, trials: &[String]) -> String {
+    let flags = [
+        (args.record, " --record"),
+        (args.until_failure, " --until-failure"),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter(|(is_given, _)| *is_given)
+        .map(|(_, flag)| flag.to_owned());
+    flags
+        .chain(
+            args.only
+                .iter()
+                .map(|name| format!(" --only {}", quoted(name))),
+        )
+        .chain(args.workers.map(|count| format!(" --workers {count}")))
+        .chain(trials.iter().map(|id| format!(" --trial {id}")))
+        .chain(args.shard.map(|shard| format!(" --shard {shard}")))
+        .chain(
+            args.until_decided
+                .map(|limit| format!(" --until-decided {limit}")),
+        )
+        .collect()
 }
 
 /// Prints the first failure of each strategy, and the number of further failures.

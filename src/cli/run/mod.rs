@@ -118,8 +118,8 @@ pub(super) struct RunArgs {
     /// packet loss and injected faults
     #[arg(long, value_name = "N", conflicts_with = "repetitions", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = "Virtual time")]
     seeds: Option<u32>,
-    /// Stop at the first failed trial, record it, and find the fewest injected faults that
-    /// reproduce the failure
+    /// Stop at the first failed trial, also in real time. In virtual time, record it and find the
+    /// fewest injected faults that reproduce it
     #[arg(long, help_heading = "Virtual time")]
     until_failure: bool,
     /// Do not search for the fewest injected faults that reproduce a failure

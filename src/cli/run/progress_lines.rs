@@ -19,7 +19,7 @@ use longhaul_experiment::session::{SessionEvent, SessionObserver, TrialObserver}
 const LONG_RUN: Duration = Duration::from_secs(60);
 
 /// Minimum time between two lines of progress.
-const LINE_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct ProgressPrinter<'a> {
     pub(super) out: &'a mut dyn Write,
@@ -75,13 +75,36 @@ pub(super) fn unclear_claims(count: usize, repetitions: u32) -> String {
     )
 }
 
+/// Limits the rate of progress lines.
+pub(super) struct LineSchedule {
+    /// Earliest time of the next line, in seconds since the start.
+    next: AtomicU64,
+}
+
+impl LineSchedule {
+    pub(super) fn starting_at(first: Duration) -> Self {
+        Self {
+            next: AtomicU64::new(first.as_secs()),
+        }
+    }
+
+    /// Returns `true` if a line is due, and then schedules the next.
+    pub(super) fn take_due(&self, elapsed: Duration) -> bool {
+        let is_due = elapsed.as_secs() >= self.next.load(Ordering::Relaxed);
+        if is_due {
+            self.next
+                .store((elapsed + LINE_INTERVAL).as_secs(), Ordering::Relaxed);
+        }
+        is_due
+    }
+}
+
 /// Progress in whole lines, for pipes and files, which cannot show a bar.
 struct ProgressLog {
     count: usize,
     started: Instant,
     ended: AtomicUsize,
-    /// Earliest time of the next line, in seconds since the start.
-    next_line: AtomicU64,
+    schedule: LineSchedule,
 }
 
 impl ProgressLog {
@@ -92,18 +115,16 @@ impl ProgressLog {
             count,
             started: Instant::now(),
             ended: AtomicUsize::new(0),
-            next_line: AtomicU64::new(first_line.as_secs()),
+            schedule: LineSchedule::starting_at(first_line),
         }
     }
 
     /// Counts a trial that has ended `elapsed` after the start, and returns a line if one is due.
     fn count_trial(&self, elapsed: Duration) -> Option<String> {
         let ended = self.ended.fetch_add(1, Ordering::Relaxed) + 1;
-        if ended >= self.count || elapsed.as_secs() < self.next_line.load(Ordering::Relaxed) {
+        if ended >= self.count || !self.schedule.take_due(elapsed) {
             return None;
         }
-        self.next_line
-            .store((elapsed + LINE_INTERVAL).as_secs(), Ordering::Relaxed);
         let left = elapsed.mul_f64((self.count - ended) as f64 / ended as f64);
         Some(progress_line(ended, self.count, left))
     }

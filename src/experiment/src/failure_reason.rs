@@ -11,6 +11,33 @@ pub fn is_undecided(message: &str) -> bool {
         .is_some_and(|(subject, _)| subject.starts_with("check ") && subject.ends_with(UNDECIDED))
 }
 
+/// Parts of the messages of built-in checks that had nothing to judge.
+const MISSING_EVIDENCE: [&str; 3] = [
+    "the history is empty",
+    "there is nothing to check",
+    "no read follows",
+];
+
+/// Returns `true` for a failure of the system under test: a check or a load has failed, or a server
+/// has crashed. Other failures are those of the set-up, and may be tried again.
+// Released text: see `is_undecided`.
+pub fn is_violation(message: &str) -> bool {
+    message.split("\n  also, ").any(|part| {
+        let line = part.lines().next().unwrap_or_default();
+        let (subject, detail) = line.split_once(": ").unwrap_or((line, ""));
+        if subject.starts_with("check ") && subject.ends_with(" failed") {
+            return !MISSING_EVIDENCE.iter().any(|words| detail.contains(words));
+        }
+        let is_judge = ["check-", "load-"].iter().any(|prefix| {
+            subject
+                .strip_prefix(*prefix)
+                .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+        });
+        subject.contains(" has ended by itself ")
+            || (is_judge && subject.contains(" has ended with "))
+    })
+}
+
 /// Reduces the message of a failure to what the failures with the same cause have in common: all
 /// words of its program, but no nodes, numbers, lists or advice.
 // Released text: see `is_undecided`.
@@ -97,6 +124,25 @@ fn without_numbers(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failures_of_the_setup_are_no_violations() {
+        for (message, expected) in [
+            ("load-1 on a has ended with exit code 1: lost", true),
+            (
+                "db on b has ended by itself with exit code 1\n  at 1 s",
+                true,
+            ),
+            (
+                "check x failed: the history is empty\n  also, check-1 on a has ended with 1",
+                true,
+            ),
+            ("load-balancer on a has ended with exit code 1", false),
+            ("web is not ready on n1 within 60s", false),
+        ] {
+            assert_eq!(is_violation(message), expected, "{message}");
+        }
+    }
 
     #[test]
     fn reason_keeps_the_cause_and_drops_what_varies() {

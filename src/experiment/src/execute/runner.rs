@@ -67,7 +67,7 @@ pub struct FailedTrial {
 }
 
 impl FailedTrial {
-    fn new(trial: &Trial, why: String) -> Self {
+    pub(crate) fn new(trial: &Trial, why: String) -> Self {
         Self {
             id: trial.id,
             strategy: trial.strategy.name.clone(),

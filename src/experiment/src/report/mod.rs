@@ -181,6 +181,12 @@ fn results<'a>(
     metadata
         .failed
         .retain(|id| directory.has_failed(directory.metadata().original(*id)));
+    metadata.violations = metadata
+        .failed
+        .iter()
+        .copied()
+        .filter(|id| directory.violation(*id).is_some())
+        .collect();
     if metadata.failed.len() == 1 {
         metadata.selected_trial = directory.selected_trial(description);
     }

@@ -47,6 +47,8 @@ pub struct RunMetadata {
     pub(super) metadata: CampaignMetadata,
     /// The trials whose last attempt failed.
     pub(super) failed: Vec<TrialId>,
+    /// The failed trials that have shown a violation.
+    pub(super) violations: Vec<TrialId>,
     /// The trials that succeeded only after they had failed.
     pub(super) retried: Vec<TrialId>,
     /// The share of the planned trials that have no result.
@@ -70,6 +72,7 @@ impl RunMetadata {
             timed,
             metadata,
             failed: Vec::new(),
+            violations: Vec::new(),
             retried: Vec::new(),
             missing: 0.0,
             biases: BTreeMap::new(),
@@ -297,12 +300,12 @@ impl RunResults<'_> {
         TestbedKind::named(&self.description.testbed) == Some(TestbedKind::Virtual)
     }
 
-    /// Returns the trials whose failure is their result, as they would fail again.
+    /// Returns the trials whose failure is their result. In virtual time, all would fail again.
     pub(super) fn final_failures(&self) -> &[TrialId] {
         if self.is_virtual() {
             &self.metadata.failed
         } else {
-            &[]
+            &self.metadata.violations
         }
     }
 

@@ -155,7 +155,7 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         let mut missing = results.description.trial_ids();
         missing.retain(|id| !done_ids.contains(id));
         // A search that has stopped at a failure has no need for its other seeds.
-        if results.final_failures().is_empty() {
+        if !results.is_virtual() || results.final_failures().is_empty() {
             let _ = writeln!(text, "missing: {}", list_trials(&missing));
         }
     }

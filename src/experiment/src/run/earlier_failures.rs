@@ -8,6 +8,7 @@ use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::file_operations::{copy_file, read_json, write_atomic};
 use super::layout::TRIALS;
+use crate::failure_reason::is_violation;
 use crate::kind_traits::{Trial, TrialRecord};
 use crate::plan::TrialId;
 
@@ -18,6 +19,16 @@ const EARLIER_FAILURE: &str = "earlier-failure.txt";
 const PROGRAM_HASH: &str = "program-hash.txt";
 
 impl RunDirectory {
+    /// Returns the message of a trial that has shown a violation. Such a trial never runs again, as
+    /// a race may not recur.
+    pub fn violation(&self, id: TrialId) -> Option<String> {
+        [id, self.metadata().original(id)]
+            .into_iter()
+            .filter_map(|id| fs::read_to_string(self.failure_folder(id).join("failure.txt")).ok())
+            .find(|message| is_violation(message))
+            .map(|message| message.trim_end().to_owned())
+    }
+
     /// Records which version of an external program has failed.
     pub(crate) fn keep_failed_program(&self, trial: &Trial) -> Result<(), DirectoryError> {
         let Some(hash) = self.program_hash(trial) else {

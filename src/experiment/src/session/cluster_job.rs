@@ -142,7 +142,14 @@ impl JobRunner {
     ) -> Result<JobOutcome, SessionError> {
         let job = match SubmittedJob::attach(directory.path(), &self.request.kubectl)? {
             Some(job) => job,
-            None if pending.is_empty() => return Ok(JobOutcome::Merged(MergeSummary::default())),
+            None if pending.is_empty() => {
+                let mut missing = crate::run::missing_trials(directory, &directory.description()?);
+                missing.retain(|id| directory.violation(*id).is_some());
+                return Ok(JobOutcome::Merged(MergeSummary {
+                    missing,
+                    ..MergeSummary::default()
+                }));
+            }
             None => {
                 self.engine.check(&self.request)?;
                 SubmittedJob::submit(self.engine, directory, &self.request)?

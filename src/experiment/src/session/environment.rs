@@ -43,8 +43,11 @@ impl RunEnvironment {
         let is_virtual = plan.testbed == TestbedKind::Virtual;
         if !is_virtual {
             resources.reject_kernel_options(USE_VIRTUAL_TIME)?;
-            if options.seeds.is_some() || environment.recording != RecordingMode::None {
+            if options.seeds.is_some() || options.record {
                 return Err(SessionError::NeedsVirtualTime);
+            }
+            if options.until_failure && !plan.testbed.is_real_time() {
+                return Err(SessionError::SearchInSimulation);
             }
         }
         if is_virtual && !options.dry_run {

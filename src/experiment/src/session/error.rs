@@ -33,10 +33,13 @@ pub enum SessionError {
     )]
     NothingToDecide,
     #[error(
-        "--seeds, --until-failure and --record require virtual time; {}",
+        "--seeds and --record require virtual time; {}. In real time, search with --repetitions N \
+         --until-failure",
         USE_VIRTUAL_TIME
     )]
     NeedsVirtualTime,
+    #[error("--until-failure does not apply to simulations; set `testbed` to lab or virtual")]
+    SearchInSimulation,
     #[error(
         "both the plan and an option set {field}; replace the option with --set {field}=VALUE",
         field = excerpt(.0)

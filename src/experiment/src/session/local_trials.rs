@@ -1,26 +1,55 @@
 //! Runs trials from this machine, and records where and when they ran.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Instant, SystemTime};
 
 use serde_json::json;
 
 use super::error::SessionError;
-use super::observer::SessionObserver;
+use super::observer::{SessionObserver, TrialObserver};
 use super::prepared_run::PreparedRun;
 use crate::campaign::{self, run_history};
 use crate::execute::virtual_time::VirtualTimeExecutor;
-use crate::execute::{self, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor};
+use crate::execute::{
+    self, ExecuteError, FailedTrial, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor,
+};
+use crate::failure_reason::is_undecided;
 use crate::kind_traits::Trial;
 use crate::run::{InputDigests, RunDirectory};
+use crate::trial_outcome::TrialOutcome;
 use longhaul_core::formats;
 use longhaul_core::host_info;
 
+/// Counts failed trials as progress, and ends a search at its first failure.
+struct FailureWatcher<'a> {
+    executor: &'a dyn TrialExecutor,
+    progress: &'a dyn TrialObserver,
+    /// The flag that stops the run, with `--until-failure`.
+    stop: Option<&'a AtomicBool>,
+}
+
+impl TrialExecutor for FailureWatcher<'_> {
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
+        self.executor.execute(trial).inspect_err(|error| {
+            if matches!(error, ExecuteError::Program(_)) {
+                self.progress.ended(&trial.strategy.name);
+            }
+            if let Some(stop) = self.stop
+                && !is_undecided(&error.to_string())
+            {
+                stop.store(true, Ordering::Relaxed);
+            }
+        })
+    }
+}
+
+/// Runs `trials`. The earlier `violations` count as failures of this pass.
 pub(super) fn run_all(
     prepared: &PreparedRun,
     directory: &RunDirectory,
     trials: &[Trial],
+    violations: Vec<FailedTrial>,
     stop: &Arc<AtomicBool>,
     observer: &mut dyn SessionObserver,
 ) -> Result<RunSummary, SessionError> {
@@ -39,7 +68,6 @@ pub(super) fn run_all(
     let in_kernels = machine.map(|machine| {
         let mut executor = VirtualTimeExecutor::new(machine, plan, directory, stop);
         executor.recording = environment.recording;
-        executor.stops_at_failure = options.until_failure;
         executor
     });
     let is_live = !plan.testbed.is_simulated() && machine.is_none();
@@ -65,14 +93,21 @@ pub(super) fn run_all(
         .iter()
         .any(|trial| trial.point.scenario.is_timed(trial.strategy));
     let workers = options.workers(is_live || is_timed && machine.is_none());
-    let summary = execute::run(
+    let mut summary = execute::run(
         trials,
         directory,
-        executor,
+        &FailureWatcher {
+            executor,
+            progress: &*progress,
+            stop: options.until_failure.then_some(&**stop),
+        },
         workers,
         stop,
         &|trial: &Trial, _: &_| progress.ended(&trial.strategy.name),
     )?;
+    summary.left += violations.len();
+    summary.failed.extend(violations);
+    summary.failed.sort_by_key(|trial| trial.id);
     progress.finish();
     drop(lab);
     let seconds = start.elapsed().as_secs_f64();

@@ -12,7 +12,8 @@ use super::observer::{SessionEvent, SessionObserver};
 use super::options::RunOptions;
 use super::prepared_run::PreparedRun;
 use crate::campaign::{self, RerunComparison, UndecidedClaims};
-use crate::execute::RunSummary;
+use crate::execute::{FailedTrial, RunSummary};
+use crate::plan::TestbedKind;
 use crate::run::{DirectoryError, PlanFileCopies, RunDescription, RunDirectory, RunLock};
 use crate::trials::Plan;
 use longhaul_core::storage::output_directory;
@@ -33,6 +34,7 @@ pub struct RunSession<'a> {
     /// The number of trials that this process has run, over all passes.
     run: usize,
     known_failures: usize,
+    kept_violations: usize,
     _lock: RunLock,
 }
 
@@ -70,6 +72,7 @@ impl<'a> RunSession<'a> {
             stop: Arc::default(),
             run: 0,
             known_failures: 0,
+            kept_violations: 0,
         })
     }
 
@@ -95,6 +98,11 @@ impl<'a> RunSession<'a> {
     /// Returns the number of trials that a resumed search has left out, as they have failed before.
     pub fn known_failures(&self) -> usize {
         self.known_failures
+    }
+
+    /// Returns the number of failures in the last pass's summary that an earlier command has found.
+    pub fn kept_violations(&self) -> usize {
+        self.kept_violations
     }
 
     /// Compares the run with its original, if it is a repeat.
@@ -186,14 +194,30 @@ impl<'a> RunSession<'a> {
         if options.until_failure && options.selection.trial.is_empty() {
             // A resumed search would stop at the same seed again.
             let count = pending.len();
-            pending.retain(|trial| !directory.has_failed(trial.id));
+            if prepared.plan().testbed == TestbedKind::Virtual {
+                pending.retain(|trial| !directory.has_failed(trial.id));
+            } else {
+                pending.retain(|trial| directory.violation(trial.id).is_none());
+            }
             self.known_failures = count - pending.len();
         }
+        let mut violations = Vec::new();
+        pending.retain(|trial| {
+            let Some(why) = directory.violation(trial.id) else {
+                return true;
+            };
+            tracing::debug!(id = %trial.id, "keeping an earlier violation");
+            violations.push(FailedTrial::new(trial, why));
+            false
+        });
+        self.kept_violations = violations.len();
         if let Some(job) = &job {
             let outcome = job.run(&directory, &pending, &self.stop, observer)?;
             return Ok(RunPassOutcome::Job(outcome));
         }
-        let summary = local_trials::run_all(prepared, &directory, &pending, &self.stop, observer)?;
+        let summary = local_trials::run_all(
+            prepared, &directory, &pending, violations, &self.stop, observer,
+        )?;
         self.run += summary.run;
         Ok(RunPassOutcome::Local(RunSummary {
             run: self.run,

@@ -181,10 +181,14 @@ impl SubmittedJob {
             .map_err(file_error("find", directory.path()))?;
         let folder = run.join("job");
         scratch_folder::recreate(&folder).map_err(file_error("create", &folder))?;
+        let mut violations = missing_trials(directory, &directory.description()?);
+        violations.retain(|id| directory.violation(*id).is_some());
         let done: String = directory
             .records()?
             .into_iter()
-            .map(|record| record.id + "\n")
+            .map(|record| record.id)
+            .chain(violations.iter().map(ToString::to_string))
+            .map(|id| id + "\n")
             .collect();
         directory.copy_plan(&run.join(PLAN))?.write(DONE, &done)?;
         // Errors in an earlier job's logs must not be mistaken for errors of this job.

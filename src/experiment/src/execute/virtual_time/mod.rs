@@ -9,7 +9,7 @@ mod guest_trial;
 
 use std::fs;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail};
@@ -56,8 +56,6 @@ pub enum RecordingMode {
 pub struct VirtualTimeExecutor<'a> {
     pub machine: &'a UmlMachine,
     pub recording: RecordingMode,
-    /// True if the run stops at the first trial that fails.
-    pub stops_at_failure: bool,
     plan: &'a Plan,
     directory: &'a RunDirectory,
     stop: &'a AtomicBool,
@@ -75,7 +73,6 @@ impl<'a> VirtualTimeExecutor<'a> {
         Self {
             machine,
             recording: RecordingMode::None,
-            stops_at_failure: false,
             plan,
             directory,
             stop,
@@ -237,9 +234,6 @@ impl TrialExecutor for VirtualTimeExecutor<'_> {
         self.trial(trial).map_err(|error| {
             if matches!(error.downcast_ref(), Some(UmlError::Interrupted)) {
                 return ExecuteError::Interrupted;
-            }
-            if self.stops_at_failure && !crate::failure_reason::is_undecided(&error.to_string()) {
-                self.stop.store(true, Ordering::Relaxed);
             }
             failed(error)
         })

@@ -499,3 +499,23 @@ fn times_that_contradict_the_order_of_a_client_are_noticed() {
         );
     }
 }
+
+#[test]
+fn missing_evidence_is_no_violation_of_the_system() {
+    for finding in [
+        ConsistencyViolation::Unwritten { read: 0 },
+        ConsistencyViolation::NotRecovered { operation: 0 },
+        ConsistencyViolation::Empty,
+        ConsistencyViolation::NoWrite,
+        ConsistencyViolation::NoAdd,
+        ConsistencyViolation::NoRead,
+        ConsistencyViolation::NoFinalRead { write: 0 },
+    ] {
+        let message = format!("check linearizable failed: {finding}");
+        assert_eq!(
+            longhaul_experiment::failure_reason::is_violation(&message),
+            finding.rank() < 2,
+            "{message}"
+        );
+    }
+}
