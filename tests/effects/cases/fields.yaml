@@ -304,3 +304,110 @@ subjects:
         file: 'chains={@}'
         settings: "services=2 replicas=4 cores=1 work=50ms messageBytes=100000 load={rate: 60/s} duration=1s"
         run: simulate chains
+  - name: plan, placement
+    syntax: yaml
+    exempt: {time: bounds a search whose time is measured; see src/kinds/src/placement}
+    samples:
+      - "services={alike: {count: 2, cpu: 100, memory: 1}}"
+      - "nodes={cpu: 2000, memory: 1024}"
+      - start=nowhere
+      - overloadPrice=1
+      - "weights={request: 1, response: 0}"
+      - roundTrips=true
+      - sameNode=1ms
+    forms:
+      plain:
+        file: 'placement={@}'
+        settings: "services={graph: shop.yaml} nodes={cpu: 1000, memory: 1024} start=spread"
+        run: &placement simulate placement
+        exempt: {overloadPrice: this policy never overloads a node}
+      exact:
+        file: 'placement={@}'
+        settings: "services={graph: shop.yaml} nodes={cpu: 1000, memory: 1024}"
+        run: simulate placement exact
+        only: overloadPrice
+        keep: '"cost": .*'
+  - name: plan, placement generated services
+    syntax: yaml
+    samples: [services=5, callers=all, application=2, kilobytes=900, cpu=300]
+    forms:
+      plain: {file: 'placement.services={generated: {@}}', settings: services=6 callers=1 kilobytes=100 cpu=500, run: *placement}
+  - name: plan, placement identical services
+    syntax: yaml
+    samples: [count=4, cpu=600, memory=600, kilobytes=9]
+    forms:
+      plain: {file: 'placement.services={alike: {@}}', settings: count=3 cpu=500 memory=64, run: *placement}
+  - name: plan, placement weights
+    syntax: yaml
+    samples: [request=0.9, response=0.9]
+    forms:
+      plain: {file: 'placement.weights={@}', settings: request=0.5 response=0.5, run: *placement}
+  - name: plan, placement capacity
+    syntax: yaml
+    samples: [cpu=500, memory=64]
+    forms:
+      plain: {file: 'placement.nodes={each: {@}}', settings: cpu=1000 memory=1024, run: *placement}
+  - name: plan, rescheduling
+    syntax: yaml
+    samples:
+      - application=heavy.yaml
+      - "nodes={cpu: 500, memory: 1024}"
+      - pinned=[shop, cart, stock]
+      - "services={cart: {replicas: 2}}"
+      - clients=c
+      - start=random
+      - duration=3s
+      - warmUp=1s
+      - "load={rate: 5/s}"
+      - "loadTest={each: 1s, rates: [5/s]}"
+      - "service={time: {fixed: 9ms}}"
+      - timeout=5ms
+      - localRtt=3ms
+      - startTime=900ms
+      - "trigger={every: 1s, window: 1s, target: 9s, coolDown: 1s}"
+      - traffic=calls
+    forms:
+      plain:
+        setup: "sed 's/cpu: 500/cpu: 900/' shop.yaml > heavy.yaml"
+        file: 'rescheduling={@}'
+        settings: >-
+          application=shop.yaml nodes={cpu: 1000, memory: 1024} pinned={shop: a} start=spread
+          service={time: {fixed: 1ms}} duration=4s load={rate: 10/s} startTime=100ms
+          trigger={every: 1s, window: 1s, target: 1ms, coolDown: 1s}
+        run: &rescheduling simulate rescheduling
+  - name: plan, rescheduling service
+    syntax: yaml
+    samples: ["time={fixed: 9ms}", cores=4]
+    forms:
+      plain: {file: 'rescheduling.service={@}', settings: "time={fixed: 60ms} cores=1", run: *rescheduling}
+  - name: plan, rescheduling named service
+    syntax: yaml
+    samples: [replicas=2, "time={fixed: 9ms}", cores=4, start=a, "nodes=[c]"]
+    forms:
+      plain: {file: 'rescheduling.services.stock={@}', settings: "start=c time={fixed: 150ms} cores=1", run: *rescheduling}
+  - name: plan, rescheduling load
+    syntax: yaml
+    exempt: {trace: needs a file of requests; see tests}
+    samples: [rate=5/s, arrivals=fixed, "stages=[{for: 1s, to: 20/s}]", "mix={buy: 1}"]
+    forms:
+      plain: {file: 'rescheduling.load={@}', settings: rate=10/s arrivals=poisson, run: *rescheduling}
+  - name: plan, rescheduling load test
+    syntax: yaml
+    samples: [each=2s, "rates=[9/s]", inFlight=1]
+    forms:
+      plain: {file: 'rescheduling.loadTest={@}', settings: "each=1s rates=[20/s]", run: *rescheduling}
+  - name: plan, rescheduling trigger
+    syntax: yaml
+    samples: [every=700ms, target=9s, coolDown=2s window=2s, coolDown=3s, leastGain=100%, target=9s errors=1%]
+    forms:
+      plain:
+        file: &trigger 'rescheduling.trigger={@}'
+        settings: &eager every=1s window=1s target=1ms coolDown=1s
+        run: *rescheduling
+        exempt: {errors: no request fails}
+      failing:
+        setup: "printf ',a,b,c\\na,0,5,600\\nb,5,0,600\\nc,600,600,0\\n' > abc.csv"
+        file: *trigger
+        settings: *eager
+        run: *rescheduling
+        only: errors
