@@ -311,7 +311,7 @@ impl<'a> ModelBuilder<'a> {
                 MovablePods::Unblocked(kinds) => {
                     match self.choose_replica(workload, &hosts, traffic_weights, kinds) {
                         Ok((replica, allowed)) => {
-                            chosen.push((replica, workload.to_owned(), Some(allowed)))
+                            chosen.push((replica, workload.to_owned(), Some(allowed)));
                         }
                         Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
                     }

@@ -166,7 +166,7 @@ impl<'a> BatchMonitor<'a> {
         let observed = self.read_traffic(start);
         match &observed {
             Ok((snapshot, traffic)) => {
-                evidence.add_traffic(snapshot, traffic, self.before.entries())
+                evidence.add_traffic(snapshot, traffic, self.before.entries());
             }
             Err(error) => evidence.gap = Some(format!("the users' traffic was unknown: {error}")),
         }
