@@ -135,6 +135,9 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         if let Some(blind_spot) = health_checker.blind_spot() {
             writeln!(terminal::errors(), "note: {blind_spot}")?;
         }
+        if let Some(note) = health_checker.polling_note() {
+            writeln!(terminal::errors(), "{note}")?;
+        }
     }
     // A node whose agent died has lost its delays without the command noticing.
     let statuses = testbed

@@ -175,11 +175,25 @@ fn report(
     if !args.json.write_line_instead_of_text(out, || {
         formats::line(
             formats::LAB_FINDINGS,
-            json!({ "lab": name, "findings": findings, "faults": health_checker.faults(), "blind_spot": health_checker.blind_spot() }),
+            json!({
+                "lab": name,
+                "findings": findings,
+                "faults": health_checker.faults(),
+                "blind_spot": health_checker.blind_spot(),
+                "notes": Vec::from_iter(health_checker.polling_note()),
+            }),
         ) + "\n"
     })? {
-        for line in health_checker.faults().iter().map(ToString::to_string).chain(health_checker.blind_spot()) { writeln!(out, "{line}")?; }
-for finding in findings {
+        for line in health_checker
+            .faults()
+            .iter()
+            .map(ToString::to_string)
+            .chain(health_checker.blind_spot())
+            .chain(health_checker.polling_note())
+        {
+            writeln!(out, "{line}")?;
+        }
+        for finding in findings {
             writeln!(out, "FAIL: {finding}")?;
         }
         if findings.is_empty() {

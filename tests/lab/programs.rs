@@ -411,6 +411,14 @@ programs:
             .join("out/failed/p0-t0-r0-s0/logs/load-1-a.log");
         assert_eq!(std::fs::read_to_string(log).unwrap(), "lost\n");
     }
+    user.succeed(&["run", "plan.yaml", "--output", "passed"]);
+    for [first, second, merged] in [["out", "passed", "one"], ["passed", "out", "two"]] {
+        let printed = describe(&user.run(&["merge", first, second, "--output", merged]));
+        assert!(printed.contains("the violation is kept"), "{printed}");
+        let merged = user.folder().join(merged);
+        assert!(merged.join("failed/p0-t0-r0-s0/failure.txt").exists());
+        assert!(!merged.join("trials/p0-t0-r0-s0").exists());
+    }
 }
 
 #[test]

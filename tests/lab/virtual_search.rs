@@ -321,7 +321,10 @@ timeline: [{at: 0s, for: 500ms, do: {partition: slow}}, {at: 100ms, for: 200ms, 
     );
     assert_has(
         &search(&user, "", 0),
-        &["injected: 1 partition\n", "A fault was skipped"],
+        &[
+            "injected: 1 partition; effect not measured for 1 fault\n",
+            "A fault was skipped",
+        ],
     );
     let faults = text(&user, "run/trials/p0-t0-r0-s0/faults.csv");
     assert_has(&faults, &["between n3 and n1, n2\",0.100,0.300"]);

@@ -25,6 +25,8 @@ new_evidence: list[dict[str, Any]] = []
 
 new_warnings: list[str] = []
 
+closing_notes: list[str] = []
+
 
 class Fault:
     """A fault that is in effect. It lasts until `end()` or the end of its `with` block."""
@@ -255,6 +257,8 @@ class Lab:
                 new_evidence.append(record)
         if is_final and report.get("blind_spot"):
             new_warnings.append(report["blind_spot"])
+        if is_final and "findings" in report:
+            closing_notes.extend(report.get("notes", []))
 
     def logs(self) -> dict[str, str]:
         """Returns the end of each program's output, and the errors of forwarded connections."""

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from .command import LonghaulError, enclosing_lab, is_in_project, is_supported
-from .lab import Lab, new_evidence, new_warnings, open_labs
+from .lab import Lab, closing_notes, new_evidence, new_warnings, open_labs
 
 DEFAULT_FILE = "lab.yaml"
 
@@ -120,6 +120,13 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     _judge_evidence(item)
+
+
+def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
+    # The notes of further labs differ only in the socket that they name.
+    if closing_notes:
+        terminalreporter.write_line(f"longhaul: {closing_notes[0]}")
+        closing_notes.clear()
 
 
 def _judge_evidence(item: pytest.Item, *, may_fail: bool = True) -> None:

@@ -1,6 +1,6 @@
 //! Merges several runs of the same plan into a single run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::run_history;
@@ -102,7 +102,8 @@ impl SourceRun {
 
 /// Copies the trials of `sources` into `output`: a new folder, or a run of the same plan.
 ///
-/// Nothing is written unless all sources are compatible. For duplicate trials, the first one wins.
+/// Nothing is written unless all sources are compatible. For duplicate trials, a violation wins,
+/// and else the first one.
 pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeError> {
     let is_run = output.join("plan.json").exists();
     let runs = is_run
@@ -180,11 +181,20 @@ fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
         || (has_matrix_events && first.scales_events() != second.scales_events())
 }
 
-/// Checks the digests of all trials. Returns a note if copies of the same trial differ.
+/// Checks the digests of all trials. Returns notes if copies of the same trial differ.
 fn check_trials(runs: &[SourceRun], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>, MergeError> {
     let mut all: BTreeMap<TrialId, TrialRecord> = BTreeMap::new();
     let mut differing = 0;
+    let mut violations = BTreeSet::new();
     for (run, points) in runs.iter().zip(points) {
+        for id in missing_trials(&run.directory, &run.description) {
+            if run.directory.violation(id).is_some() {
+                violations.insert(TrialId {
+                    point: points[id.point][0],
+                    ..id
+                });
+            }
+        }
         let mut records = run.directory.records()?;
         for record in &mut records {
             record.point = points
@@ -202,7 +212,15 @@ fn check_trials(runs: &[SourceRun], points: &[Vec<Vec<usize>>]) -> Result<Vec<St
         "{} ran more than once with different results; the first result of each is kept",
         counted(differing, "trial")
     );
-    Ok(Vec::from_iter((differing > 0).then_some(note)))
+    let mut notes = Vec::from_iter((differing > 0).then_some(note));
+    violations.retain(|id| all.contains_key(id));
+    if !violations.is_empty() {
+        notes.push(format!(
+            "{} passed in one run and showed a violation in another; the violation is kept",
+            counted(violations.len(), "trial")
+        ));
+    }
+    Ok(notes)
 }
 
 fn check_provenance(runs: &[SourceRun]) -> Result<(), MergeError> {

@@ -64,6 +64,10 @@ impl TableRow for FaultRow {
 }
 
 impl FaultRow {
+    pub(crate) fn is_unmeasured(&self) -> bool {
+        self.packets.or(self.programs).or(self.files).is_none()
+    }
+
     /// Returns `true` if the counts show that the fault affected nothing on this node.
     pub(crate) fn is_ineffective(&self) -> bool {
         self.packets.max(self.programs).max(self.files) == Some(0)

@@ -44,6 +44,8 @@ struct StrategyTrials {
     /// The number of faults of each kind, except for the `ineffective` ones.
     injected: BTreeMap<String, usize>,
     ineffective: usize,
+    /// The number of `injected` faults without a count.
+    unmeasured: usize,
     restarts: usize,
 }
 
@@ -73,6 +75,7 @@ impl StrategyTrials {
             if fault.iter().all(FaultRow::is_ineffective) {
                 self.ineffective += 1;
             } else {
+                self.unmeasured += usize::from(fault.iter().all(FaultRow::is_unmeasured));
                 *self.injected.entry(fault[0].kind.clone()).or_default() += 1;
             }
         }
@@ -144,6 +147,12 @@ impl StrategyTrials {
         let mut parts = Vec::new();
         if !kinds.is_empty() {
             parts.push(format!("injected: {}", kinds.join(", ")));
+        }
+        if self.unmeasured > 0 {
+            parts.push(format!(
+                "effect not measured for {}",
+                counted(self.unmeasured, "fault")
+            ));
         }
         if self.ineffective > 0 {
             parts.push(format!(

@@ -99,12 +99,27 @@ impl RunDirectory {
                 point: points[old.point][0],
                 ..old
             };
+            if source.violation(old).is_some() && !source.has(old) {
+                // A pass does not disprove a violation, as a race may not recur.
+                for &point in &points[old.point] {
+                    self.remove_passed(TrialId { point, ..old })?;
+                }
+            }
             if self.has(id) {
                 self.keep_earlier_failure(id, &source.failure_folder(old))?;
-            } else if source.failure_folder(old).exists() {
+            } else if source.failure_folder(old).exists() && self.violation(id).is_none() {
                 remove(&self.failure_folder(id))?;
                 copy(&source.failure_folder(old), &self.failure_folder(id))?;
             }
+        }
+        Ok(())
+    }
+
+    fn remove_passed(&self, id: TrialId) -> Result<(), DirectoryError> {
+        for kind in [TRIALS, SIMULATED] {
+            let folder = self.path().join(kind).join(id.to_string());
+            remove(&folder.join("trial.json"))?;
+            remove(&folder)?;
         }
         Ok(())
     }
@@ -118,11 +133,7 @@ impl RunDirectory {
     ) -> Result<(), DirectoryError> {
         for record in source.records()? {
             self.copy_trial(source, record.trial_id(), points)?;
-            for kind in [TRIALS, SIMULATED] {
-                let folder = source.path().join(kind).join(&record.id);
-                remove(&folder.join("trial.json"))?;
-                remove(&folder)?;
-            }
+            source.remove_passed(record.trial_id())?;
         }
         Ok(())
     }
@@ -138,7 +149,7 @@ impl RunDirectory {
                 point: *point,
                 ..old
             };
-            if self.has(id) {
+            if self.has(id) || self.violation(id).is_some() {
                 continue;
             }
             // The record marks a trial as complete, so it is written last.

@@ -101,7 +101,9 @@ impl SystemUnderTest for LabUnderTest {
                 .map(MonitorEvent::BlindSpot),
         );
         if is_final {
-            for status in program_control::list(&self.testbed.identity.name)? {
+            events.extend(self.health_checker.polling_note().map(MonitorEvent::Note));
+            // A lost supervisor is a finding already, which an error here would hide.
+            for status in program_control::list(&self.testbed.identity.name).unwrap_or_default() {
                 events.extend(status.restarts.map(|count| {
                     MonitorEvent::Note(format!(
                         "note: restarts of program `{}` on `{}` after a failure: {count}",

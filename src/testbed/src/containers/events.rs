@@ -37,6 +37,8 @@ pub(super) enum ContainerAction {
     },
     /// A client of the engine has signalled or stopped the container.
     Stopped,
+    /// The kernel has killed one of its processes. Only Docker reports this.
+    OutOfMemory,
     Exited {
         code: i64,
     },
@@ -51,6 +53,7 @@ impl ContainerAction {
             Self::Created { .. } => "created",
             Self::Started { .. } => "started",
             Self::Stopped => "stopped",
+            Self::OutOfMemory => "out of memory",
             Self::Exited { .. } => "exited",
             Self::NetworksChanged => "networks changed",
             Self::Removed => "removed",
@@ -265,6 +268,7 @@ fn parse(line: &str) -> Option<ContainerEvent> {
             return None;
         }
         ("container", "kill" | "stop") => ContainerAction::Stopped,
+        ("container", "oom") => ContainerAction::OutOfMemory,
         ("container", "destroy" | "remove") => ContainerAction::Removed,
         ("network", "connect" | "disconnect") => ContainerAction::NetworksChanged,
         _ => return None,

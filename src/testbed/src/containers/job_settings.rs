@@ -32,6 +32,7 @@ impl JobSettings {
                 self.runs.note_start(project, id, name, labels, membership);
             }
             ContainerAction::Stopped => self.runs.note_stop(id),
+            ContainerAction::OutOfMemory => self.runs.note_oom_kill(id),
             ContainerAction::Exited { code } => self.runs.note_exit(id, *code),
             _ => {}
         }

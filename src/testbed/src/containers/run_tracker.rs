@@ -70,7 +70,7 @@ impl RunTracker {
                 }
                 is_relevant(project, &labels)
             }
-            ContainerAction::Stopped => false,
+            ContainerAction::Stopped | ContainerAction::OutOfMemory => false,
             ContainerAction::Removed => {
                 self.removed.insert(id);
                 false

@@ -37,6 +37,8 @@ struct ServiceRun {
     is_by_test: bool,
     is_stopped: bool,
     has_exited_in_test: bool,
+    /// The number of its processes that were killed for lack of memory.
+    oom_kills: usize,
     exit_code: Option<i64>,
 }
 
@@ -83,6 +85,7 @@ impl RunLog {
             is_by_test: self.has_test_started,
             is_stopped: false,
             has_exited_in_test: false,
+            oom_kills: 0,
             exit_code: None,
         });
     }
@@ -153,6 +156,12 @@ impl ServiceRuns {
     pub(super) fn note_stop(&self, id: &str) {
         if let Some(run) = self.lock().latest(id) {
             run.is_stopped = true;
+        }
+    }
+
+    pub(super) fn note_oom_kill(&self, id: &str) {
+        if let Some(run) = self.lock().latest(id) {
+            run.oom_kills += 1;
         }
     }
 

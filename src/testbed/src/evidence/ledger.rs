@@ -26,10 +26,25 @@ impl FaultLedger {
     }
 
     pub(super) fn add(&mut self, path: (NodeIndex, NodeIndex), class: PacketClass, packets: u64) {
-        for open in &self.open {
-            let mut services = open.paths.iter().filter_map(|paths| paths.get(&path));
-            if services.any(|services| services.includes(class)) {
-                self.records[open.index].add(packets);
+        let matching: Vec<usize> = self
+            .open
+            .iter()
+            .filter(|open| {
+                open.paths
+                    .iter()
+                    .filter_map(|paths| paths.get(&path))
+                    .any(|services| services.includes(class))
+            })
+            .map(|open| open.index)
+            .collect();
+        // A partition of some ports hides a `set` only for these ports.
+        let is_cut = matching
+            .iter()
+            .any(|index| self.records[*index].command == FaultCommand::Partition);
+        for index in matching {
+            let record = &mut self.records[index];
+            if !is_cut || record.command != FaultCommand::Set {
+                record.add(packets);
             }
         }
     }

@@ -123,6 +123,12 @@ impl LabHealthChecker {
         ))
     }
 
+    /// Describes what polling can miss. Many servers have a Unix socket, so this is no warning.
+    pub fn polling_note(&self) -> Option<String> {
+        let note = self.evidence.crossings.polling_note.as_ref()?;
+        Some(format!("note: {note}"))
+    }
+
     fn new_crashes(&mut self) -> Vec<String> {
         if self.has_lost_programs {
             return Vec::new();

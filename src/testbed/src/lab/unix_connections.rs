@@ -49,6 +49,9 @@ pub(super) struct UnixCrossings {
     pub(super) gaps: Vec<DelayGap>,
     /// The reason why some may be missing.
     pub(super) blind_spot: Option<String>,
+    /// Names a served socket, whose short connections polling would miss.
+    #[serde(default)]
+    pub(super) polling_note: Option<String>,
 }
 
 /// Shows the connections of this thread's future children to the lab in `folder`, if it watches

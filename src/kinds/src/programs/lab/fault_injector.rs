@@ -383,7 +383,7 @@ impl FaultInjector {
         }
     }
 
-    fn add_caveat(&mut self, caveat: &str) {
+    pub(super) fn add_caveat(&mut self, caveat: &str) {
         if self.caveats.iter().all(|other| other != caveat) {
             self.caveats.push(caveat.to_owned());
         }

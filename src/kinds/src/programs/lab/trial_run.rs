@@ -130,6 +130,14 @@ impl<'a> TrialRun<'a> {
     fn play(&mut self, processes: &mut TrialProcesses, lab: &mut LabTrial) -> anyhow::Result<()> {
         let events = self.events();
         program_versions::note(self.plan, lab, processes.environment)?;
+        if let Some(limits) = &self.plan.faults
+            && self.scheduled.len() < *limits.count.start()
+        {
+            self.injector.add_caveat(
+                "Fewer faults than `count` fit into the time for faults. Allow more time, or \
+                 shorter faults.",
+            );
+        }
         self.injector.prepare(processes, lab, &events)?;
         tracing::debug!("starting the servers");
         processes.start_all(lab)?;

@@ -30,10 +30,18 @@ impl ServiceRun {
     }
 
     fn describe_exit(&self, code: i64) -> String {
+        let cause = if self.oom_kills > 0 {
+            " (out of memory)"
+        } else {
+            ""
+        };
         match &self.service {
-            Some(service) => format!("service `{}` exited with code {code}", OneLine(service)),
+            Some(service) => format!(
+                "service `{}` exited with code {code}{cause}",
+                OneLine(service)
+            ),
             None => format!(
-                "container `{}` exited with code {code}",
+                "container `{}` exited with code {code}{cause}",
                 OneLine(&self.name)
             ),
         }
@@ -56,9 +64,10 @@ impl RunLog {
     fn is_crash(&self, run: &ServiceRun, code: i64) -> bool {
         let was_given =
             !run.is_by_test && run.service.is_some() && run.membership == Membership::Member;
-        let may_be_deliberate = DELIBERATE_SIGNALS
-            .iter()
-            .any(|signal| code == SIGNALLED + i64::from(*signal));
+        let may_be_deliberate = run.oom_kills == 0
+            && DELIBERATE_SIGNALS
+                .iter()
+                .any(|signal| code == SIGNALLED + i64::from(*signal));
         let has_restarted = self
             .runs
             .iter()
@@ -166,6 +175,19 @@ mod tests {
         };
         let name = format!("{project}-{service}");
         runs.note_start("shop", &name, &name, &labels, membership);
+    }
+
+    #[test]
+    fn lack_of_memory_is_a_crash() {
+        let runs = ServiceRuns::default();
+        start(&runs, "shop", "/shop", "db");
+        runs.begin_test();
+        runs.note_oom_kill("shop-db");
+        runs.note_exit("shop-db", 137);
+        assert_eq!(
+            runs.crashes().unwrap(),
+            ["service `db` exited with code 137 (out of memory)"]
+        );
     }
 
     #[test]

@@ -96,13 +96,17 @@ fn scan(watcher: &ConnectionWatcher) -> io::Result<bool> {
     let Some((file, server)) = servers.first_key_value() else {
         return Ok(false);
     };
-    watcher.lock().crossings.blind_spot.get_or_insert_with(|| {
-        format!(
-            "`{}` serves {}, and polling misses short connections; turn that socket off, or set \
-             {VARIABLE} to `intercept` or `ignore`",
-            watcher.nodes[*server].name,
-            OneLine(file.path.display())
-        )
-    });
+    watcher
+        .lock()
+        .crossings
+        .polling_note
+        .get_or_insert_with(|| {
+            format!(
+                "`{}` serves {}, a Unix socket; short connections to it from other nodes would go \
+             unnoticed without {VARIABLE}=intercept",
+                watcher.nodes[*server].name,
+                OneLine(file.path.display())
+            )
+        });
     Ok(true)
 }
