@@ -208,7 +208,7 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
                 "no lab is running, so there is nothing to stop; a lab that was started with sudo needs sudo here too"
             )
         }
-        (false, None) => vec![lab::find_running(None)?.info().name.clone()],
+        (false, None) => vec![lab::find_except_wrappers(None)?.info().name.clone()],
     };
     for name in names {
         print_notes(lab::final_lateness_note(&name));

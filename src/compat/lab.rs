@@ -63,7 +63,7 @@ impl Lab {
 }
 
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
-    released(engine::find_running(name))
+    released(engine::find_except_wrappers(name))
 }
 
 wrapper! {

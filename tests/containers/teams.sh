@@ -76,6 +76,10 @@ answers() { { echo ping; sleep 1; } | timeout 3 nc "$@" | grep -q PONG; }
 longhaul partition tests db
 if answers db 6379; then exit 1; fi
 longhaul heal
+longhaul partition tests db --only 6379
+if answers db 6379; then exit 1; fi
+timeout 10 nc db 6380 2>&1 | grep refused
+longhaul heal
 longhaul reject db:6379 --client tests
 longhaul status | grep 'rejecting connections to db:6379 from tests'
 nc db 6379 2>&1 | grep refused

@@ -50,6 +50,11 @@ fn check_paths(layout: Layout, count: usize, first_addresses: &[&str]) {
         if is_user_mode_linux() && layout != Layout::TwoNetworks {
             return;
         }
+        if layout == Layout::Docker {
+            site.run(&format!("partition h2 --only 22 --hosts {hosts}"), 0);
+            assert!(!site.reaches_ssh_port(last, 1));
+            site.assert_pairs(&[(1, last, APPLIED_MS)]);
+        }
         site.run(&format!("clear --hosts {hosts}"), 0);
         site.wait_until_clean();
         site.assert_pairs(&[(0, 1, 0.0)]);

@@ -351,6 +351,7 @@ fn second_terminal_cuts_one_port_of_the_only_wrap() {
         let script = "echo ready; read go
             for port in 81 82; do curl --noproxy '*' -s -m 2 127.0.0.1:$port; echo $?; done";
         let (mut wrapped, stdout) = start(wrap(user, "--rtt 2ms", &["sh", "-c", script]));
+        assert_eq!(user.run(&["lab", "down"]).status.code(), Some(2));
         user.succeed(&["partition", "--only", "81"]);
         assert!(user.succeed(&["status"]).contains("for tcp:81,udp:81"));
         writeln!(wrapped.stdin.take().unwrap()).unwrap();
@@ -363,7 +364,8 @@ fn second_terminal_cuts_one_port_of_the_only_wrap() {
 #[test]
 fn quiet_named_wrap_captures_its_first_packet() {
     on_own_machine(|user| {
-        let script = "echo $LONGHAUL_LAB; ping -c 1 127.0.0.1 > /dev/null";
+        let script = "echo $LONGHAUL_LAB; LONGHAUL_LAB= ./longhaul lab down 2> /dev/null
+            ping -c 1 127.0.0.1 > /dev/null";
         let options = "--quiet --name demo --capture demo.pcap --rtt 2ms";
         let (printed, notes) = outputs(wrap(user, options, &["sh", "-c", script]));
         assert_eq!(printed, "demo\n");

@@ -258,6 +258,24 @@ fn reply_ports(path: &PathImpairments) -> Vec<u16> {
         .collect()
 }
 
+/// Returns the impairment that the rules give a TCP port, before [`split`] moves it.
+fn unsplit(row: &Row, to: &Node, port: u16) -> Impairment {
+    let path = row.to_node(to);
+    let Some(range) = PortRange::new(port, port) else {
+        return path.all;
+    };
+    let wanted = ProtocolPorts::Port(TransportProtocol::Tcp, range);
+    let prefixes = to.prefixes();
+    row.exclusions
+        .iter()
+        .filter(|selector| prefixes.contains(&selector.prefix))
+        .map(|selector| (selector.service, Impairment::default()))
+        .chain(path.ports)
+        .filter(|(service, _)| service.covers(&wanted))
+        .min_by_key(|(service, _)| service.precedence(PortSide::Destination))
+        .map_or(path.all, |(_, impairment)| impairment)
+}
+
 /// Moves the whole round-trip delay of Service traffic onto the replies again, after the
 /// impairments in `rows` have been changed.
 pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
@@ -269,10 +287,13 @@ pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
                 continue;
             }
             let mut request = rows[client].to_node(&nodes[server]);
-            let (direct, whole) = split(&request.all, reply.all.clone());
             for port in ports {
-                set_port(&mut request, port, PortSide::Destination, direct.clone());
-                set_port(&mut reply, port, PortSide::Source, whole.clone());
+                let (direct, whole) = split(
+                    &unsplit(&rows[client], &nodes[server], port),
+                    unsplit(&rows[server], &nodes[client], port),
+                );
+                set_port(&mut request, port, PortSide::Destination, direct);
+                set_port(&mut reply, port, PortSide::Source, whole);
             }
             rows[client].set_to_node(nodes, (client, server), &request);
             rows[server].set_to_node(nodes, (server, client), &reply);

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use longhaul_formats::ReadOptions;
-use longhaul_network::intended::IntendedNetwork;
+use longhaul_network::intended::{IntendedNetwork, TrafficSelector};
 use longhaul_network::timeline::parse_schedule;
 use longhaul_shaping::{Impairment, PacketSelector};
 use longhaul_testbed::inventory;
+use longhaul_testbed::lab::wrap::PublishedPort;
 
 use crate::claims;
 
@@ -81,6 +82,20 @@ pub(crate) fn selector(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
+    match text.parse::<TrafficSelector>() {
+        Err(error) => claims::message(&error),
+        Ok(selector) => {
+            assert!(!selector.services.is_empty());
+            assert_eq!(
+                selector.to_string().parse::<TrafficSelector>().unwrap(),
+                selector
+            );
+        }
+    }
+    match text.parse::<PublishedPort>() {
+        Err(error) => claims::message(&error),
+        Ok(published) => assert!(published.local > 0 && published.port > 0),
+    }
     match text.parse::<PacketSelector>() {
         Err(error) => claims::message(&error),
         Ok(selector) => {

@@ -114,6 +114,13 @@ impl PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
+        if change.selects_ports() {
+            let message = format!(
+                "{object} cannot have rules for ports; for --only and --except, clear it and use \
+                 `apply` without --for"
+            );
+            return Err(TestbedError::new(ErrorKind::Unsupported, message));
+        }
         let mut task = ValidatedPodDelays::read(&object.json)
             .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
         task.expire_rules(SystemTime::now());
@@ -348,11 +355,6 @@ impl TestbedAdapter for PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        if change.selects_ports() {
-            let message = "pods do not support --only and --except, as their rules for ports \
-                           serve cluster IPs; select the pods of that port instead";
-            return Err(TestbedError::new(ErrorKind::Unsupported, message));
-        }
         let mut outcome = match self.active_object()? {
             None => self.change_rows(testbed, identity, change, regions)?,
             Some(OverlappingPodDelays {
@@ -371,7 +373,13 @@ impl TestbedAdapter for PodTestbedAdapter {
                 )));
             }
         };
-        if change.cuts() {
+        if change.selects_ports() {
+            outcome.notes.push(
+                "requests to a cluster IP may miss a rule for ports, so that only their replies \
+                 are affected; a headless service avoids that"
+                    .to_owned(),
+            );
+        } else if change.cuts() {
             let statuses = testbed.statuses()?.into_iter();
             let rows: Vec<Row> = statuses
                 .map(|status| status.unwrap_or_default().row)
@@ -385,6 +393,8 @@ impl TestbedAdapter for PodTestbedAdapter {
                     "cannot check whether cluster IPs bypass the partition: {error}"
                 )),
             }
+        }
+        if change.cuts() {
             let obstacles = undelayable(&self.obstacles);
             outcome.notes.extend(obstacles.map(|(name, error)| {
                 format!("pod `{name}` is not cut off by the partition: {error}")

@@ -122,6 +122,24 @@ mod tests {
         }
     }
 
+    proptest::proptest! {
+        #[test]
+        fn valid_ranges_are_accepted_with_their_host(
+            host in "h[a-z0-9.-]{0,12}",
+            first in 1..70_000_u32,
+            last in 1..70_000_u32,
+        ) {
+            let parsed = format!("{host}:{first}-{last}").parse::<TrafficSelector>();
+            assert_eq!(parsed.is_ok(), first <= last && last < 65_536);
+            if let Ok(selector) = parsed {
+                let expected = ["tcp", "udp"]
+                    .map(|name| format!("{name}:{first}-{last}").parse::<ProtocolPorts>().unwrap());
+                assert_eq!(selector.services, expected);
+                assert_eq!(selector.host, Some(host));
+            }
+        }
+    }
+
     #[test]
     fn no_accepted_text_selects_nothing_or_everything() {
         let parts = ["", ":", "80", "-", "tcp", "all", "[", "é"];

@@ -89,8 +89,8 @@ pub(super) fn default_router(routes: &str) -> Option<Ipv4Addr> {
         fields
             .nth(1)
             .filter(|destination| *destination == "00000000")?;
-        let router = u32::from_str_radix(fields.next()?, 16).ok()?;
-        Some(Ipv4Addr::from(router.to_ne_bytes()))
+        let next_hop = u32::from_str_radix(fields.next()?, 16).ok()?;
+        Some(Ipv4Addr::from(next_hop.to_ne_bytes()))
     })
 }
 

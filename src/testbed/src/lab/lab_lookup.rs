@@ -1,5 +1,6 @@
 //! Finds the lab that a command is meant for.
 
+use super::wrap::is_wrapper_lab;
 use super::{Lab, enclosing_lab, registry};
 use crate::{ErrorKind, TestbedError};
 
@@ -12,6 +13,21 @@ const WRAPPER_PREFIX: &str = "run-wrap-";
 /// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, then to the lab on
 /// whose node this process runs, then to the only running lab, and then to the only `wrap`.
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
+    find(name, only_wrapper)
+}
+
+/// Like [`find_running`], for a caller that may stop the lab: it never picks another's `wrap`.
+pub fn find_except_wrappers(name: Option<&str>) -> Result<Lab, TestbedError> {
+    find(name, |others| {
+        Err(TestbedError::new(ErrorKind::NoSuchLab, no_default(others)))
+    })
+}
+
+/// `fallback` gets the labs of other commands if no further lab is running.
+fn find(
+    name: Option<&str>,
+    fallback: fn(&[String]) -> Result<Lab, TestbedError>,
+) -> Result<Lab, TestbedError> {
     let default = std::env::var(LAB_VARIABLE)
         .ok()
         .filter(|name| !name.is_empty());
@@ -27,10 +43,10 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     tracing::debug!("looking for labs in {}", registry::root().display());
     let (temporary, labs): (Vec<_>, Vec<_>) = registry::living()
         .into_iter()
-        .partition(|name| is_temporary(name));
+        .partition(|name| is_temporary(name) || belongs_to_wrapper(name));
     match labs.as_slice() {
         [only] => connect(only, "it is the only one"),
-        [] => only_wrapper(&temporary),
+        [] => fallback(&temporary),
         _ => Err(format!(
             "cannot tell which lab to use ({}); choose one with --name",
             running_labs()
@@ -39,12 +55,18 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     }
 }
 
+fn belongs_to_wrapper(name: &str) -> bool {
+    // Only the lab itself knows whether `wrap --name` has started it.
+    name.starts_with(WRAPPER_PREFIX)
+        || !is_temporary(name) && Lab::connect(name).is_ok_and(|lab| is_wrapper_lab(&lab))
+}
+
 /// Connects to the only lab of a `wrap` among the `temporary` ones.
 fn only_wrapper(temporary: &[String]) -> Result<Lab, TestbedError> {
     let wrappers: Vec<&str> = temporary
         .iter()
         .map(String::as_str)
-        .filter(|name| name.starts_with(WRAPPER_PREFIX))
+        .filter(|name| belongs_to_wrapper(name))
         .collect();
     match wrappers.as_slice() {
         [only] => connect(only, "it belongs to the only running `wrap`"),

@@ -82,7 +82,7 @@ pub use final_lateness::final_lateness_note;
 pub use health_check::{LabHealthChecker, LabProblem};
 pub use lab_lookup::find_running;
 #[doc(hidden)]
-pub use lab_lookup::{LAB_VARIABLE, check_nesting, temporary_name};
+pub use lab_lookup::{LAB_VARIABLE, check_nesting, find_except_wrappers, temporary_name};
 #[doc(hidden)]
 pub use lab_process::set_own_name;
 pub use lab_process::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main, own_program};

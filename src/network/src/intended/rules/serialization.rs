@@ -30,7 +30,7 @@ impl Rules {
         let copies = rows.into_iter().filter_map(|row| row.rules.as_ref());
         match copies.max_by_key(|copy| copy.version) {
             Some(copy) if copy.version > self.version || self.version == 0 => {
-                Ok(longhaul_core::json::from_str(&copy.json)?)
+                Self::decode(&copy.json)
             }
             _ => Ok(self.clone()),
         }
@@ -72,10 +72,24 @@ impl Rules {
         row.rules = self.scheduled(self.stored(), scope, from);
     }
 
+    fn decode(json: &str) -> Result<Self, RuleError> {
+        if json.starts_with('[') {
+            let (_, rules): (String, Self) = longhaul_core::json::from_str(json)?;
+            return Ok(rules);
+        }
+        Ok(longhaul_core::json::from_str(json)?)
+    }
+
     fn encode(&self) -> StoredRules {
+        // An older version would skip the filters. It fails on this form, and quotes the text.
+        let json = if self.has_port_filters() {
+            serde_json::json!(("rules for single ports need a newer longhaul", self))
+        } else {
+            serde_json::json!(self)
+        };
         StoredRules {
             version: self.version,
-            json: serde_json::json!(self).to_string(),
+            json: json.to_string(),
             is_required: !self.cuts.is_empty() || !self.links.is_empty(),
             has_port_filters: self.has_port_filters(),
             scope: None,
@@ -131,7 +145,7 @@ impl NodeRules {
             let error = serde::de::Error::custom("the list of nodes is incomplete");
             return Err(RuleError::Unreadable(error));
         }
-        let rules = longhaul_core::json::from_str(json)?;
+        let rules = Rules::decode(json)?;
         Ok(Some(Self { rules, scope, from }))
     }
 

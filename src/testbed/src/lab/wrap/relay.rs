@@ -475,6 +475,22 @@ mod tests {
         }
     }
 
+    proptest::proptest! {
+        #[test]
+        fn published_ports_keep_their_parts(
+            address in proptest::prelude::any::<Option<IpAddr>>(),
+            local in 1..=u16::MAX,
+            port in 1..=u16::MAX,
+        ) {
+            let text = match address {
+                Some(host) => format!("{}:{port}", SocketAddr::new(host, local)),
+                None => format!("{local}:{port}"),
+            };
+            assert_eq!(text.parse(), Ok(PublishedPort { address, local, port }));
+            assert_eq!(format!("{text}:1").parse::<PublishedPort>(), Err(ParsePublishError));
+        }
+    }
+
     #[test]
     fn failures_are_counted_by_port_and_kind() {
         let log = FailureLog::default();

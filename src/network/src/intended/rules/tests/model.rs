@@ -235,6 +235,10 @@ fn seeded_changes_of_ports_agree_with_model() {
                 );
             }
             assert_eq!(Rules::newest(&rows).unwrap(), rules);
+            if let Some(stored) = &rows[0].rules {
+                let in_older_version = serde_json::from_str::<Rules>(&stored.json);
+                assert_eq!(in_older_version.is_err(), rules.has_port_filters());
+            }
         }
     }
 }
