@@ -155,29 +155,31 @@ fn kustomize_patch_keeps_its_files_and_content() {
     for entry in fs::read_dir(folder.stored("patch")).unwrap() {
         let released = entry.unwrap();
         let current = folder.join("patch").join(released.file_name());
-        let mut released = read_yaml(&released.path());
-        // The annotation lists all terms, including those that spread replicas.
-        if let Some(annotations) = released.pointer_mut("/metadata/annotations") {
-            *annotations = serde_json::json!({});
-        }
-        assert_extends(&read_yaml(&current), &released);
+        assert_eq!(
+            without_additions(read_yaml(&current)),
+            read_yaml(&released.path())
+        );
     }
 }
 
-/// Asserts that `current` differs from `released` only by additional fields.
-fn assert_extends(current: &Value, released: &Value) {
-    match released {
-        Value::Object(fields) => {
-            for (key, field) in fields {
-                assert_extends(&current[key], field);
-            }
+/// Removes the terms that spread replicas, the targets' namespaces and the check of the targets.
+fn without_additions(mut file: Value) -> Value {
+    file.as_object_mut().unwrap().remove("transformers");
+    if let Some(Value::Array(patches)) = file.get_mut("patches") {
+        for patch in patches {
+            let namespace = patch["target"].as_object_mut().unwrap().remove("namespace");
+            assert_eq!(namespace.unwrap(), "shop|default");
         }
-        Value::Array(items) => {
-            assert_eq!(current.as_array().unwrap().len(), items.len());
-            for (index, item) in items.iter().enumerate() {
-                assert_extends(&current[index], item);
-            }
-        }
-        _ => assert_eq!(current, released),
     }
+    if let Some(Value::Object(affinity)) = file.pointer_mut("/spec/template/spec/affinity") {
+        affinity.remove("podAntiAffinity");
+    }
+    if let Some(Value::String(list)) =
+        file.pointer_mut("/metadata/annotations/longhaul.dev~1affinity-terms")
+    {
+        let mut terms: Vec<Value> = longhaul_core::json::from_str(list).unwrap();
+        terms.retain(|term| term["podAffinityTerm"]["matchLabelKeys"].is_null());
+        *list = Value::Array(terms).to_string();
+    }
+    file
 }

@@ -27,7 +27,7 @@ pub(crate) fn get(
     credentials: &Credentials,
     timeout: Duration,
 ) -> Result<Response, HttpError> {
-    fetch(&[], url, credentials, timeout)
+    fetch(&mut Command::new("curl"), url, credentials, timeout)
 }
 
 /// Like [`get`], but ignores `~/.curlrc`, whose retries or redirects would hide failures.
@@ -36,20 +36,26 @@ pub(crate) fn probe(
     credentials: &Credentials,
     timeout: Duration,
 ) -> Result<Response, HttpError> {
-    fetch(&["-q"], url, credentials, timeout)
+    fetch(&mut probe_command(), url, credentials, timeout)
+}
+
+fn probe_command() -> Command {
+    let mut curl = Command::new("curl");
+    // It has an effect only as the first argument.
+    curl.arg("-q");
+    curl
 }
 
 /// Fetches a URL. Secrets go to standard input, because other users can read a command line.
 fn fetch(
-    first_options: &[&str],
+    curl: &mut Command,
     url: &str,
     credentials: &Credentials,
     timeout: Duration,
 ) -> Result<Response, HttpError> {
     let mut files = Vec::new();
     let config = config(url, credentials, &mut files)?;
-    let mut child = Command::new("curl")
-        .args(first_options)
+    let mut child = curl
         .args(["--silent", "--show-error", "--globoff", "--netrc-optional"])
         .args(["--config", "-", "--write-out", TRAILER])
         .args(["--max-time", &timeout.as_secs().to_string()])
@@ -140,4 +146,33 @@ fn option(name: &str, value: &str) -> String {
         .replace('"', "\\\"")
         .replace('\n', r"\n");
     format!("{name} = \"{value}\"\n")
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_probes_ignore_curlrc() {
+        let home = std::env::temp_dir().join(format!("longhaul-curlrc-{}", std::process::id()));
+        fs::create_dir_all(&home).unwrap();
+        fs::write(home.join(".curlrc"), "range = 0-1\n").unwrap();
+        fs::write(home.join("page"), "whole").unwrap();
+        let url = format!("file://{}/page", home.display());
+        let bodies = [Command::new("curl"), probe_command()].map(|mut curl| {
+            curl.env("CURL_HOME", &home);
+            let response = fetch(
+                &mut curl,
+                &url,
+                &Credentials::default(),
+                Duration::from_secs(30),
+            );
+            String::from_utf8_lossy(&response.unwrap().body).into_owned()
+        });
+        fs::remove_dir_all(&home).unwrap();
+        assert_eq!(bodies, ["wh", "whole"]);
+    }
 }

@@ -25,6 +25,9 @@ const MATCH_LABEL_KEYS_SINCE: u32 = 31;
 /// The file that makes Kustomize fail if it lacks a moved Deployment.
 const NAME_CHECK: &str = "check-names.yaml";
 
+/// The kind that a Deployment has during that check. Kustomize's error shows it.
+const CHECKED_KIND: &str = "DeploymentWithSameNameAndNamespaceAsInCluster";
+
 /// The annotation that lists the terms which a patch has added, so that the next one replaces them.
 const ADDED_TERMS: &str = "longhaul.dev/affinity-terms";
 
@@ -105,13 +108,7 @@ impl AffinityPatch {
                 ));
             }
             let file = format!("{name}-affinity.yaml");
-            // Kustomize takes a manifest without a namespace to be in `default`, and applies its
-            // field `namespace` only after the components.
-            let namespaces = if workloads.contains_key(&format!("default/{name}")) {
-                snapshot.namespace.clone()
-            } else {
-                format!("{}|default", snapshot.namespace)
-            };
+            let namespaces = target_namespaces(snapshot, &workloads, name);
             let _ = writeln!(
                 list,
                 "  - path: {file}\n    target: {{kind: Deployment, name: {}, namespace: {}}}",
@@ -133,39 +130,74 @@ impl AffinityPatch {
                 ),
             ));
         }
-        patch.add_component(&list, found);
+        patch.add_component(&list, snapshot, found);
         patch
     }
 
-    fn add_component(&mut self, patches: &str, found: &Recommendation) {
+    fn add_component(&mut self, patches: &str, snapshot: &ClusterSnapshot, found: &Recommendation) {
         let header = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:";
         let mut text = format!("{header}\n{patches}");
         if !found.moves.is_empty() {
             let _ = writeln!(text, "transformers: [{NAME_CHECK}]");
-            self.files.push((NAME_CHECK.to_owned(), name_check(found)));
+            self.files
+                .push((NAME_CHECK.to_owned(), name_check(snapshot, found)));
         }
         self.files.push(("kustomization.yaml".to_owned(), text));
     }
 }
 
+/// Returns the pattern for the namespace of a Deployment's manifest. Kustomize takes one without a
+/// namespace to be in `default`, and applies its field `namespace` only after the components.
+fn target_namespaces(
+    snapshot: &ClusterSnapshot,
+    workloads: &BTreeMap<String, Vec<usize>>,
+    name: &str,
+) -> String {
+    if workloads.contains_key(&format!("default/{name}")) {
+        snapshot.namespace.clone()
+    } else {
+        format!("{}|default", snapshot.namespace)
+    }
+}
+
 /// Kustomize skips a patch without a target in silence, and only some of the moves could lengthen
-/// an edge. This transformer fails instead, and its field does not exist, so it changes nothing.
-fn name_check(found: &Recommendation) -> String {
+/// an edge. The transformer for replicas fails instead, and changes nothing if its field does not
+/// exist. It ignores namespaces, so the patch's target has a kind of its own meanwhile.
+fn name_check(snapshot: &ClusterSnapshot, found: &Recommendation) -> String {
     let mut text = String::from(
-        "# Changes nothing, but fails if a moved Deployment has another name than in the cluster.\n\
-         # With namePrefix or nameSuffix, list this component in an overlay on top of them.\n",
+        "# Changes nothing, but fails if a moved Deployment has another name or namespace than in\n\
+         # the cluster. If your kustomization changes those, list this component in an overlay.\n",
     );
+    let workloads = snapshot.workloads();
     for step in &found.moves {
+        let name = &step.workload;
+        let namespaces = target_namespaces(snapshot, &workloads, name);
         let check = json!({
             "apiVersion": "builtin",
             "kind": "ReplicaCountTransformer",
-            "metadata": {"name": step.workload},
-            "replica": {"name": step.workload},
-            "fieldSpecs": [{"kind": "Deployment", "path": "noSuchField"}],
+            "metadata": {"name": name},
+            "replica": {"name": name},
+            "fieldSpecs": [{"kind": CHECKED_KIND, "path": "noSuchField"}],
         });
-        let _ = writeln!(text, "---\n{}", yaml_lines(&check).join("\n"));
+        for transformer in [
+            kind_change(name, &namespaces, "Deployment", CHECKED_KIND),
+            check,
+            kind_change(name, &namespaces, CHECKED_KIND, "Deployment"),
+        ] {
+            let _ = writeln!(text, "---\n{}", yaml_lines(&transformer).join("\n"));
+        }
     }
     text
+}
+
+fn kind_change(name: &str, namespaces: &str, from: &str, to: &str) -> Value {
+    json!({
+        "apiVersion": "builtin",
+        "kind": "PatchTransformer",
+        "metadata": {"name": format!("{name}-to-{to}")},
+        "target": {"kind": from, "name": name, "namespace": namespaces},
+        "patch": json!([{"op": "replace", "path": "/kind", "value": to}]).to_string(),
+    })
 }
 
 /// Returns anti-affinities among the replicas, without which the preference for `nodes` outweighs

@@ -15,9 +15,12 @@ use super::RangeEstimate;
 use super::cost::TrafficWeight;
 use crate::traffic::{ReplicaRouting, TrafficEndpoint};
 
-/// The relative and the absolute amount by which measurements of equal round trips may differ.
-const NOISE_SHARE: f64 = 0.05;
-const NOISE_MS: f64 = 0.1;
+/// The resolution of measured round trips.
+const MIN_NOISE_MS: f64 = 0.1;
+
+/// Beyond either limit, a path's directions differ by asymmetry or a change, and not by noise.
+const MAX_NOISE_SHARE: f64 = 0.05;
+const MAX_NOISE_MS: f64 = 1.0;
 
 /// Services of the placement problem, each with its share of a workload's replicas.
 pub(super) type ReplicaShares = BTreeMap<ServiceIndex, f64>;
@@ -117,8 +120,17 @@ pub(super) fn round_trip_limit_ms(
     current: &Placement,
     flow: &ServiceFlow,
 ) -> f64 {
-    round_trip_ms(problem, current.node(flow.from), current.node(flow.to)) * (1.0 + NOISE_SHARE)
-        + NOISE_MS
+    let from = current.node(flow.from);
+    let to = current.node(flow.to);
+    round_trip_ms(problem, from, to)
+        + noise_ms(problem.delay_ms(from, to), problem.delay_ms(to, from))
+}
+
+/// Returns the noise of a round trip. Both ends measure it, and each delay is half of one result.
+pub(super) fn noise_ms(forward_ms: f64, back_ms: f64) -> f64 {
+    (2.0 * (forward_ms - back_ms).abs())
+        .min(MAX_NOISE_SHARE * (forward_ms + back_ms))
+        .clamp(MIN_NOISE_MS, MAX_NOISE_MS)
 }
 
 /// Returns the cost of the current placement in KB·ms.

@@ -294,10 +294,12 @@ fn solve(
     if !model.request.restrictions.forbids_trade_offs || (is_safe && risky.is_empty()) {
         return Ok(best);
     }
-    let mut safe = model.plan_all(&safe_search::best_safe_placement(model));
+    let (mut safe, note) = safe_search::best_safe_plan(model, time_up);
     if is_safe && best.after <= safe.after {
+        best.notes.extend(note);
         return Ok(best);
     }
+    safe.notes.extend(note);
     if best.after < safe.after - MIN_TRADE_OFF * safe.before {
         safe.trade_off = Some(Box::new(best));
     }

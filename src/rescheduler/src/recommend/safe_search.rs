@@ -2,18 +2,22 @@
 //!
 //! A local search moves each service together with the neighbours that it would leave behind.
 //! Branch and bound then improves on that, and is exhaustive for small namespaces. Both count steps
-//! instead of time, so that successive checks of the controller find the same moves.
+//! so that, within the time limit, successive checks of the controller find the same moves.
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_policies::placement::problem::ServiceIndex;
-use longhaul_policies::placement::{Evaluator, Placement, Problem, start};
+use longhaul_policies::placement::{Evaluator, Placement, Problem, TimeUp, start};
 
+use super::Recommendation;
 use super::forecast::{round_trip_limit_ms, round_trip_ms};
 use super::move_planning::{EPSILON, cost};
 use super::placement_model::PlacementModel;
 
 /// The limit on each phase, roughly in evaluated flows.
 const STEPS: usize = 10_000_000;
+
+/// The steps of each phase that run even if the policy has used up the time.
+const MIN_STEPS: usize = 100_000;
 
 /// The share of the cost that a move must save, which breaks ties in favour of fewer moves.
 const MOVE_PRICE: f64 = 1e-6;
@@ -31,6 +35,9 @@ struct SafeSearch<'a> {
     best: Placement,
     best_cost: f64,
     steps: usize,
+    time_up: TimeUp<'a>,
+    /// The limit that ended the current phase early.
+    reached_limit: Option<&'static str>,
 }
 
 /// A node of the branch-and-bound tree.
@@ -40,8 +47,12 @@ struct PartialPlacement {
     free: Vec<Vec<u64>>,
 }
 
-pub(super) fn best_safe_placement(model: &PlacementModel<'_>) -> Placement {
-    let mut search = SafeSearch::new(model);
+/// Returns the best safe moves, and a note if the search was cut short.
+pub(super) fn best_safe_plan(
+    model: &PlacementModel<'_>,
+    time_up: TimeUp<'_>,
+) -> (Recommendation, Option<String>) {
+    let mut search = SafeSearch::new(model, time_up);
     let problem = &model.problem;
     let evaluator = Evaluator::new(problem, start(problem));
     let costs: Vec<f64> = search
@@ -67,12 +78,16 @@ pub(super) fn best_safe_placement(model: &PlacementModel<'_>) -> Placement {
         }
     }
     search.steps = 0;
+    search.reached_limit = None;
     search.branch(&mut partial, &order, pinned_cost, 0);
     tracing::debug!(
-        is_exhaustive = search.steps < STEPS,
+        is_exhaustive = search.reached_limit.is_none(),
         "searched for moves that lengthen no edge"
     );
-    search.best
+    let note = search.reached_limit.map(|limit| {
+        format!("the search for safe moves reached its {limit}, so better ones may exist")
+    });
+    (model.plan_all(&search.best), note)
 }
 
 impl PartialPlacement {
@@ -86,7 +101,7 @@ impl PartialPlacement {
 }
 
 impl<'a> SafeSearch<'a> {
-    fn new(model: &'a PlacementModel<'a>) -> Self {
+    fn new(model: &'a PlacementModel<'a>, time_up: TimeUp<'a>) -> Self {
         let problem = &model.problem;
         let current = start(problem);
         let mut limits = vec![Vec::new(); current.len()];
@@ -116,7 +131,18 @@ impl<'a> SafeSearch<'a> {
             limits,
             max_moves: model.request.restrictions.max_moves.unwrap_or(usize::MAX),
             steps: 0,
+            time_up,
+            reached_limit: None,
         }
+    }
+
+    fn must_stop(&mut self) -> bool {
+        if self.steps >= STEPS {
+            self.reached_limit = Some("step limit");
+        } else if self.steps >= MIN_STEPS && (self.time_up)() {
+            self.reached_limit = Some("time limit");
+        }
+        self.reached_limit.is_some()
     }
 
     fn priced(&self, traffic: f64, moves: usize) -> f64 {
@@ -124,8 +150,7 @@ impl<'a> SafeSearch<'a> {
     }
 
     fn is_promising(&self, traffic: f64, moves: usize) -> bool {
-        self.steps < STEPS
-            && moves <= self.max_moves
+        moves <= self.max_moves
             && self.priced(traffic, moves) < self.best_cost - EPSILON * self.current_cost
     }
 
@@ -148,7 +173,7 @@ impl<'a> SafeSearch<'a> {
         let mut evaluator = Evaluator::new(self.problem, self.best.clone());
         for service in order {
             for host in self.hosts[*service].clone() {
-                if self.steps >= STEPS {
+                if self.must_stop() {
                     return false;
                 }
                 if self.move_group(&mut evaluator, *service, host) {
@@ -200,7 +225,7 @@ impl<'a> SafeSearch<'a> {
         traffic: f64,
         moves: usize,
     ) {
-        if !self.is_promising(traffic, moves) {
+        if !self.is_promising(traffic, moves) || self.must_stop() {
             return;
         }
         let Some((&service, rest)) = open.split_first() else {

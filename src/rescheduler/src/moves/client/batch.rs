@@ -68,7 +68,7 @@ pub enum BatchOutcome {
 pub struct BatchEvaluation {
     pub outcome: BatchOutcome,
     pub message: String,
-    /// The probes' mean response time.
+    /// The probes' mean response time. It is `None` only without probes.
     pub before_ms: Option<f64>,
     pub measured_gain_ms: Option<f64>,
     /// The moves that a blocked rollback has not reversed, in the order in which to reverse them.
@@ -274,7 +274,7 @@ impl MoveBatch<'_> {
                 BatchOutcome::Inconclusive
             },
             message,
-            before_ms,
+            before_ms: (!monitor.sensors.probes.is_empty()).then_some(before_ms.unwrap_or(0.0)),
             measured_gain_ms: before_ms.zip(after_ms).map(|(old, new)| old - new),
             unreversed: Vec::new(),
         };

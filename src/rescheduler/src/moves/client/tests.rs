@@ -61,6 +61,8 @@ struct State {
     /// True if the callers of `cart` are on n2, which it leaves.
     is_trade_off: bool,
     is_unprobed: bool,
+    /// True if `cart` calls `store` on n2, whose move is refused.
+    has_store: bool,
 }
 
 impl State {
@@ -99,7 +101,11 @@ impl World {
         } else {
             "n1"
         };
-        let users = traffic(&format!("node:{caller},cart,60000,600000,600"));
+        let mut edges = format!("node:{caller},cart,60000,600000,600");
+        if self.0.lock().has_store {
+            edges.push_str("\ncart,store,60000,600000,600");
+        }
+        let users = traffic(&edges);
         let mut probes: Vec<&dyn ProbeSeries> = vec![self];
         if self.0.lock().is_unprobed {
             probes.clear();
@@ -132,12 +138,16 @@ impl Clock for World {
         if let Some(open) = state.moves.last_mut()
             && state.second == state.requested + MOVE_SECONDS
         {
-            open["status"] = json!({"phase": "Done", "message": "moved"});
-            let to = open["spec"]["to"].as_str().unwrap();
-            state.cart = object(
-                pod("cart", 1, to),
-                &json!({"metadata": {"annotations": {STEERED_TO: to}}}),
-            );
+            if open["spec"]["workload"] == "store" {
+                open["status"] = json!({"phase": "Refused", "message": "no room"});
+            } else {
+                open["status"] = json!({"phase": "Done", "message": "moved"});
+                let to = open["spec"]["to"].as_str().unwrap();
+                state.cart = object(
+                    pod("cart", 1, to),
+                    &json!({"metadata": {"annotations": {STEERED_TO: to}}}),
+                );
+            }
         }
         for _ in 0..time.as_secs() * PROBES_PER_SECOND {
             let sample = self.1(state);
@@ -173,6 +183,12 @@ impl ApiClient for World {
         let missing = || ApiError::NotFound(path.to_owned());
         let found = match path.split('?').next().unwrap().rsplit('/').next().unwrap() {
             "nodes" => json!({"items": [node("n1"), node("n2")]}),
+            "pods" if path.starts_with("/api/") && state.has_store => {
+                json!({"items": [state.cart, pod("store", 0, "n2")]})
+            }
+            "deployments" if state.has_store => {
+                json!({"items": [deployment("cart", 1), deployment("store", 1)]})
+            }
             "pods" if path.starts_with("/api/") => json!({"items": [state.cart]}),
             "deployments" => json!({"items": [deployment("cart", 1)]}),
             "podmoves" => json!({"items": state.moves}),
@@ -343,6 +359,25 @@ fn trade_off_without_the_times_of_users_is_inconclusive() {
     let evaluation = world.judge();
     assert_eq!(evaluation.outcome, BatchOutcome::Inconclusive);
     assert!(evaluation.message.contains("95th percentile is unknown"));
+}
+
+#[test]
+fn half_of_a_safe_set_is_rolled_back() {
+    let world = World::new(|_| answer(1.0));
+    world.0.lock().has_store = true;
+    let store = MoveSpec {
+        workload: "store".to_owned(),
+        ..cart("n2", "n1")
+    };
+    let evaluation = world.run(&[cart("n2", "n1"), store]).evaluation.unwrap();
+    assert_eq!(
+        evaluation.outcome,
+        BatchOutcome::RolledBack,
+        "{evaluation:?}"
+    );
+    assert!(evaluation.message.contains("safe only together"));
+    assert!(evaluation.before_ms.is_some());
+    assert!(!world.0.lock().has_moved());
 }
 
 #[test]

@@ -125,3 +125,19 @@ fn patch_keeps_own_terms_replaces_earlier_ones_and_spares_local_data() {
         patch.files
     );
 }
+
+#[test]
+fn noise_is_the_disagreement_of_both_ends() {
+    for (forward, back, expected) in [
+        (100.0, 100.0, 0.1),
+        (100.0, 100.2, 0.4),
+        (50.0, 150.0, 1.0),
+        (1.0, 3.0, 0.2),
+    ] {
+        let noise = crate::recommend::forecast::noise_ms(forward, back);
+        assert!(
+            (noise - expected).abs() < 1e-9,
+            "{forward}, {back}: {noise}"
+        );
+    }
+}

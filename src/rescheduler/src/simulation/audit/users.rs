@@ -32,6 +32,20 @@ impl Cluster {
         let after = Experience::new(&seconds[..seconds.len() - 5]);
         // A safe round is kept on what can be observed. Probes never reach the database.
         let has_times = self.scenario.has_samples || self.scenario.sensor == Sensor::Mesh;
+        let is_trade_off = self.status()["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|condition| {
+                condition["type"] == "LastRoundKept"
+                    && !condition["message"]
+                        .to_string()
+                        .contains("no edge gets longer")
+            });
+        self.require(
+            has_times || !is_trade_off,
+            "no trade-off is `Kept` without the users' times",
+        );
         let shows_failures = has_times || self.scenario.shows_defects();
         let shows_slowdown = has_times || (shows_failures && self.application.queries <= 0.0);
         self.require(
