@@ -25,7 +25,8 @@ Examples:
   longhaul history history.jsonl
   longhaul history history.jsonl --check noLostWrites --output checked
 
-Exit code: 0 passed, 1 failed, 2 undecided or an input error.")]
+Exit code: 0 passed, 1 failed, 2 undecided or an input error. A history also fails if it has
+nothing to check, lacks a final read, or is neither of registers nor of sets.")]
 pub(super) struct HistoryArgs {
     /// Files with one operation on each line, as JSON, or Jepsen's history.edn; they are checked
     /// together

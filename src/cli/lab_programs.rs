@@ -119,6 +119,7 @@ pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<E
             (ProgramState::Killed, _) => "killed".to_owned(),
             (ProgramState::Stopped, Some(code)) => format!("stopped with code {code}"),
             (ProgramState::Paused, _) => "paused".to_owned(),
+            (_, None) if program.recovery.is_some() => "restarting".to_owned(),
             (_, None) => "running".to_owned(),
             (_, Some(code)) => format!("exited with code {code}"),
         };

@@ -129,8 +129,11 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         timeout,
     )?;
     if let Ok(mut health_checker) = LabHealthChecker::connect(&name) {
-        for finding in health_checker.check().iter().flatten() {
+        for finding in health_checker.final_check().iter().flatten() {
             writeln!(terminal::errors(), "warning: {finding}")?;
+        }
+        for warning in health_checker.restart_warnings() {
+            writeln!(terminal::errors(), "warning: {warning}")?;
         }
         if let Some(blind_spot) = health_checker.blind_spot() {
             writeln!(terminal::errors(), "note: {blind_spot}")?;

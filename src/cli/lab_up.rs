@@ -16,6 +16,8 @@ use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::lab::LabProblem;
 use longhaul_testbed::lab::addressing::host_names;
 use longhaul_testbed::lab::exec::SignalForwarder;
 use longhaul_testbed::lab::{
@@ -148,18 +150,18 @@ fn judge_until_eof(
     let mut findings = Vec::new();
     // A socket whose peer has died reports an error instead of its end.
     for _ in io::stdin().lock().split(b'\n').map_while(Result::ok) {
-        add_findings(&mut health_checker, &mut findings);
+        add_findings(health_checker.check(), &mut findings);
         report(args, &name, &findings, &health_checker, out)?;
     }
-    add_findings(&mut health_checker, &mut findings);
+    add_findings(health_checker.final_check(), &mut findings);
     print_notes(final_lateness_note(&name));
     drop(lab);
     report(args, &name, &findings, &health_checker, out)?;
     Ok(yes_or_no(findings.is_empty()))
 }
 
-fn add_findings(health_checker: &mut LabHealthChecker, findings: &mut Vec<String>) {
-    match health_checker.check() {
+fn add_findings(checked: Result<Vec<LabProblem>, TestbedError>, findings: &mut Vec<String>) {
+    match checked {
         Ok(new) => findings.extend(new.iter().map(ToString::to_string)),
         Err(error) => findings.push(format!("cannot check the lab: {error}")),
     }
@@ -181,6 +183,7 @@ fn report(
                 "faults": health_checker.faults(),
                 "blind_spot": health_checker.blind_spot(),
                 "notes": Vec::from_iter(health_checker.polling_note()),
+                "warnings": health_checker.restart_warnings(),
             }),
         ) + "\n"
     })? {
@@ -190,6 +193,7 @@ fn report(
             .map(ToString::to_string)
             .chain(health_checker.blind_spot())
             .chain(health_checker.polling_note())
+            .chain(health_checker.restart_warnings())
         {
             writeln!(out, "{line}")?;
         }

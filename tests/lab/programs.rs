@@ -161,6 +161,64 @@ timeline:
 }
 
 #[test]
+fn kill_may_meet_a_restart() {
+    // The restart is overdue when the pause ends.
+    let programs = "strategies: [{name: default}]
+programs:
+  duration: 2s
+  start: [{name: api, on: a, restart: on-failure, run: 'false'}]
+  load: [{on: b, run: 'true'}]
+timeline:
+  - {at: 100ms, for: 1s, do: {pause: api}}
+  - {at: 1101ms, for: 100ms, do: {kill: api}}
+";
+    let printed = run_once(programs);
+    assert!(printed.contains("0 of 1 trial failed"), "{printed}");
+}
+
+#[test]
+fn fewer_faults_than_the_count_are_a_caveat() {
+    let programs = "strategies: [{name: default}]
+programs:
+  duration: 1s
+  start: [{name: db, on: a, run: sleep 100}]
+  load: [{on: b, run: 'true'}]
+faults: {kinds: [kill], count: [5, 5], for: [400ms, 500ms]}
+";
+    let printed = run_once(programs);
+    assert!(printed.contains("Fewer faults than `count`"), "{printed}");
+}
+
+fn run_once(programs: &str) -> String {
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    user.write("plan.yaml", &format!("{HEAD}repetitions: 1\n{programs}"));
+    describe(&user.run(&["run", "plan.yaml", "--output", "out"]))
+}
+
+#[test]
+fn resumed_search_counts_earlier_violations() {
+    let plan = "repetitions: 2
+strategies: [{name: default}]
+programs: {duration: 1s, load: [{on: a, run: 'false'}]}
+";
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    user.write("plan.yaml", &format!("{HEAD}{plan}"));
+    let search = [
+        "run",
+        "plan.yaml",
+        "-o",
+        "out",
+        "--until-failure",
+        "--resume",
+    ];
+    assert_eq!(user.run(&search[..5]).status.code(), Some(1));
+    let printed = describe(&user.run(&search));
+    assert!(printed.contains("2 trials showed a violation"), "{printed}");
+}
+
+#[test]
 fn partition_has_a_packet_count_unless_the_lab_is_unprivileged() {
     let programs = "strategies: [{name: default}]
 programs:

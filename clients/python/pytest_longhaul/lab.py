@@ -307,6 +307,7 @@ class Lab:
             holder.end_input()
             report = holder.read()
         self._take_evidence(report, is_final=True)
+        new_warnings.extend(report.get("warnings", []))
         if new := [finding for finding in report["findings"] if finding not in self._reported]:
             raise LonghaulError("\n".join(new))
 

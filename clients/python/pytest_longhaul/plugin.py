@@ -122,6 +122,17 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     _judge_evidence(item)
 
 
+@pytest.hookimpl(trylast=True)
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """Hands the notes of an xdist worker, which has no terminal, to the controller."""
+    getattr(session.config, "workeroutput", {})["longhaul_notes"] = closing_notes[:1]
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: object) -> None:
+    closing_notes.extend(getattr(node, "workeroutput", {}).get("longhaul_notes", []))
+
+
 def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
     # The notes of further labs differ only in the socket that they name.
     if closing_notes:

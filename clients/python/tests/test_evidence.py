@@ -108,6 +108,16 @@ def test_counts_follow_the_routes_and_losses_of_links(changes, expected, tmp_pat
     assert [fault["packets"] for fault in faults] == expected
 
 
+def test_set_is_not_credited_with_the_packets_of_a_port_partition():
+    with Lab(HERE / "net.csv") as lab:
+        lab.set("app", "db", delay="+5ms")
+        lab.call("partition", "app", "db", "--only=udp:9")
+        send = "for port in 9 9 10; do echo > /dev/udp/db/$port; done"
+        subprocess.run(lab.command("app", "bash", "-c", send), check=True)
+        faults = json.loads(lab.call("status", "--json"))["faults"]
+    assert [fault["packets"] for fault in faults] == [1, 2]
+
+
 def test_exempt_stream_does_not_count_while_a_fault_begins(tmp_path):
     (tmp_path / "net.csv").write_text(",a,b\na,0,1\nb,1,0\n")
     (tmp_path / "net.yaml").write_text(

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
-from pytest_longhaul import Lab
+from pytest_longhaul import Lab, LonghaulError
 from pytest_longhaul.lab import new_warnings
 
 SERVER = """
@@ -63,3 +63,35 @@ def test_signals_reach_the_program(lab):
                 assert int(program.stdout.readline()) == number
         finally:
             program.kill()
+
+
+def test_restarts_warn_and_a_crash_loop_fails(tmp_path):
+    shutil.copy(Path(__file__).with_name("net.csv"), tmp_path)
+    (tmp_path / "lab.yaml").write_text("""
+apiVersion: longhaul/v1
+matrix: net.csv
+programs:
+  start:
+    - name: shop
+      on: [app, db]
+      cwd: .
+      restart: on-failure
+      ready: {log: listening}
+      shell: true
+      run: |
+        test -e broken-$node && exit 1
+        echo listening
+        until rm crash-$node; do sleep 0.1; done
+        exit 1
+""")
+    with Lab(tmp_path / "lab.yaml") as lab:
+        for name in "broken-db", "crash-db", "crash-app":
+            (tmp_path / name).touch()
+        deadline = time.monotonic() + 30
+        while lab.call("lab", "programs", "--json").count('"restarts"') < 2:
+            assert time.monotonic() < deadline
+        assert "restarting" in lab.call("lab", "programs")
+        with pytest.raises(LonghaulError, match="^program `shop` on `db` .* did not recover.*$"):
+            lab.close()
+    assert "restarts of program `shop` on `app` after a failure: 1" in new_warnings
+    new_warnings.clear()

@@ -195,3 +195,14 @@ def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
     suite.runpytest_subprocess(option, timeout=120).assert_outcomes(passed=1, failed=1)
     suite.makeconftest("import sys; sys.platform = 'freebsd14'")
     suite.runpytest_subprocess(option, timeout=120).assert_outcomes(skipped=2)
+
+
+def test_note_of_a_parallel_worker_is_shown(pytester):
+    pytester.makepyfile("""
+        from pytest_longhaul.lab import closing_notes
+
+        def test_note():
+            closing_notes.append("note: a Unix socket")
+    """)
+    result = pytester.runpytest_subprocess("-n1", timeout=120)
+    result.stdout.fnmatch_lines(["longhaul: note: a Unix socket"])

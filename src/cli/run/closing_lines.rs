@@ -69,7 +69,7 @@ pub(super) fn finish(
         writeln!(
             out,
             "{} showed a violation; the evidence stays in {}",
-            counted(failures, "trial"),
+            counted(failures + session.known_failures(), "trial"),
             folder.join("failed").display()
         )?;
     }

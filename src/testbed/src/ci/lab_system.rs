@@ -81,12 +81,19 @@ impl SystemUnderTest for LabUnderTest {
         if !is_final && started < self.next_check {
             return Ok(events);
         }
-        for finding in self.health_checker.check()? {
+        let findings = if is_final {
+            self.health_checker.final_check()?
+        } else {
+            self.health_checker.check()?
+        };
+        for finding in findings {
             match finding {
                 LabProblem::Gap(gap) => {
                     self.first_finding.get_or_insert_with(|| gap.to_string());
                     events.push(MonitorEvent::Gap(gap));
                 }
+                // Each final check reports the programs that have not recovered.
+                LabProblem::Crash(crash) if is_final && self.crashes.contains(&crash) => {}
                 LabProblem::Crash(crash) => {
                     events.push(MonitorEvent::Note(format!("warning: {crash}")));
                     self.first_finding.get_or_insert_with(|| crash.clone());
@@ -102,15 +109,6 @@ impl SystemUnderTest for LabUnderTest {
         );
         if is_final {
             events.extend(self.health_checker.polling_note().map(MonitorEvent::Note));
-            // A lost supervisor is a finding already, which an error here would hide.
-            for status in program_control::list(&self.testbed.identity.name).unwrap_or_default() {
-                events.extend(status.restarts.map(|count| {
-                    MonitorEvent::Note(format!(
-                        "note: restarts of program `{}` on `{}` after a failure: {count}",
-                        status.program, status.node
-                    ))
-                }));
-            }
         }
         self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
         Ok(events)
@@ -118,6 +116,10 @@ impl SystemUnderTest for LabUnderTest {
 
     fn crashes(&self) -> Option<Vec<String>> {
         Some(self.crashes.clone())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.health_checker.restart_warnings()
     }
 
     fn launcher(&self) -> Vec<OsString> {

@@ -144,6 +144,18 @@ pub(super) fn log_tail(engine: Engine, id: &str, lines: usize) -> Vec<String> {
         .collect()
 }
 
+/// Returns `true` if Podman has this container, and it has run out of memory.
+pub(super) fn is_oom_killed_in_podman(id: &str) -> bool {
+    let arguments = [
+        "container",
+        "inspect",
+        "--format",
+        "{{.State.OOMKilled}}",
+        id,
+    ];
+    run(Engine::Podman, &arguments).is_ok_and(|output| output.stdout.trim() == "true")
+}
+
 fn run(engine: Engine, arguments: &[&str]) -> Result<EngineOutput, EngineError> {
     let mut command = Command::new(engine.program());
     // Use a separate process group, so that only this process handles Ctrl-C.

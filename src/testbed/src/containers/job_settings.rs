@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::Container;
 use super::compose::{self, Labels};
 use super::control::JobSocket;
+use super::engine_cli::is_oom_killed_in_podman;
 use super::events::{ContainerAction, ContainerEvent};
 use super::project_nodes::KIND;
 use super::service_runs::Membership;
@@ -33,7 +34,13 @@ impl JobSettings {
             }
             ContainerAction::Stopped => self.runs.note_stop(id),
             ContainerAction::OutOfMemory => self.runs.note_oom_kill(id),
-            ContainerAction::Exited { code } => self.runs.note_exit(id, *code),
+            ContainerAction::Exited { code } => {
+                // Podman has no event for a lack of memory.
+                if self.runs.is_unexplained_kill(id, *code) && is_oom_killed_in_podman(id) {
+                    self.runs.note_oom_kill(id);
+                }
+                self.runs.note_exit(id, *code);
+            }
             _ => {}
         }
     }

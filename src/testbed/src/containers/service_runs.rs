@@ -93,9 +93,9 @@ impl RunLog {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "service `{service}` ran twice: `ci` started it with the project (exit code {first}), and the \
-     test ran it again (exit code {second}); if it is a test, give it `profiles: [test]`, and \
-     otherwise run the test with --no-deps"
+    "service `{service}` ran twice: with the project (exit code {first}), and during the test \
+     (exit code {second}); if it is a test, give it `profiles: [test]`; if it must run once, let \
+     the test use `run --no-deps` and no `up` (with pytest-docker, return [] from `docker_setup`)"
 )]
 pub struct RepeatedRun {
     service: String,
@@ -159,6 +159,14 @@ impl ServiceRuns {
         }
     }
 
+    /// Returns `true` if `code` means that a node got a `SIGKILL` for which no event accounts.
+    pub(super) fn is_unexplained_kill(&self, id: &str, code: i64) -> bool {
+        code == SIGNALLED + i64::from(libc::SIGKILL)
+            && self.lock().latest(id).is_some_and(|run| {
+                run.membership == Membership::Member && !run.is_stopped && run.oom_kills == 0
+            })
+    }
+
     pub(super) fn note_oom_kill(&self, id: &str) {
         if let Some(run) = self.lock().latest(id) {
             run.oom_kills += 1;
@@ -216,16 +224,24 @@ impl ServiceRuns {
             .into_iter()
             .filter_map(|service| {
                 let [first, second] = [false, true].map(|is_by_test| {
-                    runs.iter()
-                        .rfind(|run| {
-                            run.service.as_ref() == Some(service) && run.is_by_test == is_by_test
-                        })?
-                        .result()
+                    runs.iter().rfind(|run| {
+                        run.service.as_ref() == Some(service) && run.is_by_test == is_by_test
+                    })
                 });
+                let first = first?;
+                let second = second?;
+                // A container that keeps failing is reported with its exits.
+                if first.id == second.id
+                    && first.has_exited_in_test
+                    && first.result()? != 0
+                    && second.result()? != 0
+                {
+                    return None;
+                }
                 Some(RepeatedRun {
                     service: service.clone(),
-                    first: first?,
-                    second: second?,
+                    first: first.result()?,
+                    second: second.result()?,
                 })
             })
             .collect()

@@ -3,15 +3,20 @@
 //! The lab's own processes keep the evidence, so one check at the end covers the whole time.
 
 use std::fmt;
+use std::time::{Duration, Instant};
 
 use super::Lab;
 use super::client::unexpected;
 use super::control_protocol::{LabRequest, LabResponse};
 use super::job_evidence::LabEvidence;
-use super::program_control::{self, ControlRequest};
+use super::program_control::{self, ControlRequest, ProgramStatus, RecoveryState};
 use crate::evidence::FaultRecord;
 use crate::port::DelayGap;
 use crate::{Testbed, TestbedError};
+
+/// The time that restarting programs get after a test, which may have just ended their fault.
+const RECOVERY_GRACE: Duration = Duration::from_secs(5);
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A reason to distrust a test that ran in a lab.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +74,8 @@ pub struct LabHealthChecker {
     reported_crashes: usize,
     /// True once a query for crashes has failed. That is a finding, and ends these queries.
     has_lost_programs: bool,
+    /// The programs at the final check.
+    programs: Vec<ProgramStatus>,
 }
 
 impl LabHealthChecker {
@@ -79,6 +86,7 @@ impl LabHealthChecker {
             reported_gaps: 0,
             reported_crashes: 0,
             has_lost_programs: false,
+            programs: Vec::new(),
         })
     }
 
@@ -108,6 +116,47 @@ impl LabHealthChecker {
         Ok(gaps
             .chain(crashes.into_iter().map(LabProblem::Crash))
             .collect())
+    }
+
+    /// Like [`Self::check`], but also reports the programs that restarts have not brought back.
+    pub fn final_check(&mut self) -> Result<Vec<LabProblem>, TestbedError> {
+        let mut findings = self.check()?;
+        let deadline = Instant::now() + RECOVERY_GRACE;
+        while !self.has_lost_programs {
+            self.programs = program_control::list(&self.lab.info().name)?;
+            if Instant::now() >= deadline
+                || self.programs.iter().all(|status| status.recovery.is_none())
+            {
+                break;
+            }
+            std::thread::sleep(RECOVERY_POLL_INTERVAL);
+            findings.extend(self.new_crashes().into_iter().map(LabProblem::Crash));
+        }
+        for status in &self.programs {
+            if status.recovery == Some(RecoveryState::Failing) {
+                findings.push(LabProblem::Crash(format!(
+                    "program `{}` on `{}` has failed, and did not recover when restarted",
+                    status.program, status.node
+                )));
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Describes the restarts up to the final check.
+    pub fn restart_warnings(&self) -> Vec<String> {
+        self.programs
+            .iter()
+            .filter_map(|status| {
+                let suffix = status
+                    .recovery
+                    .map_or("", |_| "; it was not ready at the end");
+                Some(format!(
+                    "restarts of program `{}` on `{}` after a failure: {}{suffix}",
+                    status.program, status.node, status.restarts?
+                ))
+            })
+            .collect()
     }
 
     /// Returns the partitions and changes up to the last check.

@@ -182,6 +182,15 @@ pub enum ProgramState {
     Stopped,
 }
 
+/// The state of a program between a failure and its next readiness.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecoveryState {
+    Restarting,
+    /// The program has crashed again, or was not ready in time.
+    Failing,
+}
+
 /// A program of a lab file on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgramStatus {
@@ -195,6 +204,8 @@ pub struct ProgramStatus {
     /// The number of restarts after a failure, if there were any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<usize>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<RecoveryState>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

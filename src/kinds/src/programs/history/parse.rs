@@ -1,5 +1,6 @@
 //! Parses the lines of a history. Performs no I/O.
 
+mod clojure_literals;
 mod jepsen;
 mod jepsen_syntax;
 

@@ -49,6 +49,8 @@ pub struct History {
     /// The lane in which the operations on each server are drawn.
     lanes: BTreeMap<String, String>,
     files: usize,
+    /// Outside a trial, the files whose names stand in for missing nodes.
+    file_names: BTreeSet<String>,
     pub(in crate::programs) faults: FaultPeriod,
 }
 
@@ -111,6 +113,9 @@ impl History {
             return Err(InvalidHistory::Time(time, start));
         }
         self.files += 1;
+        if self.start.is_none() {
+            self.file_names.insert(origin.to_owned());
+        }
         for operation in &mut operations {
             let node = operation.node.get_or_insert_with(|| origin.to_owned());
             match lane(node) {
@@ -321,6 +326,12 @@ impl History {
                 format!("The key {key} had no acknowledged write, so it proves nothing.")
             }))
             .chain(final_reads.unread.first().map(|node| {
+                if self.file_names.contains(*node) {
+                    return format!(
+                        "Writes may be missing, as {} lacks a final read.",
+                        excerpt(node)
+                    );
+                }
                 format!(
                     "Writes may be missing on {}, which was not read at the end.",
                     excerpt(node)
@@ -374,10 +385,15 @@ impl History {
         let row = self.row(&self.operations[index], self.start.unwrap_or_default());
         let OperationRow { what, node, .. } = &row;
         let [from, until] = [row.from_s, row.until_s].map(|time| format!("{time:.3}"));
-        if from == until {
-            format!("{what} on {node} at {from} s")
+        let preposition = if self.file_names.contains(node) {
+            "in"
         } else {
-            format!("{what} on {node} from {from} to {until} s")
+            "on"
+        };
+        if from == until {
+            format!("{what} {preposition} {node} at {from} s")
+        } else {
+            format!("{what} {preposition} {node} from {from} to {until} s")
         }
     }
 

@@ -9,6 +9,7 @@ use anyhow::{Context, bail, ensure};
 
 use super::TrialProcesses;
 use super::environment::TrialEnvironment;
+use super::recovery_tracker::RecoveryTracker;
 use super::running_program::TICK;
 use super::startup::ReadinessWait;
 use crate::programs::ProgramsScenario;
@@ -64,6 +65,7 @@ impl ProgramsScenario {
             restarts: Vec::new(),
             stopped: BTreeSet::new(),
             stops: Vec::new(),
+            recoveries: RecoveryTracker::default(),
         };
         supervisor.write_list()?;
         on_ready();
@@ -97,6 +99,7 @@ struct LabFileSupervisor<'a> {
     /// The instances that were asked to exit, until they are restarted.
     stopped: BTreeSet<ProgramInstance>,
     stops: Vec<PendingStop>,
+    recoveries: RecoveryTracker<'a>,
 }
 
 struct PendingStop {
@@ -336,8 +339,9 @@ impl LabFileSupervisor<'_> {
     /// Records the programs that have ended by themselves.
     fn note_ends(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         let has_restarts = self.processes.restart_failed(lab)?;
+        let has_new_states = self.recoveries.update(lab, &mut self.processes);
         let ended = self.processes.take_ended()?;
-        if ended.is_empty() && !has_restarts {
+        if ended.is_empty() && !has_restarts && !has_new_states {
             return Ok(());
         }
         for (instance, code) in ended {
@@ -394,6 +398,7 @@ impl LabFileSupervisor<'_> {
         let TrialProcesses {
             plan, environment, ..
         } = self.processes;
+        let recoveries = self.recoveries.states();
         let mut programs = Vec::new();
         for (program, service) in plan.start.iter().enumerate() {
             for node in environment.nodes_of(&service.command) {
@@ -410,6 +415,10 @@ impl LabFileSupervisor<'_> {
                         .restarts
                         .get(&(program, node))
                         .map(|row| row.restarts),
+                    recovery: recoveries
+                        .get(&(program, node))
+                        .copied()
+                        .filter(|_| state == ProgramState::Running),
                 });
             }
         }

@@ -8,6 +8,7 @@ mod fault_targets;
 mod lab_file_programs;
 mod post_trial_checks;
 mod program_versions;
+mod recovery_tracker;
 mod restart_policy;
 mod result_metrics;
 mod running_program;

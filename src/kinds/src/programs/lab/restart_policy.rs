@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use super::TrialProcesses;
+use crate::programs::events::ActionKind;
 use longhaul_experiment::lab::fault_tables::RestartRow;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 
@@ -73,7 +74,11 @@ impl TrialProcesses<'_> {
         }
         for (program, node) in due {
             self.services.remove(&(program, node));
-            let running = self.start_service(lab, program, node)?;
+            let mut running = self.start_service(lab, program, node)?;
+            // An event's signal would kill a supervisor that does not handle signals yet.
+            if running.reports_state() {
+                running.confirm(lab, ActionKind::Start)?;
+            }
             self.services.insert((program, node), running);
         }
         Ok(has_counted)

@@ -2,7 +2,7 @@
 
 use super::Job;
 use crate::ci::CiError;
-use crate::containers::{RepeatedRun, is_compose};
+use crate::containers::is_compose;
 use crate::evidence::EffectUnit;
 
 const NO_PACKETS: &str = "no packet was delayed during the test";
@@ -53,11 +53,13 @@ impl Job<'_> {
         self.results.faults = faults;
         self.results.requires_traffic = self.config.requires_traffic;
         self.results.is_judged = true;
+        // A repeated run must not replace the message of a crash.
+        let has_crashes = self.system.crashes().is_some_and(|all| !all.is_empty());
         let (hiding, harmless): (Vec<_>, Vec<_>) = self
             .system
             .repeated_runs()
             .into_iter()
-            .partition(RepeatedRun::hides_failure);
+            .partition(|run| run.hides_failure() && !has_crashes);
         for warning in self.system.warnings() {
             self.warn(warning);
         }

@@ -19,6 +19,9 @@ const DELIBERATE_SIGNALS: [i32; 6] = [
     libc::SIGTERM,
 ];
 
+/// The number of exits from which a restarted service that is down counts as crashed.
+const CRASH_LOOP_EXITS: usize = 3;
+
 impl ServiceRun {
     /// Returns the exit code if the job's container ended during the test without being stopped.
     /// The test itself sees the codes of `compose run`.
@@ -62,8 +65,7 @@ impl RunLog {
 
     /// Returns `true` if a service that the test was given has failed, and stayed down.
     fn is_crash(&self, run: &ServiceRun, code: i64) -> bool {
-        let was_given =
-            !run.is_by_test && run.service.is_some() && run.membership == Membership::Member;
+        let is_service = run.service.is_some() && run.membership == Membership::Member;
         let may_be_deliberate = run.oom_kills == 0
             && DELIBERATE_SIGNALS
                 .iter()
@@ -72,7 +74,21 @@ impl RunLog {
             .runs
             .iter()
             .any(|later| later.is_by_test && later.name == run.name);
-        was_given && code != 0 && !may_be_deliberate && !has_restarted
+        let stays_down = !has_restarted || self.ends_crash_loop(run);
+        is_service && code != 0 && !may_be_deliberate && stays_down
+    }
+
+    /// Returns `true` for the last run of a container that the test was given, and that has failed
+    /// again and again.
+    fn ends_crash_loop(&self, run: &ServiceRun) -> bool {
+        let failures: Vec<_> = self
+            .unplanned_exits()
+            .filter(|(other, code)| other.id == run.id && *code != 0)
+            .collect();
+        let last = self.runs.iter().rfind(|other| other.name == run.name);
+        failures.len() >= CRASH_LOOP_EXITS
+            && !failures[0].0.is_by_test
+            && last.is_some_and(|last| std::ptr::eq(last, run))
     }
 
     /// Returns `true` if a container of another project was evidently meant to be delayed: it
@@ -178,11 +194,28 @@ mod tests {
     }
 
     #[test]
+    fn crash_loop_is_a_crash_and_no_repeated_run() {
+        let runs = ServiceRuns::default();
+        for _ in 0..CRASH_LOOP_EXITS {
+            start(&runs, "shop", "/shop", "db");
+            runs.begin_test();
+            runs.note_exit("shop-db", 3);
+        }
+        assert_eq!(runs.crashes().unwrap(), ["service `db` exited with code 3"]);
+        assert!(runs.repeated().is_empty());
+        start(&runs, "shop", "/shop", "db");
+        assert_eq!(runs.crashes(), None);
+    }
+
+    #[test]
     fn lack_of_memory_is_a_crash() {
         let runs = ServiceRuns::default();
         start(&runs, "shop", "/shop", "db");
         runs.begin_test();
+        assert!(runs.is_unexplained_kill("shop-db", 137));
+        assert!(!runs.is_unexplained_kill("shop-db", 1));
         runs.note_oom_kill("shop-db");
+        assert!(!runs.is_unexplained_kill("shop-db", 137));
         runs.note_exit("shop-db", 137);
         assert_eq!(
             runs.crashes().unwrap(),

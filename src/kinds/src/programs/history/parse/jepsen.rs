@@ -16,8 +16,10 @@ const NANOSECONDS_PER_SECOND: f64 = 1e9;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum JepsenError {
-    #[error("malformed {}; expected a complete map of at most {MAX_LINE_BYTES} bytes", excerpt(.0))]
+    #[error("malformed {}; check its brackets and values", excerpt(.0))]
     Syntax(String),
+    #[error("expected a complete map of at most {MAX_LINE_BYTES} bytes")]
+    Incomplete,
     #[error("no `{0}` closes the list after it; copy the whole file")]
     Unclosed(char),
     #[error("a value is nested too deeply; write it as a string")]
@@ -191,7 +193,7 @@ mod tests {
 [{:type :invoke, :f :cas, :value [7 [nil 1]], :process 0}
  {:type :info, :f :start, :value [:isolated {"n1" #{"n2"}}], :process :nemesis}
  #jepsen.history.Op{:type :invoke, :f :read, :value [8 nil], :process 1}
- {:type :info, :f :cas, :value :timed-out, :process 0, :error [1.5 "é"]}
+ {:type :info, :f :cas, :value :timed-out, :process 0, :error [1.5M "é"]}
  {:type :ok, :f :read, :value [8 #{2 1}], :process 1}
  {:type :invoke, :f :add, :value [8 3], :process 1}]"#;
 
@@ -209,6 +211,32 @@ mod tests {
                 history("write [1,2] 2 5 failed null 0")
             );
         }
+    }
+
+    #[test]
+    fn printed_values_are_read_and_stay_distinct() {
+        let values = r#"5N 2.5M "2.5M" ##Inf ##NaN "\b" "\f" "\u0000" #"a\d}" #'a/b :a "a" ":a" a"#;
+        let mut seen = Vec::new();
+        for value in values.split(' ') {
+            let text = format!("{{:type :invoke, :f :write, :process 0, :value {value}}}");
+            let operations = parse(&text).unwrap();
+            assert!(!seen.contains(&operations), "{value}");
+            seen.push(operations);
+        }
+        assert_eq!(seen[0], history("write 5 1 1 unknown null 0"));
+    }
+
+    #[test]
+    fn operations_without_a_node_are_in_their_file() {
+        let text = "{:type :invoke :f :add :value 1 :process 0} {:type :ok :process 0}";
+        let mut saved = crate::programs::history::History::default();
+        saved
+            .add(text, "a.edn", |node| Some(node.to_owned()))
+            .unwrap();
+        let checks = saved.default_checks();
+        let message = saved.describe(&saved.judge(&checks)).unwrap();
+        assert!(message.contains("add 1 in a.edn"), "{message}");
+        assert!(saved.caveats(&checks)[0].contains("a.edn lacks a final read"));
     }
 
     #[test]

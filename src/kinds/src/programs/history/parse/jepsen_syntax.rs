@@ -4,6 +4,7 @@ use clojure_reader::edn::{self, Edn};
 use serde_json::{Map, Value};
 
 use super::MAX_LINE_BYTES;
+use super::clojure_literals::{PRINTED, rewrite};
 use super::jepsen::JepsenError;
 use longhaul_experiment::plan::plain_text;
 
@@ -75,13 +76,18 @@ impl<'a> EventReader<'a> {
             .find_map(|end| self.rest.get(..end))
             .unwrap_or_default();
         if self.is_edn {
-            let (value, rest) = edn::read(text)
+            if let Ok((value, rest)) = edn::read(text) {
+                return Ok((to_event(&value)?, text.len() - rest.len()));
+            }
+            let (plain, length) = rewrite(text).ok_or(JepsenError::Incomplete)?;
+            let (value, _) = edn::read(&plain)
                 .map_err(|error| JepsenError::Syntax(format!("EDN ({:?})", error.code)))?;
-            return Ok((to_json(&value, 0)?, text.len() - rest.len()));
+            return Ok((to_event(&value)?, length));
         }
         let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
         match values.next() {
             Some(Ok(value)) => Ok((value, values.byte_offset())),
+            Some(Err(error)) if error.is_eof() => Err(JepsenError::Incomplete),
             _ => Err(JepsenError::Syntax("JSON".to_owned())),
         }
     }
@@ -105,7 +111,26 @@ impl<'a> EventReader<'a> {
     }
 }
 
-/// Converts keywords to strings and sets to lists, and drops tags.
+/// Converts an event to its JSON form, in which only the keywords of data keep their colons.
+fn to_event(value: &Edn<'_>) -> Result<Value, JepsenError> {
+    let Value::Object(fields) = to_json(value, 0)? else {
+        return Err(JepsenError::Incomplete);
+    };
+    let mut event = Map::new();
+    for (name, mut field) in fields {
+        let name = name.trim_start_matches(':');
+        if !matches!(name, "key" | "value")
+            && let Some(word) = field.as_str().and_then(|text| text.strip_prefix(':'))
+        {
+            field = Value::from(word);
+        }
+        event.insert(name.to_owned(), field);
+    }
+    Ok(Value::Object(event))
+}
+
+/// Converts sets to lists, and drops tags. Keywords and other literals that JSON lacks become
+/// strings, with a first character that keeps them apart from real strings.
 fn to_json(value: &Edn<'_>, depth: usize) -> Result<Value, JepsenError> {
     if depth > MAX_DEPTH {
         return Err(JepsenError::TooDeep);
@@ -116,8 +141,15 @@ fn to_json(value: &Edn<'_>, depth: usize) -> Result<Value, JepsenError> {
         Edn::Bool(flag) => Ok(Value::Bool(*flag)),
         Edn::Int(number) => Ok(Value::from(*number)),
         Edn::Double(number) if number.0.is_finite() => Ok(Value::from(number.0)),
-        Edn::Key(text) | Edn::Symbol(text) | Edn::Str(text) => Ok(Value::from(text.clone())),
-        Edn::Tagged(_, inner) => to_json(inner, depth),
+        Edn::Key(text) => Ok(Value::String(format!(":{text}"))),
+        Edn::Str(text) if text.starts_with([':', '\'', '\\']) => {
+            Ok(Value::String(format!("\\{text}")))
+        }
+        Edn::Str(text) => Ok(Value::from(text.clone())),
+        Edn::Tagged(tag, inner) => match &**inner {
+            Edn::Str(text) if tag == PRINTED => Ok(Value::String(format!("'{text}"))),
+            other => to_json(other, depth),
+        },
         Edn::Vector(items) | Edn::List(items) => {
             items.iter().map(|item| to_json(item, depth)).collect()
         }
@@ -134,6 +166,6 @@ fn to_json(value: &Edn<'_>, depth: usize) -> Result<Value, JepsenError> {
             }
             Ok(Value::Object(fields))
         }
-        other => Ok(Value::String(other.to_string())),
+        other => Ok(Value::String(format!("'{other}"))),
     }
 }
