@@ -73,14 +73,14 @@ timeline:
     assert_has(
         &log,
         &[
-            "timeline: pause db on n2\n",
-            "timeline: end of pause db",
+            "timeline: stop db on n2\n",
+            "timeline: end of stop db",
             "db-n2: corrupt\n",
         ],
     );
     assert_has(
         &text(&user, "run/failed/p0-t0-r1-s0/events.csv"),
-        &["pause db on n2,0.100"],
+        &["stop db on n2,0.100"],
     );
     let resumed = search(&user, "--repetitions 5 --until-failure --resume", 1);
     assert_has(

@@ -78,7 +78,7 @@ fn seeds_draw_all_kinds_and_shapes_and_heal_before_the_end() {
         "partition between n1, n2 and n3, n4",
         "partition from n3 to n1, n2, n4",
         "kill cache on n1",
-        "pause db on n4",
+        "stop db on n4",
         "power loss on n1, n2, n3, n4",
         "clock skew of -",
     ] {
