@@ -107,6 +107,7 @@ fn names(side: &str) -> Vec<String> {
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let ports = args.selectors.ports()?;
     let mut testbed = args.target.connect_to_change()?;
+    args.selectors.check_bypass(&testbed)?;
     let side = args
         .a
         .as_deref()

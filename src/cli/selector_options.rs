@@ -4,7 +4,9 @@ use anyhow::ensure;
 use clap::Args;
 
 use longhaul_network::intended::{PortFilter, TrafficSelector};
-use longhaul_shaping::ProtocolPorts;
+use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
+use longhaul_testbed::lab::wrap::{PublishedPort, SavedSelection, is_wrapper};
+use longhaul_testbed::port::ConnectedTestbed;
 
 #[derive(Debug, Args)]
 pub(super) struct SelectorOptions {
@@ -34,6 +36,49 @@ impl SelectorOptions {
         }
         Ok(ports)
     }
+
+    /// Refuses ports that bypass the network of a `wrap`, and notes that others do.
+    pub(super) fn check_bypass(&self, testbed: &ConnectedTestbed) -> anyhow::Result<()> {
+        if testbed.identity.kind != "lab" || !is_wrapper(testbed.nodes()) {
+            return Ok(());
+        }
+        let Some(selection) = SavedSelection::load(&testbed.identity.name)? else {
+            return Ok(());
+        };
+        let options = &selection.options;
+        for selector in &self.only {
+            ensure!(
+                !selector
+                    .services
+                    .iter()
+                    .all(|service| selection.bypasses(*service)),
+                "--only {selector} would have no effect, as it bypasses the network of `wrap \
+                 {options}`; start `wrap` with options that select it"
+            );
+        }
+        eprintln!("note: this affects only the servers that `wrap {options}` selects");
+        Ok(())
+    }
+
+    /// Returns a warning if an option names a published port by its number outside.
+    pub(super) fn outer_port_warning(&self, published: PublishedPort) -> Option<String> {
+        let PublishedPort { local, port, .. } = published;
+        let (option, _) = [("--only", &self.only), ("--except", &self.except)]
+            .into_iter()
+            .find(|(_, selectors)| has_port(selectors, local) && !has_port(selectors, port))?;
+        Some(format!(
+            "warning: the published port {local} is port {port} inside; use {option} {port}"
+        ))
+    }
+}
+
+fn has_port(selectors: &[TrafficSelector], port: u16) -> bool {
+    PortRange::new(port, port).is_some_and(|range| {
+        selectors
+            .iter()
+            .flat_map(|selector| &selector.services)
+            .any(|service| service.covers(&ProtocolPorts::Port(TransportProtocol::Tcp, range)))
+    })
 }
 
 fn services(selectors: &[TrafficSelector]) -> anyhow::Result<Vec<ProtocolPorts>> {
@@ -41,8 +86,8 @@ fn services(selectors: &[TrafficSelector]) -> anyhow::Result<Vec<ProtocolPorts>>
     for selector in selectors {
         ensure!(
             selector.host.is_none(),
-            "`{selector}` names a host, which only `longhaul wrap` can select; here, name the \
-             nodes and a port, as in `app db --only 5432`"
+            "`{selector}` names a host, which only the options of `longhaul wrap` can select; \
+             give the port alone, as in `--only 5432`"
         );
         all.extend(&selector.services);
     }

@@ -201,6 +201,9 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         !args.lacks_names() || is_wrapper(testbed.nodes()),
         "FROM and TO are missing; name the nodes, as in `longhaul set paris tokyo`, or use '*' for all"
     );
+    if !args.clear {
+        args.selectors.check_bypass(&testbed)?;
+    }
     let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
     let (outcome, end) =

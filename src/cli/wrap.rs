@@ -254,7 +254,17 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     args.report(queue_note(&scope, &rows));
     args.report(reach.note());
     args.report(reach.warning());
-    args.report(network.ssh_warning().map(|text| format!("warning: {text}")));
+    args.report(
+        args.publish
+            .iter()
+            .filter_map(|port| args.selectors.outer_port_warning(*port)),
+    );
+    args.report(
+        network
+            .warnings()
+            .iter()
+            .map(|text| format!("warning: {text}")),
+    );
     if args.options.is_empty() && args.trace.is_none() && args.between.is_none() {
         args.report(misplaced_option(&args.command));
     }

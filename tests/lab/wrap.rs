@@ -346,6 +346,24 @@ fn selectors_spare_other_servers() {
 }
 
 #[test]
+fn selectors_without_effect_are_reported_at_once() {
+    on_own_machine(|user| {
+        let script = "for change in 'partition --only 81' 'set --only 85 --rtt 1ms' \
+            'set --only 80-84 --rtt 1ms'; do ./longhaul $change > /dev/null; echo $?; done";
+        let options = "--only 83-89,5200 --except 85 --publish 5200:3000";
+        let (printed, notes) = outputs(wrap(user, options, &["sh", "-c", script]));
+        assert_eq!(printed, "2\n2\n0\n", "{notes}");
+        for expected in [
+            "--only 81 would have no effect",
+            "affects only the servers",
+            "use --only 3000",
+        ] {
+            assert!(notes.contains(expected), "{notes}");
+        }
+    });
+}
+
+#[test]
 fn second_terminal_cuts_one_port_of_the_only_wrap() {
     on_own_machine(|user| {
         let script = "echo ready; read go

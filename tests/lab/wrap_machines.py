@@ -1,6 +1,7 @@
 """Servers of a stand-in machine, and everyday tasks that each print one line."""
 
 import contextlib
+import errno
 import pathlib
 import resource
 import socket
@@ -11,6 +12,7 @@ import threading
 import time
 
 GREETER, ECHO, FEED, SINK = (("127.0.0.1", port) for port in range(7001, 7005))
+FAR_SOURCE, FAR_SINK = (("203.0.113.2", port) for port in (7005, 7006))
 TIMEOUT = 20
 
 
@@ -60,6 +62,16 @@ def serve():
     pathlib.Path("serving").touch()
     while True:
         echo.sendto(*echo.recvfrom(100))
+
+
+def serve_far():
+    def source(client):
+        with client:
+            client.sendall(bytes(300_000))
+
+    for address, handle in [(FAR_SOURCE, source), (FAR_SINK, sink)]:
+        threading.Thread(target=accept_all, args=(socket.create_server(address), handle)).start()
+    pathlib.Path("serving-far").touch()
 
 
 def output(*command):
@@ -141,10 +153,42 @@ def last_data():
     return "sent"
 
 
+def far_errors():
+    codes = []
+    for host in ["203.0.113.2", "203.0.113.99"]:
+        client = socket.socket()
+        client.settimeout(TIMEOUT)
+        codes.append(errno.errorcode.get(client.connect_ex((host, 9)), "connected"))
+    return " ".join(codes)
+
+
+def far_download():
+    """Counts segments, which unlike the time do not depend on the machine's load."""
+    client = socket.create_connection(FAR_SOURCE, TIMEOUT)
+    size = len(client.makefile("rb").read())
+    info = client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 144)
+    segments = int.from_bytes(info[140:], sys.byteorder)
+    return f"{size} bytes, {'few' if segments < size / 1000 else 'many'} duplicates"
+
+
+def far_last_data():
+    with socket.create_connection(FAR_SINK, TIMEOUT) as writer:
+        writer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+        writer.sendall(bytes(300_000))
+    return "sent"
+
+
+def ipv6():
+    socket.socket(socket.AF_INET6, socket.SOCK_DGRAM).connect_ex(("2001:db8::2", 9))
+    return "tried"
+
+
 if sys.argv[1] == "name-server":
     name_server(*sys.argv[2:])
 elif sys.argv[1] == "serve":
     serve()
+elif sys.argv[1] == "serve-far":
+    serve_far()
 else:
     for task in sys.argv[1:]:
         try:

@@ -113,6 +113,26 @@ fn same_results_with_docker_firewall() {
 }
 
 #[test]
+fn same_results_with_another_host_over_a_slow_path() {
+    let tasks = [
+        ("far-errors", "ECONNREFUSED EHOSTUNREACH"),
+        ("far-download", "300000 bytes, few duplicates"),
+        ("far-last-data", "sent\n300000 bytes arrived"),
+    ];
+    for machine in ["slow", "bypassed"] {
+        compare(machine, &tasks, None);
+    }
+}
+
+#[test]
+fn ipv6_to_another_host_is_a_warning() {
+    if root_or_skip() {
+        let notes = compare_as("1000", "ipv6", &[("ipv6", "tried")], None);
+        assert!(notes.contains("another host by IPv6"), "{notes}");
+    }
+}
+
+#[test]
 fn same_results_with_container_resolver() {
     compare("container", &[NAMES, GIT, UDP_PORTS, LAST_DATA], None);
 }

@@ -43,8 +43,14 @@ ip -n far address add 203.0.113.2/24 dev wan
 ip -n far link set wan up
 far() { nsenter --net=/run/netns/far "$@"; }
 far "${script[@]}" name-server 203.0.113.2 53 &
+far "${script[@]}" serve-far &
+ip route add unreachable 203.0.113.99
 
+options=(--rtt 20ms)
 case $machine in
+  slow) options=(--rtt 100ms --down 4mbit) ;;
+  bypassed) options=(--only 1 --loss 100%) ;;
+  ipv6) ip address add 2001:db8::1/64 dev wan nodad ;;
   ubuntu)
     printf '%s\n' '[Resolve]' DNS=203.0.113.2 FallbackDNS= LLMNR=no MulticastDNS=no DNSSEC=no \
       > /etc/systemd/resolved.conf
@@ -88,6 +94,7 @@ as_user git init -q -b main repository
 as_user git -C repository -c user.name=a -c user.email=a@shop.test commit -q --allow-empty -m first
 "${script[@]}" serve &
 await test -e serving
+await test -e serving-far
 await test -e /run/sshd.pid
 await getent hosts shop.test
 
@@ -105,5 +112,5 @@ run() {
   fi
 }
 run plain "${script[@]}" "$@"
-run wrapped ./longhaul wrap --rtt 20ms -- "${script[@]}" "$@"
+run wrapped ./longhaul wrap "${options[@]}" -- "${script[@]}" "$@"
 as_user ./longhaul doctor >&2

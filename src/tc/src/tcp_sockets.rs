@@ -32,6 +32,10 @@ const LOOPBACK_INDEX: u32 = 1;
 pub struct TcpSocket {
     pub local: SocketAddr,
     pub peer: SocketAddr,
+    /// Bytes that a connection has received and its program has not read.
+    pub unread: u32,
+    /// Bytes of data that were written to a connection and have not been acknowledged.
+    pub unacknowledged: u32,
     family: u8,
     id: SocketId,
 }
@@ -146,7 +150,9 @@ fn query(family: u8, states: u32, id: &SocketId) -> Vec<u8> {
 /// kernels cannot abort.
 fn parse(body: &[u8]) -> Option<TcpSocket> {
     const TIME_WAIT_TIMER: u8 = 3;
-    let [family, _state, timer] = field(body, 0)?;
+    /// `SYN_SENT`, `FIN_WAIT1`, `LAST_ACK` and `CLOSING`, in which a flag counts as a byte.
+    const FLAG_PENDING: [u8; 4] = [2, 4, 9, 11];
+    let [family, state, timer] = field(body, 0)?;
     let id: SocketId = field(body, 4).filter(|_| timer != TIME_WAIT_TIMER)?;
     let [local, peer] = [(0, 4), (2, 20)].map(|(port, address)| {
         let address = match family {
@@ -161,6 +167,9 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
     Some(TcpSocket {
         local: local?,
         peer: peer?,
+        unread: u32::from_ne_bytes(field(body, 56)?),
+        unacknowledged: u32::from_ne_bytes(field(body, 60)?)
+            .saturating_sub(u32::from(FLAG_PENDING.contains(&state))),
         family,
         id,
     })

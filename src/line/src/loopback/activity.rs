@@ -138,6 +138,10 @@ impl BridgeActivity {
             });
             server = first.map_or(server, |(_, first)| *first);
         }
+        // The kernel reports its multicast groups and looks for routers by itself.
+        if server.port.is_none() && flow.destination.is_multicast() {
+            return Some(server);
+        }
         let mut key = server;
         if self.packets.len() >= MAX_SERVERS && !self.packets.contains_key(&key) {
             key.host = Ipv4Addr::UNSPECIFIED.into();
@@ -249,6 +253,15 @@ mod tests {
         }
         assert!(activity.unanswered.len() <= MAX_UNANSWERED);
         assert!(activity.is_delivering(ROUND_TRIP, now));
+    }
+
+    #[test]
+    fn multicast_reports_are_not_counted() {
+        let mut report = frame(2, [0, 0], 0, 0);
+        report[30..34].copy_from_slice(&[224, 0, 0, 22]);
+        let mut activity = BridgeActivity::default();
+        assert!(activity.count(&report, true).is_some());
+        assert_eq!(activity.packets.len(), 0);
     }
 
     #[test]

@@ -53,6 +53,8 @@ pub enum TableLifetime {
 pub enum Hook {
     /// All packets that arrive, before anything else sees them.
     Arrival,
+    /// The first packet of a connection that arrives.
+    ArrivalNat,
     /// All packets that leave, after anything else has seen them.
     Departure,
     Input,
@@ -165,6 +167,7 @@ impl Table {
 fn encode_hook(hook: Hook) -> Vec<u8> {
     let (kind, place, priority) = match hook {
         Hook::Arrival => ("filter", 0, -450),
+        Hook::ArrivalNat => ("nat", 0, -100),
         Hook::Departure => ("filter", 4, 450),
         Hook::Input => ("filter", 1, 0_i32),
         Hook::Forward => ("filter", 2, 0),

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{self, Read, Seek, Write};
+use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,9 @@ use longhaul_core::child::{Child, Start, die_with_parent};
 use longhaul_core::sanitize::excerpt;
 
 pub(super) const PASTA: &str = "pasta";
+
+/// The gateway's next hop, for which `pasta` answers.
+pub(super) const ROUTER: Ipv4Addr = Ipv4Addr::new(198, 19, 255, 253);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -67,7 +71,8 @@ fn spawn(gateway: &NodeNamespaces, anchor: Pid, errors: &fs::File) -> io::Result
         .args(["-t", "none", "-u", "none", "-T", "none", "-U", "none"])
         .arg("--no-map-gw")
         // By default the gateway gets the machine's address, which hides the machine's servers.
-        .args(["-a", "198.19.255.254", "-n", "30", "-g", "198.19.255.253"])
+        .args(["-a", "198.19.255.254", "-n", "30", "-g"])
+        .arg(ROUTER.to_string())
         .stdout(Stdio::null())
         .stderr(errors.try_clone()?);
     if gateway.user.is_some() {

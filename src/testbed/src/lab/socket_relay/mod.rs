@@ -3,6 +3,8 @@
 //! A socket stays in the namespace in which it was opened. The loop's thread never leaves the
 //! machine's network, as it could not return without root. A second thread opens sockets in nodes.
 
+mod outbound;
+mod syn_packet;
 mod tcp;
 mod udp;
 

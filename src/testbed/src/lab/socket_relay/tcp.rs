@@ -18,7 +18,7 @@ use longhaul_shaping::TransportProtocol;
 use longhaul_tc::tcp_sockets::TcpSockets;
 
 /// Pause after a failed `accept`, which would probably fail again at once.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+pub(super) const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const BUFFER_SIZE: usize = 64 << 10;
 
 /// Listens with the largest backlog that the kernel allows. After an overflow, a client that waits
@@ -142,17 +142,7 @@ impl TcpRoute {
             let _writing = CountGuard::new(&self.uploads.writing);
             self.connect().await?
         };
-        client.set_nodelay(true)?;
-        server.set_nodelay(true)?;
-        let (from_client, to_client) = client.split();
-        let (from_server, to_server) = server.split();
-        let is_broken = AtomicBool::new(false);
-        let copied = tokio::try_join!(
-            copy(from_client, to_server, &is_broken, &self.uploads),
-            copy(from_server, to_client, &is_broken, &self.downloads),
-        );
-        copied.or_log("passing on the reset of a connection");
-        Ok(())
+        copy_both_ways(client, &mut server, &self.uploads, &self.downloads).await
     }
 
     async fn connect(&self) -> Result<TcpStream, RelayError> {
@@ -186,6 +176,25 @@ impl TcpRoute {
         // There is no timeout but the kernel's, so that a partition looks like silence.
         socket.await?.connect(target).await
     }
+}
+
+pub(super) async fn copy_both_ways(
+    client: &mut TcpStream,
+    server: &mut TcpStream,
+    uploads: &Transfers,
+    downloads: &Transfers,
+) -> Result<(), RelayError> {
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
+    let is_broken = AtomicBool::new(false);
+    let copied = tokio::try_join!(
+        copy(from_client, to_server, &is_broken, uploads),
+        copy(from_server, to_client, &is_broken, downloads),
+    );
+    copied.or_log("passing on the reset of a connection");
+    Ok(())
 }
 
 fn find_listening(targets: &[SocketAddr]) -> io::Result<Option<SocketAddr>> {
@@ -236,7 +245,7 @@ async fn copy(
     }
 }
 
-fn reset_on_close(stream: &TcpStream) {
+pub(super) fn reset_on_close(stream: &TcpStream) {
     SockRef::from(stream)
         .set_linger(Some(Duration::ZERO))
         .or_log("cannot reset a connection");

@@ -81,6 +81,8 @@ impl Bypass {
         Ok(counts
             .iter()
             .filter_map(|(key, _)| parse_key(key))
+            // The kernel reports its multicast groups by itself.
+            .filter(|server| server.port.is_some() || !server.host.is_multicast())
             .collect())
     }
 }

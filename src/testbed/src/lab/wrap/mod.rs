@@ -8,8 +8,10 @@
 //! ```
 
 mod bypass;
+mod other_hosts;
 mod recording;
 mod relay;
+mod saved_selection;
 mod selection;
 mod ssh_config;
 mod startup;
@@ -30,9 +32,11 @@ use nix::sched::{CloneFlags, setns};
 use nix::unistd::{getegid, geteuid};
 
 use self::bypass::Bypass;
+use self::other_hosts::{OtherHosts, ipv6_warning};
 use self::recording::Recording;
 pub use self::relay::{PublishedPort, RelayFailure};
 use self::relay::{Relays, lock};
+pub use self::saved_selection::SavedSelection;
 pub use self::selection::ServerSelection;
 use self::ssh_config::SshConfigCopies;
 pub use self::startup::{Reach, start_lab};
@@ -85,6 +89,7 @@ const UNVISITED_TIME: Duration = Duration::from_secs(1);
 /// Maximum wait for the data that a command has left on its way.
 const MAX_DRAIN: Duration = Duration::from_secs(30);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
+const NO_CONNECTIONS: &str = "cannot list the connections to other hosts";
 
 /// Returns the two nodes.
 pub fn nodes() -> Vec<Node> {
@@ -135,6 +140,7 @@ pub struct WrappedNetwork {
     ssh: SshConfigCopies,
     selection: ServerSelection,
     bypass: Option<Bypass>,
+    other_hosts: Option<OtherHosts>,
     recording: Option<Recording>,
     relays: Relays,
     activity: Arc<Mutex<BridgeActivity>>,
@@ -154,6 +160,8 @@ impl WrappedNetwork {
         } = config;
         let client = lab.namespaces(0)?;
         let server = lab.namespaces(1)?;
+        let gateway = has_outside.then(|| lab.gateway()).transpose()?;
+        SavedSelection::save(&selection, &lab.info().name)?;
         let own = (geteuid().as_raw(), getegid().as_raw());
         let mut ssh = SshConfigCopies::default();
         if let Some(user) = &client.user {
@@ -175,6 +183,10 @@ impl WrappedNetwork {
         let near = near?;
         let (far, bypass) = far?;
         let (relays, mut locator) = Relays::start(&client.net, &server.net, &published)?;
+        let other_hosts = gateway
+            .map(|gateway| OtherHosts::connect(&client.net, &gateway.net, &locator))
+            .transpose()
+            .map_err(system(NO_CONNECTIONS))?;
         let recording = capture
             .map(|file| Recording::start(lab, file))
             .transpose()?;
@@ -202,6 +214,7 @@ impl WrappedNetwork {
             ssh,
             selection,
             bypass,
+            other_hosts,
             recording,
             relays,
             activity,
@@ -210,9 +223,13 @@ impl WrappedNetwork {
         })
     }
 
-    /// Returns a warning if ssh will refuse its configuration.
-    pub fn ssh_warning(&self) -> Option<String> {
-        self.ssh.warning()
+    /// Returns warnings about what will not work as it does outside.
+    pub fn warnings(&self) -> Vec<String> {
+        let relay = self
+            .other_hosts
+            .as_ref()
+            .and_then(|hosts| hosts.warning.clone());
+        self.ssh.warning().into_iter().chain(relay).collect()
     }
 
     /// Starts `command` in the client's network. Everything else stays that of this process.
@@ -286,6 +303,7 @@ impl WrappedNetwork {
         if let Some(bypass) = &self.bypass {
             servers.extend(bypass.servers()?);
         }
+        warnings.extend(ipv6_warning(&self.client, &servers));
         let rules = Rules::newest(statuses.iter().map(|status| &status.row))
             .map_err(|error| error.to_string())?;
         let mut summary = WrapSummary::new(
@@ -308,6 +326,12 @@ impl WrappedNetwork {
     ) -> Result<Vec<NodeStatus>, TestbedError> {
         let started = Instant::now();
         loop {
+            // The checks follow the data, so that none slips between two of them.
+            let is_queued = self
+                .other_hosts
+                .as_ref()
+                .map_or(Ok(false), OtherHosts::is_delivering)
+                .map_err(system(NO_CONNECTIONS))?;
             let statuses = lab.status()?;
             let round_trip: Duration = statuses
                 .iter()
@@ -328,7 +352,7 @@ impl WrappedNetwork {
             let has_other_traffic =
                 client.impaired + server.impaired > lock(&self.activity).carried;
             let is_sending = has_other_traffic && client.held > 0;
-            if !is_relaying && !is_sending {
+            if !is_queued && !is_relaying && !is_sending {
                 return Ok(statuses);
             }
             if signals.is_interrupted() {

@@ -29,7 +29,7 @@ const LOCALHOST: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::LOCALHOST),
     IpAddr::V6(Ipv6Addr::LOCALHOST),
 ];
-const DNS_PORT: u16 = 53;
+pub(super) const DNS_PORT: u16 = 53;
 /// Interval at which the command's listening ports are read.
 const LISTENER_POLL: Duration = Duration::from_millis(200);
 /// Time after a write in which the relay may find more data in its socket.
@@ -362,6 +362,17 @@ pub(super) struct ServerLocator {
 }
 
 impl ServerLocator {
+    /// Relays the TCP connections that pass the gateway.
+    pub(super) fn relay_outbound(&self, gateway: &OwnedFd) -> io::Result<()> {
+        let failures = self.failures.clone();
+        run_in(gateway, || {
+            self.event_loop
+                .serve_outbound(Arc::clone(&self.requests), move |port, error| {
+                    failures.record(port, error)
+                })
+        })
+    }
+
     /// Returns `true` if only the machine has this server, and opens its proxy. The calling thread
     /// must be in the server node.
     pub(super) fn is_relayed(&mut self, ends: Endpoints) -> bool {
