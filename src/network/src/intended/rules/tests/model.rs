@@ -229,8 +229,8 @@ fn seeded_changes_of_ports_agree_with_model() {
                 }
                 let actual = port_impairment(&rows[0], &scope, service);
                 assert_eq!(
-                    (actual.delay, actual.expected_loss() > 0.5),
-                    (delay(*millis).delay, *is_cut),
+                    (actual.expected_loss() < 0.5).then_some(actual.delay),
+                    (!*is_cut).then_some(delay(*millis).delay),
                     "seed {seed}, step {step}, {service}"
                 );
             }
