@@ -334,6 +334,10 @@ fn translated_name_servers(machine: &TcpSockets) -> Vec<SocketAddr> {
     servers
 }
 
+/// A DNS query for the address of `localhost`, without recursion. A malformed datagram could crash
+/// a simple name server.
+const PROBE_QUERY: &[u8] = b"lh\0\0\0\x01\0\0\0\0\0\0\x09localhost\0\0\x01\0\x01";
+
 /// Returns `true` if datagrams to `server` are accepted although no socket has its address. A relay
 /// to a server that is absent would turn each refusal into a timeout.
 fn is_translated(machine: &TcpSockets, server: SocketAddr) -> io::Result<bool> {
@@ -343,7 +347,7 @@ fn is_translated(machine: &TcpSockets, server: SocketAddr) -> io::Result<bool> {
     let probe = UdpSocket::bind((server.ip(), 0))?;
     probe.connect(server)?;
     // On the loopback interface, a refusal arrives within the call.
-    probe.send(&[])?;
+    probe.send(PROBE_QUERY)?;
     Ok(probe.take_error()?.is_none())
 }
 
