@@ -47,21 +47,29 @@ impl FlowKey {
     }
 
     fn has_public_peer(self) -> bool {
-        let peer = if self.is_outgoing {
+        is_public(if self.is_outgoing {
             self.server.ip()
         } else {
             self.caller
-        };
-        match peer {
-            IpAddr::V4(address) => !address.is_private(),
-            IpAddr::V6(address) => !address.is_unique_local(),
-        }
+        })
+    }
+}
+
+fn is_public(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => !address.is_private(),
+        IpAddr::V6(address) => !address.is_unique_local(),
     }
 }
 
 /// The flows that keep their remote address. An agent cannot tell a visitor from a pod of another
 /// node, so it prefers private addresses, and then those with the most calls.
-struct NamedFlows(BTreeSet<FlowKey>);
+struct NamedFlows {
+    flows: BTreeSet<FlowKey>,
+    /// The local addresses that outgoing flows keep. A transparent proxy calls from the address of
+    /// each visitor.
+    sources: BTreeSet<IpAddr>,
+}
 
 impl NamedFlows {
     fn select<'a>(flows: impl Iterator<Item = &'a (FlowKey, TrafficTotals)>) -> Self {
@@ -73,16 +81,33 @@ impl NamedFlows {
                 .entry(key)
                 .or_default() += totals.calls;
         }
+        let mut sources: Vec<_> = groups.iter().filter(|(key, _)| key.is_outgoing).collect();
+        sources.sort_by_cached_key(|(key, group)| {
+            (is_public(key.caller), Reverse(group.values().sum::<u64>()))
+        });
+        let sources = sources
+            .iter()
+            .take(MAX_PEERS)
+            .map(|(key, _)| key.caller)
+            .collect();
         let named = groups.into_values().flat_map(|group| {
             let mut peers = Vec::from_iter(group);
             peers.sort_by_key(|(key, calls)| (key.has_public_peer(), Reverse(*calls)));
             peers.into_iter().take(MAX_PEERS).map(|(key, _)| *key)
         });
-        Self(named.collect())
+        Self {
+            flows: named.collect(),
+            sources,
+        }
     }
 
     fn key(&self, key: FlowKey) -> FlowKey {
-        if self.0.contains(&key) {
+        if key.is_outgoing && !self.sources.contains(&key.caller) {
+            FlowKey {
+                caller: Ipv4Addr::UNSPECIFIED.into(),
+                ..key.without_peer()
+            }
+        } else if self.flows.contains(&key) {
             key
         } else {
             key.without_peer()
@@ -397,6 +422,31 @@ mod tests {
         assert_eq!(
             flows.iter().map(|flow| flow.amounts.calls).sum::<u64>(),
             20_001
+        );
+    }
+
+    #[test]
+    fn source_addresses_of_a_transparent_proxy_are_merged() {
+        let pod = Ipv4Addr::new(10, 0, 0, 2);
+        let mut history = TrafficHistory::new(at(0));
+        let totals = TrafficTotals {
+            calls: 1,
+            ..TrafficTotals::default()
+        };
+        for source in (1..=2_000).map(Ipv4Addr::from_bits).chain([pod]) {
+            let key = FlowKey {
+                is_outgoing: true,
+                server: ([10, 0, 0, 1], 80).into(),
+                caller: source.into(),
+            };
+            history.open.add(key, &totals);
+        }
+        let flows = history.report(at(1), RETENTION).outgoing;
+        assert!(flows.len() <= MAX_PEERS + 1);
+        assert!(flows.iter().any(|flow| flow.caller == pod));
+        assert_eq!(
+            flows.iter().map(|flow| flow.amounts.calls).sum::<u64>(),
+            2_001
         );
     }
 
