@@ -115,6 +115,16 @@ fn saved_recommendation_is_carried_out_exactly_or_not_at_all() {
 }
 
 #[test]
+fn several_moves_are_one_round() {
+    let cluster = Cluster::with_consent("True");
+    cluster.assert_move("redis n2 n1 cart n2", 2, "`cart n2` is incomplete");
+    cluster.assert_move("redis n2 n1 gone n2 n1", 1, "Nothing was moved");
+    assert_eq!(cluster.requested(), None);
+    cluster.assert_move("redis n2 n1 redis n1 n2", 0, "redis n2 n1 redis n1 n2\n");
+    assert_eq!(cluster.requested().unwrap()["to"], "n2");
+}
+
+#[test]
 fn refusal_of_an_unready_pod_names_the_rollback() {
     let cluster = Cluster::with_consent("False");
     cluster.assert_move("redis n2 n1 --dry-run", 1, "redis n2 n1 --rollback");

@@ -72,7 +72,7 @@ fn allow_with_given_moves(arg: Arg) -> Arg {
 #[command(group(ArgGroup::new("prometheus_or_moves").args(["prometheus", "workload", "recommendation"]).multiple(true)))]
 #[command(mut_args(allow_with_given_moves))]
 #[command(mut_arg("namespace", |arg| arg.short('n')))]
-#[command(override_usage = "longhaul move --kube [OPTIONS] [WORKLOAD FROM TO]")]
+#[command(override_usage = "longhaul move --kube [OPTIONS] [WORKLOAD FROM TO]...")]
 #[command(after_help = "\
 Examples:
   longhaul move --kube --namespace shop cart n2 n1
@@ -99,6 +99,9 @@ pub(in crate::cli) struct MoveArgs {
     /// Node to move the pod to
     #[arg(value_parser = parse_name)]
     to: Option<String>,
+    /// Further moves of the same round, each as WORKLOAD FROM TO
+    #[arg(value_parser = parse_name)]
+    more: Vec<String>,
     #[command(flatten)]
     pub(super) namespace: TrafficSourceArgs,
     /// Carry out the moves in this file, saved from `longhaul place --kube --json`
@@ -254,6 +257,15 @@ impl MoveArgs {
         }
         if let (Some(workload), Some(from), Some(to)) = (&self.workload, &self.from, &self.to) {
             plan.moves.push(self.spec(workload, from, to));
+            for words in self.more.chunks(3) {
+                let [workload, from, to] = words else {
+                    anyhow::bail!(
+                        "the move `{}` is incomplete; write WORKLOAD FROM TO",
+                        words.join(" ")
+                    );
+                };
+                plan.moves.push(self.spec(workload, from, to));
+            }
             return Ok(plan);
         }
         let options = Options {
@@ -312,7 +324,11 @@ impl MoveArgs {
                     "cannot show which data the move discards; that requires the role \
                      longhaul-observer",
                 );
-                Ok(vec![PreflightResult::default()])
+                Ok(plan
+                    .moves
+                    .iter()
+                    .map(|_| PreflightResult::default())
+                    .collect())
             }
             snapshot => {
                 let snapshot = snapshot?;
@@ -330,6 +346,12 @@ impl MoveArgs {
                     );
                     if !safety.is_safe() {
                         print_note(&safety.to_string());
+                        if self.probes.wants_verdict() && self.probes.queries().latency.is_none() {
+                            print_note(
+                                "without --latency-query, harm may go unseen, and the verdict is \
+                                 at best Inconclusive",
+                            );
+                        }
                     }
                 }
                 Ok(client::check(snapshot, traffic.as_ref(), &plan.moves))
@@ -342,7 +364,7 @@ impl MoveArgs {
     fn is_stopped_by(&self, check: &PreflightResult) -> bool {
         self.dry_run
             || !check.consents.is_empty()
-            || (self.recommendation.is_some() && check.refusal.is_some())
+            || ((self.recommendation.is_some() || !self.more.is_empty()) && check.refusal.is_some())
     }
 
     fn carry_out(

@@ -97,13 +97,9 @@ impl MoveArgs {
         let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
         if let Some(evaluation) = &report.evaluation {
             writeln!(out)?;
-            let stays = matches!(
-                evaluation.outcome,
-                BatchOutcome::Kept | BatchOutcome::Inconclusive
-            );
             if let Some(measured) = evaluation
                 .measured_gain_ms
-                .filter(|gain| stays || *gain < 0.0)
+                .filter(|gain| evaluation.outcome == BatchOutcome::Kept || *gain < 0.0)
             {
                 let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
                     Some([low, high])
@@ -139,7 +135,7 @@ impl MoveArgs {
                 BatchOutcome::Kept => {}
                 BatchOutcome::Inconclusive => writeln!(
                     out,
-                    "The pods stay on their new nodes; check the application yourself."
+                    "The pods stay on their new nodes, and users may be worse off; check that yourself."
                 )?,
                 _ => return Ok(()),
             }
@@ -165,13 +161,11 @@ impl MoveArgs {
                 out,
                 "\nThe moves last until the next rollout. To move back:"
             )?;
-        }
-        for step in done(report).rev() {
-            writeln!(
-                out,
-                "  {command} {} {} {}",
-                step.workload, step.to, step.from
-            )?;
+            write!(out, "  {command}")?;
+            for step in done(report).rev() {
+                write!(out, " {} {} {}", step.workload, step.to, step.from)?;
+            }
+            writeln!(out)?;
         }
         Ok(())
     }

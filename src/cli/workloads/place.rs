@@ -10,7 +10,7 @@ use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::recommend::{
-    AffinityPatch, CostObjective, MoveRestrictions, MoveSafety, RecommendError, Recommendation,
+    AffinityPatch, CostObjective, MoveRestrictions, RecommendError, Recommendation,
     RecommendationRequest, is_safe_by_default, possible, recommend,
 };
 use longhaul_rescheduler::traffic::TrafficGraph;
@@ -198,31 +198,37 @@ fn print_commands(
         "longhaul move {}",
         args.as_flags(&advice.snapshot.namespace)
     );
+    // Only a saved recommendation says which of a node's replicas moves.
+    let workloads = advice.snapshot.workloads();
+    let is_ambiguous = found.moves.iter().any(|step| {
+        let replicas = workloads.get(&step.workload).into_iter().flatten();
+        replicas
+            .filter(|index| advice.snapshot.pods[**index].node() == Some(step.from.as_str()))
+            .count()
+            > 1
+    });
     writeln!(out, "\nTo carry out the moves:")?;
     if let Some(folder) = saved {
         let file = quoted(&folder.join(SAVED).to_string_lossy());
         writeln!(out, "  {command} --recommendation {file} {probe}")?;
-    } else if found.moves.iter().any(|step| step.gain <= 0.0)
-        || found
-            .details
-            .iter()
-            .rev()
-            .skip(1)
-            .any(|detail| matches!(detail.safety, MoveSafety::Lengthens(_)))
-    {
+    } else if is_ambiguous {
         writeln!(
             out,
-            "  They belong together, so repeat this command with --save DIR, and then run:"
+            "  The choice of replica matters, so repeat this command with --save DIR, and then run:"
         )?;
         writeln!(out, "  {command} --recommendation DIR/{SAVED} {probe}")?;
     } else {
+        write!(out, "  {command}")?;
         for step in &found.moves {
-            writeln!(
-                out,
-                "  {command} {} {} {} {probe}",
-                step.workload, step.from, step.to
-            )?;
+            write!(out, " {} {} {}", step.workload, step.from, step.to)?;
         }
+        writeln!(out, " {probe}")?;
+    }
+    if !found.safety().is_safe() {
+        writeln!(
+            out,
+            "Add --latency-query; without it, the verdict on a trade-off is at best Inconclusive."
+        )?;
     }
     writeln!(
         out,

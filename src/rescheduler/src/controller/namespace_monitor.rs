@@ -24,7 +24,7 @@ use crate::moves::rollback::WorkloadCheckpoint;
 use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries, Prober};
 use crate::recommend::{Recommendation, RecommendationRequest, possible, recommend};
 use crate::time::Timestamp;
-use crate::traffic::prometheus::PrometheusClient;
+use crate::traffic::prometheus::{MetricQueries, MetricReadings, PrometheusClient};
 use crate::traffic::{self, TrafficError, TrafficGraph};
 use crate::verdict::{
     EXTENDED_WINDOW, Evidence, MeasurementWindow, ProbeMeasurement, ResponseStats, find_burst,
@@ -60,10 +60,14 @@ pub trait TrafficAndDelaySource {
     /// Returns the latest measured delays.
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError>;
     fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries>;
-    /// Returns the server that answers the operator's own queries.
-    fn prometheus(&self) -> Option<&PrometheusClient> {
-        None
-    }
+    /// Evaluates the operator's own queries.
+    fn metrics(
+        &self,
+        api: &dyn ApiClient,
+        queries: &MetricQueries,
+        namespace: &str,
+        window: Duration,
+    ) -> MetricReadings;
 }
 
 /// The sources of traffic and delay data, which are chosen when the rescheduler is installed.
@@ -91,8 +95,14 @@ impl TrafficAndDelaySource for DataSources<'_> {
         (self.delays)()
     }
 
-    fn prometheus(&self) -> Option<&PrometheusClient> {
-        self.prometheus
+    fn metrics(
+        &self,
+        api: &dyn ApiClient,
+        queries: &MetricQueries,
+        namespace: &str,
+        window: Duration,
+    ) -> MetricReadings {
+        queries.read(api, self.prometheus, namespace, window)
     }
 
     fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries> {
@@ -281,10 +291,8 @@ impl<'a> NamespaceMonitor<'a> {
         // application.
         let mut evidence = Evidence::from_probes(&self.probes.series(), now - length);
         evidence.metrics =
-            rounds
-                .spec
-                .queries
-                .read(self.api, self.source.prometheus(), self.namespace, length);
+            self.source
+                .metrics(self.api, &rounds.spec.queries, self.namespace, length);
         let mut measurements = NamespaceMeasurements {
             window: evidence.responses().map(MeasurementWindow::from_responses),
             evidence,

@@ -250,7 +250,8 @@ impl Reconciler<'_> {
         let responses = if round.is_some_and(|round| round.is_rollback || !round.pending.is_empty())
         {
             let latest = self.monitor.latest(RECOVERY_PROBES, None, rounds.now);
-            rounds.publish_responses(latest);
+            let has_samples = round.is_some_and(|round| round.before.has_user_times());
+            rounds.publish_responses(latest, has_samples);
             latest
         } else {
             let observation = self.monitor.observe(rounds);

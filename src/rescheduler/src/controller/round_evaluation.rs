@@ -73,6 +73,7 @@ impl RoundPlanner<'_> {
             .filter(|_| {
                 self.spec.by == CostObjective::Calls
                     && verdict != RollbackVerdict::Failing
+                    && (verdict != RollbackVerdict::Inconclusive || safety.is_safe())
                     && !round.done.is_empty()
             })
             .map(|(before, after)| GainStatus {
@@ -95,6 +96,19 @@ impl RoundPlanner<'_> {
             self.status.keep(&round, &measurements.evidence);
             self.end_round(true, "Kept", note);
         } else {
+            if !safety.is_safe() {
+                let back: Vec<String> = round
+                    .done
+                    .iter()
+                    .rev()
+                    .map(|done| format!("{} {} {}", done.workload, done.to, done.from))
+                    .collect();
+                note = format!(
+                    "{note}; to undo the moves, set `mode: Recommend`, and run `longhaul move \
+                     --kube {}` in this namespace",
+                    back.join(" ")
+                );
+            }
             self.end_round(true, "Inconclusive", note);
         }
     }

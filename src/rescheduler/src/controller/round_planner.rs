@@ -171,7 +171,7 @@ impl<'a> RoundPlanner<'a> {
             .set_condition(MOVING, false, reason, message, self.now);
     }
 
-    pub(super) fn publish_responses(&mut self, all: Option<ResponseStats>) {
+    pub(super) fn publish_responses(&mut self, all: Option<ResponseStats>, has_samples: bool) {
         let problem = self.probe_problem();
         let status = &mut *self.status;
         let responses = all.filter(|responses| responses.good > 0.0);
@@ -196,6 +196,11 @@ impl<'a> RoundPlanner<'a> {
                 "QueryConfigured",
                 "moves that worsen the result of queries.latency are rolled back",
             ),
+            (None, None) if has_samples => (
+                "ResponseTimesSampled",
+                "moves that worsen the sampled response times are rolled back; only a probe, a \
+                 mesh or a query shows failures",
+            ),
             (None, None) => (
                 "NoResponseTimes",
                 "response times are unknown; set a working probe in entry.probes, or use a service mesh that reports \
@@ -204,7 +209,7 @@ impl<'a> RoundPlanner<'a> {
         };
         status.set_condition(
             ROLLBACK_AVAILABLE,
-            responses.is_some() || reason == "QueryConfigured",
+            !matches!(reason, "EntryFailing" | "NoResponseTimes"),
             reason,
             message,
             self.now,
@@ -217,6 +222,7 @@ impl<'a> RoundPlanner<'a> {
                 .measurements
                 .window
                 .map(|window| window.responses),
+            observation.measurements.evidence.has_user_times(),
         );
         let status = &mut *self.status;
         match &observation.recommendation {
@@ -355,7 +361,8 @@ impl<'a> RoundPlanner<'a> {
         {
             return Err((
                 "NoResponseTimes",
-                "response times are unknown; see the RollbackAvailable condition".to_owned(),
+                "no probe or mesh reports response times; set a working probe in entry.probes"
+                    .to_owned(),
             ));
         }
         if let Some((target, responses)) = settings.target.zip(responses)

@@ -148,7 +148,7 @@ pub struct Recommendation {
     pub unmoved: Vec<UnmovedWorkload>,
     /// The workloads at which requests enter.
     pub entries: Vec<String>,
-    /// The observed response time, if it is known. No cost or gain then exceeds it.
+    /// The observed response time, if it is known. It limits the cost of the entries' calls.
     pub response_ms: Option<f64>,
     /// A sentence for each workload that an outside server keeps away from its peers.
     pub unknown_delays: Vec<String>,

@@ -336,6 +336,28 @@ impl PlacementModel<'_> {
             })
     }
 
+    /// Returns `true` if a service and the movable peers on its node have traffic with other nodes,
+    /// but are too many for the remaining moves.
+    fn may_need_more_moves(&self, cluster: &SimulatedCluster<'_>, service: ServiceIndex) -> bool {
+        let Some(limit) = self.request.restrictions.max_moves else {
+            return false;
+        };
+        let mut group = BTreeSet::from([service]);
+        let mut pending = vec![service];
+        let mut has_remote_peer = false;
+        while let Some(member) = pending.pop() {
+            let ends = self.problem.edges().iter().map(|edge| [edge.from, edge.to]);
+            for peer in ends.filter(|ends| ends.contains(&member)).flatten() {
+                if cluster.evaluator.node(peer) != cluster.evaluator.node(service) {
+                    has_remote_peer = true;
+                } else if self.movable.contains_key(&peer) && group.insert(peer) {
+                    pending.push(peer);
+                }
+            }
+        }
+        has_remote_peer && group.len() > 1 && cluster.moves.len() + group.len() > limit
+    }
+
     fn why_not_moved(
         &self,
         cluster: &SimulatedCluster<'_>,
@@ -351,7 +373,13 @@ impl PlacementModel<'_> {
         let here = costs[cluster.evaluator.node(service)];
         let better = (0..self.nodes.len()).filter(|host| costs[*host] < here * (1.0 - EPSILON));
         let Some(best) = better.min_by(|a, b| costs[*a].total_cmp(&costs[*b])) else {
-            return "no other node is better for this workload".to_owned();
+            let why = if self.may_need_more_moves(cluster, service) {
+                "the workload gains nothing alone, and the maximum number of moves may rule out \
+                 moving it with its neighbours"
+            } else {
+                "no other node is better for this workload"
+            };
+            return why.to_owned();
         };
         let limit = self.request.restrictions.max_moves;
         let but = match self.check(&cluster.assignment, movable, best) {

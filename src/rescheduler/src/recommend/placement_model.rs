@@ -189,9 +189,11 @@ impl<'a> ModelBuilder<'a> {
                 }
             }
         }
+        // Given moves can be assessed even if only nodes call their pods.
+        let is_given = matches!(self.pods, MovablePods::Given(_));
         if !routes
             .iter()
-            .any(|(from, _, _)| matches!(from, TrafficEndpoint::Workload(_)))
+            .any(|(from, _, _)| is_given || matches!(from, TrafficEndpoint::Workload(_)))
         {
             return Err(RecommendError::NoTraffic);
         }

@@ -3,6 +3,8 @@
 //! A sum of round trips exceeds the response time if calls run in parallel, if no request waits for
 //! them, or if they were overcounted. No source tells which calls those are, so all are scaled.
 
+use std::collections::BTreeSet;
+
 use super::CostObjective;
 use super::forecast::current_cost;
 use super::placement_model::PlacementModel;
@@ -33,6 +35,17 @@ impl PlacementModel<'_> {
         let cost = self
             .scale
             .convert(current_cost(&self.problem, &self.traffic));
-        self.scale.awaited_share = (*response_ms / cost.high).min(1.0);
+        // The entry's time says nothing about calls that it does not lead to, such as a worker's.
+        let mut timed: BTreeSet<String> = entries.iter().cloned().collect();
+        while let Some(link) = self.traffic.iter().find(|link| {
+            timed.contains(&link.from.to_string()) && !timed.contains(&link.to.to_string())
+        }) {
+            timed.insert(link.to.to_string());
+        }
+        let untimed = self.traffic.iter().filter(|link| {
+            !timed.contains(&link.from.to_string()) && !entries.contains(&link.to.to_string())
+        });
+        let untimed = self.scale.convert(current_cost(&self.problem, untimed));
+        self.scale.awaited_share = ((*response_ms + untimed.high) / cost.high).min(1.0);
     }
 }

@@ -18,6 +18,7 @@ use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries};
 use crate::statistics::Moments;
 use crate::test_fixtures::{at, delays};
 use crate::time::Timestamp;
+use crate::traffic::prometheus::{MetricQueries, MetricReadings};
 use crate::traffic::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
 
 const ROUND_TRIP_MS: u64 = 20;
@@ -235,6 +236,24 @@ impl TrafficAndDelaySource for Server {
             .outside_round_trips
             .insert(database, known.collect());
         Ok(traffic)
+    }
+
+    fn metrics(
+        &self,
+        _: &dyn ApiClient,
+        queries: &MetricQueries,
+        _: &str,
+        window: Duration,
+    ) -> MetricReadings {
+        let mut readings = MetricReadings::default();
+        if queries.latency.is_some() {
+            let cluster = self.cluster.lock();
+            let seconds = cluster.application.last(window.as_secs());
+            let mut times: Vec<f64> = seconds.iter().map(|second| second.mean_ms).collect();
+            times.sort_by(f64::total_cmp);
+            readings.latency_ms = times.get(times.len() * 19 / 20).copied();
+        }
+        readings
     }
 
     fn delays(&self) -> Result<Option<DelayMatrix>, ApiError> {

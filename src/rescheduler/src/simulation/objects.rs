@@ -55,6 +55,7 @@ pub(super) fn rescheduler(scenario: &Scenario) -> Document {
             "mode": "Move",
             "policy": "exact",
             "allowTradeOffs": scenario.allows_trade_offs,
+            "queries": {"latency": scenario.latency_query},
             "entry": {"service": "front", "probe": (scenario.sensor == Sensor::Probe).then_some("/")},
             "trigger": {"every": "10s", "window": format!("{}s", scenario.window), "coolDown": "10s"},
         },

@@ -159,6 +159,7 @@ pub(super) struct Scenario {
     /// True if pods of other namespaces measure the database's delay from every node.
     pub(super) is_database_shared: bool,
     pub(super) allows_trade_offs: bool,
+    pub(super) latency_query: Option<&'static str>,
     /// The probability with which any request fails.
     pub(super) noise: f64,
     pub(super) window: u64,
@@ -184,6 +185,7 @@ impl Scenario {
             has_samples: false,
             is_database_shared: false,
             allows_trade_offs: false,
+            latency_query: None,
             noise: 0.0,
             window: 30,
             step: 1,
@@ -230,6 +232,7 @@ impl Scenario {
             has_samples: probe_path == ProbePath::Shallow || rng.random(),
             is_database_shared: rng.random(),
             allows_trade_offs: seed.is_multiple_of(2),
+            latency_query: None,
             noise: pick(rng, &[0.0, 0.0, 0.0, 0.02]),
             seed,
             workloads,

@@ -343,6 +343,7 @@ fn an_outside_server_holds_its_caller_unless_the_move_is_known_to_pay() {
             is_database_shared,
             has_samples: true,
             allows_trade_offs: fact == "round Kept",
+            latency_query: Some("p95"),
             ..Scenario::plain(Defect::None)
         }
         .with("start", 0, Disturbance::Queries(queries));
@@ -371,7 +372,7 @@ fn users_outvote_a_faster_probe() {
 }
 
 #[test]
-fn only_a_trade_off_needs_the_users_response_times() {
+fn only_a_trade_off_needs_a_latency_query() {
     let safe = Scenario {
         sensor: Sensor::None,
         ..Scenario::plain(Defect::None)
@@ -380,10 +381,34 @@ fn only_a_trade_off_needs_the_users_response_times() {
     let trade_off = Scenario {
         is_database_shared: true,
         allows_trade_offs: true,
+        has_samples: true,
         ..Scenario::plain(Defect::None)
     }
     .with("start", 0, Disturbance::Queries(0.2));
-    check(&trade_off, &[("round Inconclusive", 1), ("round Kept", 0)]);
+    let cluster = check(&trade_off, &[("round Inconclusive", 1), ("round Kept", 0)]);
+    assert!(cluster.status()["lastGain"].is_null());
+    let history = report(&cluster);
+    assert!(
+        history.contains("longhaul move --kube api n1 n"),
+        "{history}"
+    );
+    assert!(!history.contains("for users"), "{history}");
+}
+
+#[test]
+fn sampled_times_make_a_rollback_available() {
+    let scenario = Scenario {
+        sensor: Sensor::None,
+        has_samples: true,
+        ..Scenario::plain(Defect::Slow)
+    };
+    let cluster = check(&scenario, &[("round RolledBack", 1)]);
+    assert!(
+        cluster
+            .status()
+            .to_string()
+            .contains("ResponseTimesSampled")
+    );
 }
 
 #[test]

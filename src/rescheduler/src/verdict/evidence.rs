@@ -99,6 +99,12 @@ impl Evidence {
             .then_some("the users' traffic was not observed"))
     }
 
+    pub(crate) fn has_user_times(&self) -> bool {
+        self.users
+            .as_ref()
+            .is_some_and(|users| users.responses.is_some())
+    }
+
     pub(crate) fn entries(&self) -> &[String] {
         self.users.as_ref().map_or(&[], |users| &users.entries)
     }

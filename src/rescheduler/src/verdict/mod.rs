@@ -2,7 +2,10 @@
 //!
 //! Each comparison of the windows before and after the round gives a finding, and the worst one is
 //! the verdict. Missing evidence is a finding too: every round needs the traffic of both windows,
-//! and one that may lengthen an edge also needs the 95th percentile of the users' response times.
+//! and one that may lengthen an edge also needs a query for the users' response times.
+//!
+//! A socket shows a response time only until its next request, so slow responses are the likeliest
+//! to be missed. Such samples can refute a trade-off, but never prove one.
 
 mod evidence;
 mod probe_measurement;
@@ -23,7 +26,7 @@ pub(crate) use self::response_stats::{
 };
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::recommend::MoveSafety;
-use crate::statistics::{TimeHistogram, log_likelihood_ratio, share_score};
+use crate::statistics::{TimeHistogram, share_score};
 
 /// The length up to which the window after a round grows while its verdict is inconclusive.
 pub(crate) const EXTENDED_WINDOW: Duration = Duration::from_secs(60);
@@ -31,10 +34,9 @@ pub(crate) const EXTENDED_WINDOW: Duration = Duration::from_secs(60);
 /// The resolution of a single time from a socket: a usual tick of the kernel, and some rounding.
 const TICK_MS: f64 = 5.0;
 
-/// The samples of a trade-off must rule out this share of slow requests, with this log-likelihood
-/// ratio. That takes 29 samples if none is slow.
-const HIDDEN_SHARE: f64 = 0.1;
-const HIDDEN_EVIDENCE: f64 = 3.0;
+/// The reason why a trade-off without a latency query is never kept.
+pub(crate) const NEEDS_QUERY: &str =
+    "the users' 95th percentile is unknown without a latency query, and a trade-off needs it";
 
 /// A verdict with its reason.
 pub(crate) type Finding = (RollbackVerdict, String);
@@ -56,6 +58,8 @@ impl RoundComparison<'_> {
         let mut findings = vec![(RollbackVerdict::Kept, self.safety.to_string())];
         findings.extend(self.compare());
         findings.extend(self.gap().map(|why| (RollbackVerdict::Inconclusive, why)));
+        let remark = "any requests of users that failed during the moves are not counted";
+        findings.push((RollbackVerdict::Kept, remark.to_owned()));
         summarise(findings)
     }
 
@@ -93,21 +97,14 @@ impl RoundComparison<'_> {
         if !self.has_same_queries() {
             return Some("the queries changed during the round".to_owned());
         }
-        if !self.needs_sampled_times() {
-            return None;
-        }
-        let before = self.before.users.as_ref()?;
-        let why = before.missing_times(self.after.users.as_ref()?, self)?;
-        Some(format!(
-            "{why}, so a trade-off needs a Prometheus query for the latency"
-        ))
+        self.lacks_latency_query().then(|| NEEDS_QUERY.to_owned())
     }
 
     fn has_same_queries(&self) -> bool {
         self.before.metrics.queries == self.after.metrics.queries
     }
 
-    fn needs_sampled_times(&self) -> bool {
+    fn lacks_latency_query(&self) -> bool {
         !self.safety.is_safe() && self.after.metrics.latency_ms.is_none()
     }
 
@@ -181,19 +178,17 @@ impl RoundComparison<'_> {
     fn compare_tails(&self, before: &TimeHistogram, after: &TimeHistogram) -> Option<Finding> {
         let old = before.p95_ms()?;
         let new = after.p95_ms()?;
-        let change = format!("the users' 95th percentile went from {old:.0} to {new:.0} ms");
+        let change =
+            format!("the users' sampled 95th percentile went from {old:.0} to {new:.0} ms");
         let limit = old + TICK_MS.max(self.thresholds.worse * old);
-        let [slow, others] = after.split_at(limit);
         let score = if new > limit {
-            share_score([before.split_at(limit), [slow, others]])
+            share_score([before.split_at(limit), after.split_at(limit)])
         } else {
             0.0
         };
-        let is_within_limit =
-            new <= limit && log_likelihood_ratio(slow, others, HIDDEN_SHARE) > HIDDEN_EVIDENCE;
         Some(if score > HARM_SCORE {
             self.slowdown(new / limit, change)
-        } else if score > DOUBT_SCORE || (self.needs_sampled_times() && !is_within_limit) {
+        } else if score > DOUBT_SCORE {
             (
                 RollbackVerdict::Inconclusive,
                 format!("{change}, which may be chance"),

@@ -152,11 +152,14 @@ fn safe_move_of_a_worker_needs_only_its_traffic() {
 }
 
 #[test]
-fn trade_off_needs_the_95th_percentile() {
+fn samples_refute_a_trade_off_but_never_prove_one() {
     let before = observed(CHAIN, &[(44.0, 200)]);
     for (times, expected) in [
-        (vec![(20.0, 200)], "Kept"),
-        (vec![(3.0, 180), (253.0, 20)], "Slower: the users' 95th"),
+        (vec![(20.0, 200)], "Inconclusive: the users' 95th"),
+        (
+            vec![(3.0, 180), (253.0, 20)],
+            "Slower: the users' sampled 95th",
+        ),
         (vec![(3.0, 29), (253.0, 1)], "Inconclusive: the users' 95th"),
         (
             vec![],
@@ -170,12 +173,26 @@ fn trade_off_needs_the_95th_percentile() {
             expected,
         );
     }
-    assert_verdict(
-        &before,
-        &before,
-        &lengthens("node:n3", "cart"),
-        "Inconclusive: the times at the entry",
-    );
+}
+
+#[test]
+fn move_that_a_rollout_reversed_is_not_kept() {
+    let window = observed(CHAIN, &[]);
+    let (verdict, why) = RoundComparison {
+        moves: &[WorkloadCheckpoint::new(&shop(), "cart", "n2", "n1")],
+        ..comparison(&window, &window)
+    }
+    .judge();
+    assert_eq!(verdict, RollbackVerdict::Inconclusive);
+    assert!(why.starts_with("cart no longer runs on n1"), "{why}");
+}
+
+#[test]
+fn verdict_cites_the_calls_of_a_worker() {
+    let window = observed("front,store,600,6000,600\ncart,store,120,1200,120", &[]);
+    let expected = "Kept: no edge gets longer; the users' own response times could not be sampled; \
+        the traffic of front went from 10.0 to 10.0 requests a second; cart went from 2.0 to 2.0";
+    assert_verdict(&window, &window, &SAFE, expected);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Finding, ResponseStats, RollbackVerdict, RoundComparison, response_sizes};
 use crate::cluster::ClusterSnapshot;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostScale, MoveSafety};
+use crate::recommend::CostScale;
 use crate::statistics::TimeHistogram;
 use crate::traffic::{CallSamples, TrafficEndpoint, TrafficGraph};
 use crate::workload_locations::WorkloadLocations;
@@ -50,10 +50,15 @@ pub(super) struct UserTraffic {
     /// The number of requests that were observed, without extrapolation.
     requests: f64,
     requests_per_second: f64,
+    /// True if the number of requests is only an upper bound, as for gRPC.
+    is_estimate: bool,
     paths: Vec<CallPath>,
+    /// The workloads with their nodes. Only the window after the moves needs them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    placement: BTreeSet<[String; 2]>,
     /// The responses of the entries.
     #[serde(skip_serializing_if = "Option::is_none")]
-    responses: Option<ResponseStats>,
+    pub(super) responses: Option<ResponseStats>,
     /// True if `responses` comes from a mesh, and so includes failures.
     pub(super) has_failures: bool,
     samples: CallSamples,
@@ -91,7 +96,14 @@ impl UserTraffic {
             entries: scale.entries.clone(),
             requests: scale.requests.expected * traffic.quiet_share.unwrap_or(1.0),
             requests_per_second: scale.requests.expected / traffic.window.as_secs_f64().max(1.0),
+            is_estimate: arriving.is_estimate(),
             paths,
+            placement: snapshot
+                .pods
+                .iter()
+                .filter(|pod| pod.is_active() && pod.metadata.namespace == snapshot.namespace)
+                .filter_map(|pod| Some([pod.workload().1, pod.node()?].map(str::to_owned)))
+                .collect(),
             times: traffic.response_times_at(&scale.entries),
             responses: ResponseStats::from_any_times(&arriving),
             has_failures: ResponseStats::from_edge(&arriving).is_some(),
@@ -106,6 +118,7 @@ impl UserTraffic {
                 .then(b.round_trips.total_cmp(&a.round_trips))
         });
         self.paths.truncate(MAX_STORED_PATHS);
+        self.placement.clear();
     }
 
     /// Returns the peers of the moved workloads, and all peers that share a node with one of those.
@@ -141,6 +154,10 @@ impl UserTraffic {
             findings.push((RollbackVerdict::Kept, remark.to_owned()));
         }
         findings.extend(round.compare_tails(&self.times, &after.times));
+        // Times that may miss the price of a trade-off must not suggest a gain.
+        if round.lacks_latency_query() && !round.moves.is_empty() {
+            findings.retain(|(verdict, _)| *verdict != RollbackVerdict::Kept);
+        }
         findings.extend(response_sizes::compare(&self.samples, &after.samples));
         findings.push(self.compare_rates(after));
         let mut doubts = self.missing_responses(after, round.moves);
@@ -153,8 +170,15 @@ impl UserTraffic {
                 .any(|(end, node)| {
                     *end == moved.workload && (*node == moved.to || round.safety.is_safe())
                 });
-            if !is_active {
-                doubts.push(format!("{} has no traffic on {}", moved.workload, moved.to));
+            let WorkloadCheckpoint { workload, to, .. } = moved;
+            if !after.placement.contains(&[workload.clone(), to.clone()]) {
+                doubts.push(format!("{workload} no longer runs on {to}"));
+            } else if !is_active {
+                doubts.push(format!("{workload} has no traffic on {to}"));
+            }
+            if let Some((old, new)) = self.worker_rate(workload).zip(after.worker_rate(workload)) {
+                let change = format!("{workload} went from {old:.1} to {new:.1} calls a second");
+                findings.push((RollbackVerdict::Kept, change));
             }
         }
         findings.extend(
@@ -174,42 +198,26 @@ impl UserTraffic {
             RollbackVerdict::Kept
         };
         let entries = self.entries.join(", ");
+        let unit = if self.is_estimate || after.is_estimate {
+            "TCP exchanges"
+        } else {
+            "requests"
+        };
         (
             verdict,
-            format!("the traffic of {entries} went from {old:.1} to {new:.1} requests a second"),
+            format!("the traffic of {entries} went from {old:.1} to {new:.1} {unit} a second"),
         )
     }
 
-    /// Explains why the times at the entries cannot show the price of a trade-off, if that is so.
-    pub(super) fn missing_times(
-        &self,
-        after: &Self,
-        round: &RoundComparison<'_>,
-    ) -> Option<String> {
-        if self.times.p95_ms().is_none() || after.times.p95_ms().is_none() {
-            return Some("the users' 95th percentile is unknown".to_owned());
-        }
-        let mut timed: BTreeSet<&String> = after.entries.iter().collect();
-        while let Some(path) = after
-            .paths
+    /// Returns the calls a second of a workload that nothing calls, such as a queue worker.
+    fn worker_rate(&self, workload: &String) -> Option<f64> {
+        let is_called = self.entries.contains(workload)
+            || self.paths.iter().any(|path| path.ends[1] == *workload);
+        self.paths
             .iter()
-            .find(|path| timed.contains(&path.ends[0]) && !timed.contains(&path.ends[1]))
-        {
-            timed.insert(&path.ends[1]);
-        }
-        let longer: Vec<&[String; 2]> = match round.safety {
-            MoveSafety::Lengthens(edges) => edges.iter().collect(),
-            _ => after
-                .paths
-                .iter()
-                .filter(|path| path.touches(round.moves))
-                .map(|path| &path.ends)
-                .collect(),
-        };
-        let [from, to] = longer.into_iter().find(|[from, _]| !timed.contains(from))?;
-        Some(format!(
-            "the times at the entry do not include {from} → {to}"
-        ))
+            .filter(|path| !is_called && path.ends[0] == *workload)
+            .map(|path| path.round_trips * self.requests_per_second)
+            .reduce(|sum, rate| sum + rate)
     }
 
     /// Describes the responses that have nearly stopped, as they do when calls fail or hang.

@@ -112,7 +112,7 @@ impl MoveBatch<'_> {
                 sensors.window.as_secs()
             ));
             let started = BatchMonitor::start(self.api, self.namespace, self.clock, sensors)?;
-            if let Some(why) = started.before.gap() {
+            if let Some(why) = started.expected_gap(moves) {
                 (self.progress)(&format!(
                     "warning: expect an inconclusive result, because {why}"
                 ));

@@ -15,7 +15,7 @@ use crate::recommend::MoveSafety;
 use crate::time::Timestamp;
 use crate::traffic::prometheus::MetricReadings;
 use crate::traffic::{TrafficError, TrafficGraph};
-use crate::verdict::{Evidence, RollbackThresholds, RoundComparison, find_burst};
+use crate::verdict::{Evidence, NEEDS_QUERY, RollbackThresholds, RoundComparison, find_burst};
 
 /// A measurement continues until each probe has this many results, but at most for
 /// [`MEASURE_TIMEOUT`] longer.
@@ -171,6 +171,15 @@ impl<'a> BatchMonitor<'a> {
             Err(error) => evidence.gap = Some(format!("the users' traffic was unknown: {error}")),
         }
         observed.ok()
+    }
+
+    /// Describes the evidence that `moves` are already known to lack.
+    pub(super) fn expected_gap(&self, moves: &[MoveSpec]) -> Option<&str> {
+        self.before.gap().or_else(|| {
+            let (snapshot, traffic) = self.observed.as_ref()?;
+            let safety = super::assess(snapshot, traffic, self.sensors.delays.as_ref(), moves);
+            (!safety.is_safe() && self.before.metrics.latency_ms.is_none()).then_some(NEEDS_QUERY)
+        })
     }
 
     /// Decides whether the completed moves are safe. A part of a safe set need not be.

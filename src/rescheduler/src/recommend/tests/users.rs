@@ -69,6 +69,19 @@ fn no_gain_exceeds_the_response_time() {
 }
 
 #[test]
+fn gain_of_a_worker_may_exceed_the_response_time() {
+    let mut snapshot = served_shop();
+    snapshot.deploy("queue", &["n1"], &json!({}));
+    let mut traffic = traffic("node:n1,front,,,600\nfront,queue,,,600\ncart,queue,,,2400");
+    for edge in traffic.edges.values_mut() {
+        edge.samples.response_ms = Moments::repeated(3.0, 20.0);
+    }
+    let found = advise_on(&snapshot, &traffic).unwrap();
+    assert_eq!(found.response_ms, Some(3.0));
+    assert_eq!(found.unit.range(found.gain), "160 ms");
+}
+
+#[test]
 fn outside_server_in_a_file_holds_its_caller() {
     let edges = "front,cart,,,600\ncart,outside:192.0.2.1:5432,,,60";
     let found = advise_on(&shop(), &traffic(edges)).unwrap();
@@ -140,4 +153,28 @@ fn noise_is_the_disagreement_of_both_ends() {
             "{forward}, {back}: {noise}"
         );
     }
+}
+
+#[test]
+fn neighbours_that_exceed_the_limit_name_it() {
+    let mut snapshot = cluster(&["a", "b"]);
+    for (name, node) in [("front", "n1"), ("cart", "n2"), ("store", "n2")] {
+        snapshot.deploy(name, &[node], &json!({}));
+    }
+    let request = RecommendationRequest {
+        snapshot: &snapshot,
+        traffic: &traffic(CHAIN),
+        delays: Some(&delays(2, |_, _| 20_000)),
+        objective: CostObjective::Calls,
+        entries: &[],
+        restrictions: &MoveRestrictions {
+            max_moves: Some(1),
+            ..MoveRestrictions::default()
+        },
+    };
+    let found = recommend(request, &mut *placer("search", 1), NO_DEADLINE).unwrap();
+    for name in ["cart", "store"] {
+        assert!(why(&found, name).contains("maximum number of moves"));
+    }
+    assert!(why(&found, "front").starts_with("no other node"));
 }

@@ -43,8 +43,8 @@ impl Cluster {
                         .contains("no edge gets longer")
             });
         self.require(
-            has_times || !is_trade_off,
-            "no trade-off is `Kept` without the users' times",
+            self.scenario.latency_query.is_some() || !is_trade_off,
+            "no trade-off is `Kept` without a latency query",
         );
         let shows_failures = has_times || self.scenario.shows_defects();
         let shows_slowdown = has_times || (shows_failures && self.application.queries <= 0.0);

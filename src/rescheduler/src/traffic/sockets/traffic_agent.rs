@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -12,6 +13,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::units::{Moment, Span};
 
@@ -22,8 +25,9 @@ use super::traffic_history::{ClockReading, FlowTable, TrafficHistory};
 use crate::probe::schedule::Slot;
 use crate::time::Timestamp;
 
-/// The longest time between two ticks.
-const TICK: Duration = Duration::from_millis(250);
+/// The time between two ticks. A fixed one would meet periodic requests at the same point each
+/// time, and so never see the responses to some of them.
+const TICK_MS: RangeInclusive<u64> = 180..=250;
 
 /// The time between scans for new pods and new listening sockets.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -154,6 +158,7 @@ pub struct TrafficAgent {
     start: Instant,
     last_scan: Instant,
     last_dump: Instant,
+    jitter: ChaCha8Rng,
 }
 
 impl TrafficAgent {
@@ -167,6 +172,7 @@ impl TrafficAgent {
             start,
             last_scan: start,
             last_dump: start,
+            jitter: ChaCha8Rng::seed_from_u64(1),
         };
         agent.scan()?;
         agent.read_open(Duration::MAX);
@@ -191,7 +197,8 @@ impl TrafficAgent {
             self.for_each(PodNetwork::decide);
             self.scan()?;
         }
-        Ok(TICK.min(self.history.slot().end().since(self.now().wall)))
+        let tick = Duration::from_millis(self.jitter.random_range(TICK_MS));
+        Ok(tick.min(self.history.slot().end().since(self.now().wall)))
     }
 
     /// Notes that a namespace is being probed, and returns the calls in each slot, as JSON.
