@@ -14,7 +14,7 @@ use longhaul_testbed::lab::wrap::{CLIENT, SERVER};
 /// The command must have a group `change`, which allows several options.
 #[derive(Debug, Args)]
 pub(super) struct PathOptions {
-    /// Round-trip time, half of which is the delay of each direction
+    /// Round-trip time; each direction gets half of it
     #[arg(
         long,
         value_name = "TIME",

@@ -10,7 +10,7 @@ use longhaul_testbed::port::ConnectedTestbed;
 
 #[derive(Debug, Args)]
 pub(super) struct SelectorOptions {
-    /// Affect only these ports, such as 5432, 8000-8010 or udp:53
+    /// Affect only these ports, such as 5432,80-89,udp:53
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     pub(super) only: Vec<TrafficSelector>,
     /// Leave these ports as they are

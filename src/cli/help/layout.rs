@@ -259,11 +259,12 @@ pub(super) const COMMON: [(&str, &[&str]); 16] = [
 ];
 
 /// Options without a heading that `-h` leaves out.
-pub(super) const RARE: [&str; 21] = [
+pub(super) const RARE: [&str; 24] = [
     "assume",
     "backend",
     "context",
     "default_region",
+    "error_query",
     "fail",
     "force",
     "keep_awake",
@@ -272,6 +273,8 @@ pub(super) const RARE: [&str; 21] = [
     "link",
     "mtu",
     "names",
+    "probe_secret",
+    "probe_status",
     "regions",
     "repair",
     "skip",
