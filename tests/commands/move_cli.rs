@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -47,7 +47,7 @@ impl Cluster {
         // With `sh` as kubectl, each verb is the name of a script.
         cluster.write(
             "get",
-            &r#"cat "$(basename "${2%%[?]*}")" || echo '{"items": []}'"#,
+            &r#"echo "$2" >> paths; cat "$(basename "${2%%[?]*}")" || echo '{"items": []}'"#,
         );
         cluster.write("create", &"cat > created; cat move");
         cluster
@@ -69,14 +69,55 @@ impl Cluster {
         Some(serde_json::from_slice::<Value>(&bytes).unwrap()["spec"].take())
     }
 
-    fn assert_move(&self, options: &str, code: i32, expected: &str) {
-        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
-            .args(["move", "--kube", "--namespace=shop"])
+    /// Adds a workload that is like `redis`.
+    fn add_workload(&self, name: &str, node: &str) {
+        for kind in ["pods", "deployments"] {
+            let bytes = fs::read(self.0.path().join(kind)).unwrap();
+            let mut list: Value = serde_json::from_slice(&bytes).unwrap();
+            let items = list["items"].as_array_mut().unwrap();
+            let copy = items[0]
+                .to_string()
+                .replace("redis", name)
+                .replace("n2", node);
+            items.push(serde_json::from_str(&copy).unwrap());
+            self.write(kind, &list);
+        }
+    }
+
+    /// Lets the Service of Prometheus answer every query with these series.
+    fn answer_queries(&self, values: &[&str]) {
+        let series: Vec<Value> = values
+            .iter()
+            .map(|value| json!({"metric": {}, "value": [0, value]}))
+            .collect();
+        self.write(
+            "query",
+            &json!({"status": "success", "data": {"result": series}}),
+        );
+    }
+
+    fn command(&self, verb: &str, options: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
+        command
+            .args([verb, "--kube", "--namespace=shop"])
             .args(options.split(' '))
             .env("LONGHAUL_KUBECTL", "sh")
-            .current_dir(&self.0)
+            .current_dir(&self.0);
+        command
+    }
+
+    fn recommendation(&self, options: &str) -> Value {
+        let output = self
+            .command("place", options)
+            .arg("--json")
             .output()
             .unwrap();
+        assert!(output.status.success(), "{options}: {output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    fn assert_move(&self, options: &str, code: i32, expected: &str) {
+        let output = self.command("move", options).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(code), "{options}: {text}");
         assert!(text.contains(expected), "{options}: {text}");
@@ -114,6 +155,7 @@ fn saved_recommendation_is_carried_out_exactly_or_not_at_all() {
     assert_eq!(cluster.requested().unwrap()["pod"], "redis-h-0");
 }
 
+/// The moves after the first are the argument `MORE`.
 #[test]
 fn several_moves_are_one_round() {
     let cluster = Cluster::with_consent("True");
@@ -166,4 +208,74 @@ fn probes_send_the_secret_and_need_the_given_status() {
     cluster.write("login", &json!({"data": {"token": "YWJj"}}));
     cluster.assert_move(&options, 2, "status 204");
     assert_eq!(cluster.requested(), None);
+}
+
+#[test]
+fn edge_gets_longer_only_if_trade_offs_are_allowed() {
+    let cluster = Cluster::with_consent("True");
+    cluster.add_workload("front", "n1");
+    cluster.add_workload("store", "n2");
+    cluster.write("delays.csv", &",n1,n2\nn1,0,20\nn2,20,0\n");
+    cluster.write(
+        "traffic.csv",
+        &"from,to,request,response,calls\n\
+          front,redis,9000000,9000000,9000\n\
+          redis,store,900000,900000,900\n",
+    );
+    let plain = "--traffic traffic.csv --matrix delays.csv --pin front,store";
+    assert_eq!(cluster.recommendation(plain)["moves"], json!([]));
+    cluster.assert_move(plain, 0, "--allow-trade-offs");
+    assert_eq!(cluster.requested(), None);
+
+    let allowed = format!("{plain} --allow-trade-offs");
+    let found = cluster.recommendation(&allowed);
+    assert_eq!(found["moves"][0]["workload"], "redis", "{found}");
+    assert_eq!(found["safe"], false, "{found}");
+    cluster.assert_move(&allowed, 0, "redis → store");
+    assert_eq!(cluster.requested().unwrap()["to"], "n1");
+}
+
+/// A verdict takes over a minute, so the rescheduler tests it with a simulated clock.
+#[test]
+fn judged_move_starts_with_a_baseline() {
+    for (options, is_judged) in [("redis n2 n1", false), ("redis n2 n1 --judge", true)] {
+        let cluster = Cluster::with_consent("True");
+        let mut child = cluster
+            .command("move", options)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let observes = BufReader::new(child.stdout.take().unwrap())
+            .lines()
+            .any(|line| line.unwrap().ends_with("for 30 s before the moves"));
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(observes, is_judged, "{options}");
+        assert_eq!(cluster.requested().is_none(), is_judged, "{options}");
+    }
+}
+
+#[test]
+fn nothing_moves_unless_each_query_has_a_usable_value() {
+    let both = "--latency-query p95[$window] --error-query";
+    for (options, values, expected) in [
+        ("--latency-query", vec![], "the latency query has no data"),
+        (
+            "--error-query",
+            vec!["0", "0"],
+            "the error query returns 2 series",
+        ),
+        // 2 is a valid time, but not a valid share.
+        (both, vec!["2"], "because the error query returns 2;"),
+    ] {
+        let cluster = Cluster::with_consent("True");
+        cluster.answer_queries(&values);
+        let options = format!(
+            "redis n2 n1 --prometheus monitoring/prometheus:9090 {options} of_$namespace[$window]"
+        );
+        cluster.assert_move(&options, 2, expected);
+        assert_eq!(cluster.requested(), None);
+        let paths = fs::read_to_string(cluster.0.path().join("paths")).unwrap();
+        assert!(paths.contains("?query=of_shop%5B60s%5D\n"), "{paths}");
+    }
 }
