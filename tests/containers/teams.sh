@@ -27,9 +27,9 @@ END
 cat > tests/test_db.py <<'END'
 import time, pytest, redis
 
-# Compose 1 has another name, and lacks --wait.
+# Compose 1 has another name, lacks --wait, and needs Debian's version of the `docker` package.
 @pytest.fixture(scope="session")
-def docker_compose_command(): return "docker-compose"
+def docker_compose_command(): return "env -u PYTHONPATH docker-compose"
 @pytest.fixture(scope="session")
 def docker_setup(): return ["up --build -d"]
 
