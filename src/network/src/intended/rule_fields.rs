@@ -152,7 +152,7 @@ rule_fields! {
     reorder_correlation: FromStrValue<Probability>, Reorder, "correlation of reordering",
         "Correlation of each reordering decision with the previous one";
     gap: u32, Reorder, "gap", "Apply reordering only to every Nth packet, such as 5";
-    rate: RateOrNone, Rate, "rate", "Bandwidth limit, such as 10mbit, or none for no limit";
+    rate: RateOrNone, Rate, "rate", "Bandwidth limit, such as 10mbit, or none";
     queue: QueueDocument, Rate, "queue",
         "Size of the queue in front of the rate limit, such as 50ms, 100 (packets) or 150kB\n\n\
          It may also be a queue discipline with options, such as `fq_codel` or `pie ecn limit \
