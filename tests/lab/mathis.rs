@@ -1,4 +1,5 @@
-//! Compares TCP Reno under the default loss with the model of Mathis, Semke, Mahdavi and Ott (1997).
+//! Compares TCP Reno under the default loss with the model of Mathis, Semke, Mahdavi and Ott
+//! (1997).
 
 use serde_json::Value;
 

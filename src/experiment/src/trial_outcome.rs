@@ -47,7 +47,8 @@ impl TrialOutcome {
     }
 }
 
-/// Returns the first words of a caveat about one metric. Verdicts on the metric repeat such caveats.
+/// Returns the first words of a caveat about one metric. Verdicts on the metric repeat such
+/// caveats.
 pub fn caveat_subject(name: &str, what: &str) -> String {
     format!("The metric “{what}” (`{name}`)")
 }

@@ -54,7 +54,8 @@ impl Lateness {
 
     /// Adds the lateness of another `stage` that the same packets pass.
     ///
-    /// Packets are not followed through the stages, so `late` is a lower bound and `max` an upper one.
+    /// Packets are not followed through the stages, so `late` is a lower bound and `max` an upper
+    /// one.
     #[must_use]
     pub fn in_series(self, stage: Self) -> Self {
         Self {

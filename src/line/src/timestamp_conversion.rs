@@ -9,8 +9,8 @@ use super::monotonic_time::MonotonicTime;
 use longhaul_core::units::Span;
 
 /// Maximum plausible age of a timestamp from before the last change of the clock offset. Older ones
-/// precede a step, or come from another clock: before Linux 5.18, a packet can carry TCP's monotonic
-/// departure time instead.
+/// precede a step, or come from another clock: before Linux 5.18, a packet can carry TCP's
+/// monotonic departure time instead.
 const MAX_STAMP_AGE: Span = Span::from_millis(1_000);
 /// Time limit for reading the real-time and monotonic clocks. A slower reading was interrupted and
 /// is retried.

@@ -123,8 +123,8 @@ pub(crate) fn wait(iteration: IterationSummary, quantum: Option<Span>) -> WaitPl
 ///
 /// A wake-up costs several times as much as a packet, and takes that time from the programs. The
 /// budget is a token bucket, so sparse packets and short bursts keep their exact times. Once it is
-/// used up, a line that has sent waits for the next tick. Ticks are multiples of their length on the
-/// machine's clock, so that one timer interrupt serves several lines.
+/// used up, a line that has sent waits for the next tick. Ticks are multiples of their length on
+/// the machine's clock, so that one timer interrupt serves several lines.
 #[derive(Debug, Default)]
 pub(crate) struct WakeupBudget {
     /// The time at which the bucket is full again.

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn overload_is_told_from_noise() {
+    fn overload_is_distinguished_from_noise() {
         for (overloads, late_micros, expected) in [
             (0, 9_000_000, 0.0),
             (3, 400_000, 0.0),

@@ -153,7 +153,8 @@ fn covers(outer: &str, inner: &str) -> bool {
     })
 }
 
-/// Returns a note if the axes vary some of a plan's topologies, whose names are `names`, but not all.
+/// Returns a note if the axes vary some of a plan's topologies, whose names are `names`, but not
+/// all.
 pub(crate) fn unswept_note(axes: &[SweepAxisDocument], names: &[String]) -> Option<String> {
     let swept: Vec<&str> = axes
         .iter()

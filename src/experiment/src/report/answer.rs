@@ -51,7 +51,8 @@ pub(super) fn main_claim(judged: &[JudgedClaim]) -> Option<usize> {
         .position(|claim| claim.verdict != Verdict::NotTestable)
 }
 
-/// Summarises the values of a run that has no verdict, or has a sweep, whose range no verdict gives.
+/// Summarises the values of a run that has no verdict, or has a sweep, whose range no verdict
+/// gives.
 pub(super) fn summary(
     results: &RunResults,
     main: &MainResults,

@@ -70,7 +70,8 @@ fn sample_size(topologies: usize, repetitions: u32) -> usize {
     }
 }
 
-/// Returns `false` if the interval of the most favourable samples reaches beyond the claim's bounds.
+/// Returns `false` if the interval of the most favourable samples reaches beyond the claim's
+/// bounds.
 fn can_hold(claim: &Claim, (min, max): (f64, f64), samples: usize) -> bool {
     let method = IntervalMethod {
         weight: samples as f64 / 2.0,

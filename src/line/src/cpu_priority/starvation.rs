@@ -1,7 +1,8 @@
 //! Decides when a real-time thread must make room for ordinary ones. Performs no I/O.
 //!
 //! The thread's own CPU time cannot tell: many lines may fill the CPUs together, and one busy line
-//! does no harm beside idle CPUs. So it wakes an ordinary thread, the canary, and sees if that runs.
+//! does no harm beside idle CPUs. So it wakes an ordinary thread, the canary, and sees if that
+//! runs.
 
 use crate::monotonic_time::MonotonicTime;
 use longhaul_core::units::Span;

@@ -9,7 +9,7 @@ use crate::frame_parser::{self, LinkLayer};
 use crate::lateness::Lateness;
 use longhaul_shaping::TransportProtocol;
 
-/// Number of servers beyond which hosts are not told apart.
+/// Number of servers beyond which hosts are not distinguished.
 const MAX_SERVERS: usize = 1 << 16;
 /// Number of unanswered flows at which the older half is forgotten.
 const MAX_UNANSWERED: usize = 1 << 13;

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_and_hosts_are_told_apart() {
+    fn ports_and_hosts_are_distinguished() {
         for (text, host, expected) in [
             ("17", None, "tcp:17 udp:17"),
             (":80-90", None, "tcp:80-90 udp:80-90"),

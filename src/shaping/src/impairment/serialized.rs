@@ -1,8 +1,8 @@
 //! The JSON form of an [`Impairment`], as agents, cluster objects and stored runs have it.
 //!
 //! Since protocol 6, the format expresses `keepOrder` as a value of `reorder`, and `perPacket` and
-//! delivery times as values of `queue`. `perPacket: false` is a field of `duplicate`, where versions
-//! up to 0.5.0 accept unknown fields. They can ignore it, as it asks for their behaviour.
+//! delivery times as values of `queue`. `perPacket: false` is a field of `duplicate`, where
+//! versions up to 0.5.0 accept unknown fields. They can ignore it, as it asks for their behaviour.
 
 use serde::{Deserialize, Serialize};
 
