@@ -311,7 +311,13 @@ fn run_command(
             )]);
         }
     })?;
-    match network.finish(&mut lab, signals) {
+    let finished = network.finish(&mut lab, signals, |limit| {
+        args.report([format!(
+            "note: waiting up to {} s for the command's last data; Ctrl-C drops it",
+            limit.as_secs()
+        )]);
+    });
+    match finished {
         Ok(summary) => args.report(summary_lines(&summary)),
         // A command that has passed may have done so without its impairments.
         Err(error) if status.success() => {

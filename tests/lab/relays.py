@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import signal
 import socket
 import struct
 import subprocess
@@ -124,6 +125,20 @@ def last_data_inside():
         feed.recv(1)
         time.sleep(0.5)
         sink.sendall(b"result")
+
+
+def long_wait():
+    with listen(FIRST):
+        wrapped = wrap("--rtt 2ms")
+        assert any("waiting up to 30 s" in line for line in wrapped.stderr)
+        wrapped.send_signal(signal.SIGINT)
+        assert "interrupted; data" in finish(wrapped)
+
+
+def long_wait_inside():
+    with socket.create_connection(FIRST) as client:
+        subprocess.run(["./longhaul", "set", "--rtt", "18s"], check=True)
+        client.sendall(b"result")
 
 
 def endings():

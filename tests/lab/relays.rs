@@ -53,3 +53,8 @@ fn published_servers_are_delayed_and_never_loop() {
 fn forwarding_to_the_same_port_of_a_wrapped_server_does_not_loop() {
     assert_passes("forward");
 }
+
+#[test]
+fn long_wait_is_announced_and_can_be_interrupted() {
+    assert_passes("long_wait");
+}

@@ -88,6 +88,7 @@ const ROUTER_SYSCTLS: [(&str, u8); 3] = [
 const UNVISITED_TIME: Duration = Duration::from_secs(1);
 /// Maximum wait for the data that a command has left on its way.
 const MAX_DRAIN: Duration = Duration::from_secs(30);
+const SILENT_DRAIN: Duration = Duration::from_secs(2);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
 const NO_CONNECTIONS: &str = "cannot list the connections to other hosts";
 
@@ -285,13 +286,15 @@ impl WrappedNetwork {
     }
 
     /// Lets the data that the command has sent arrive, and disconnects the loopback interfaces.
+    /// If that takes long, `on_long_wait` is called once with the limit of the wait.
     pub fn finish(
         self,
         lab: &mut dyn Testbed,
         signals: &SignalForwarder,
+        on_long_wait: impl FnOnce(Duration),
     ) -> Result<WrapSummary, TestbedError> {
         let mut warnings = Vec::new();
-        let drained = self.drain(lab, signals, &mut warnings);
+        let drained = self.drain(lab, signals, on_long_wait, &mut warnings);
         warnings.extend(self.recording.and_then(Recording::finish));
         let statuses = drained?;
         warnings.extend(summary::leftover_warning(&self.client));
@@ -322,8 +325,10 @@ impl WrappedNetwork {
         &self,
         lab: &mut dyn Testbed,
         signals: &SignalForwarder,
+        on_long_wait: impl FnOnce(Duration),
         warnings: &mut Vec<String>,
     ) -> Result<Vec<NodeStatus>, TestbedError> {
+        let mut on_long_wait = Some(on_long_wait);
         let started = Instant::now();
         loop {
             // The checks follow the data, so that none slips between two of them.
@@ -365,6 +370,9 @@ impl WrappedNetwork {
                     "data that was still on its way {seconds} s after the command ended is lost"
                 ));
                 return Ok(statuses);
+            }
+            if let Some(notify) = on_long_wait.take_if(|_| started.elapsed() > SILENT_DRAIN) {
+                notify(MAX_DRAIN);
             }
             thread::sleep(DRAIN_POLL);
         }
