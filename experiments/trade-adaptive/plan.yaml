@@ -118,7 +118,7 @@ claims:
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the median"
-    deviation: "compose-post alone, because the paper's mix never exceeds 300 ms here; the percentile is ours"
+    deviation: "compose-post alone, because the paper's mix exceeds 300 ms only from some starts here; the percentile is ours"
     metric: serviceP50
     of: TraDE
     below: NetMARKS
@@ -127,7 +127,7 @@ claims:
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the 90th percentile"
-    deviation: "compose-post alone, because the paper's mix never exceeds 300 ms here; the percentile is ours"
+    deviation: "compose-post alone, because the paper's mix exceeds 300 ms only from some starts here; the percentile is ours"
     metric: serviceP90
     of: TraDE
     below: NetMARKS
@@ -136,7 +136,7 @@ claims:
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the 99th percentile"
-    deviation: "compose-post alone, because the paper's mix never exceeds 300 ms here; the percentile is ours"
+    deviation: "compose-post alone, because the paper's mix exceeds 300 ms only from some starts here; the percentile is ours"
     metric: serviceP99
     of: TraDE
     below: NetMARKS
