@@ -188,8 +188,13 @@ fn print_commands(
         .entries
         .iter()
         .find_map(|name| served.get(name.as_str()));
+    // No probe waits for a workload that nothing calls, such as a queue worker.
+    let is_called = found.moves.iter().any(|step| {
+        let mut edges = advice.traffic.edges.keys();
+        edges.any(|(_, to)| to.local() == Some(step.workload.as_str()))
+    });
     let mut probe = entry
-        .filter(|service| service.accepts_probes())
+        .filter(|service| is_called && service.accepts_probes())
         .map_or("--judge".to_owned(), |service| {
             format!("--probe {}/", service.metadata.name)
         });
@@ -227,7 +232,7 @@ fn print_commands(
     if !found.safety().is_safe() {
         writeln!(
             out,
-            "Add --latency-query; without it, the verdict on a trade-off is at best Inconclusive."
+            "Without --prometheus and --latency-query, a trade-off is at best Inconclusive."
         )?;
     }
     writeln!(

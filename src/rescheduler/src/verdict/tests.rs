@@ -196,6 +196,18 @@ fn verdict_cites_the_calls_of_a_worker() {
 }
 
 #[test]
+fn trade_off_needs_a_similar_load() {
+    let mut before = observed(CHAIN, &[]);
+    before.metrics.latency_ms = Some(1_000.0);
+    for (calls, expected) in [("900", "Kept"), ("1600", "Inconclusive")] {
+        let mut after = observed(&CHAIN.replace("600", calls), &[]);
+        after.metrics.latency_ms = Some(300.0);
+        assert_verdict(&before, &after, &lengthens("cart", "store"), expected);
+        assert_verdict(&before, &after, &SAFE, "Kept");
+    }
+}
+
+#[test]
 fn queries_decide_a_trade_off() {
     let mut before = observed(CHAIN, &[]);
     before.metrics.latency_ms = Some(87.0);

@@ -18,6 +18,10 @@ const MAX_STORED_PATHS: usize = 300;
 /// The factor by which requests, or the responses on an edge, may fall without raising doubt.
 const MAX_FALL: f64 = 3.0;
 
+/// The factor by which the load may change around a trade-off. Beyond it, the load could explain
+/// the response times, and an overload before the moves would hide their harm.
+const MAX_LOAD_CHANGE: f64 = 2.0;
+
 /// The number of calls from which their absence is no chance.
 const MIN_CALLS: f64 = 5.0;
 
@@ -161,6 +165,9 @@ impl UserTraffic {
         findings.extend(response_sizes::compare(&self.samples, &after.samples));
         findings.push(self.compare_rates(after));
         let mut doubts = self.missing_responses(after, round.moves);
+        if !round.safety.is_safe() && !round.moves.is_empty() {
+            doubts.extend(self.load_change(after));
+        }
         // Connections may stay with other replicas, and the times then say nothing about the move.
         for moved in round.moves {
             let is_active = after
@@ -187,6 +194,14 @@ impl UserTraffic {
                 .map(|why| (RollbackVerdict::Inconclusive, why)),
         );
         findings
+    }
+
+    fn load_change(&self, after: &Self) -> Option<String> {
+        let old = self.requests_per_second;
+        let new = after.requests_per_second;
+        (old.max(new) > MAX_LOAD_CHANGE * old.min(new)).then(|| {
+            format!("the load changed too much to compare times, from {old:.1}/s to {new:.1}/s")
+        })
     }
 
     fn compare_rates(&self, after: &Self) -> Finding {
