@@ -372,7 +372,7 @@ impl ServerLocator {
         run_in(gateway, || {
             self.event_loop
                 .serve_outbound(Arc::clone(&self.requests), move |port, error| {
-                    failures.record(port, error)
+                    failures.record(port, error);
                 })
         })
     }
