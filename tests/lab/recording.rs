@@ -1,6 +1,7 @@
 //! Records a network that changes, and plays the trace in another lab.
 
 use std::fs;
+use std::time::{Duration, SystemTime};
 
 use longhaul_harness::accuracy;
 use serde_json::Value;
@@ -66,9 +67,10 @@ fn recorded_network_is_replayed_and_drawn() {
 fn overlapping_and_killed_runs_leave_a_valid_trace() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", ",a,b\na,0,5\nb,5,0\n");
-    let killed =
-        "time,from,to,delay_ms,loss\n2026-01-01T00:00:00Z,a,b,7.000,0%\n2026-01-01T00:00:00Z,b,a,1";
-    let file = user.write("day.csv", killed);
+    // A replay spans at most a year, so the date cannot be fixed.
+    let time = humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_secs(90));
+    let killed = format!("time,from,to,delay_ms,loss\n{time},a,b,7.000,0%\n{time},b,a,1");
+    let file = user.write("day.csv", &killed);
     fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o666)).unwrap();
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
     let measure = ["measure", "--append", "day.csv", "--tolerance", "10s"];
