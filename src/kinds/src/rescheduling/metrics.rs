@@ -203,8 +203,8 @@ impl RequestStats {
         self.finished
             .sort_by_key(|finished| (finished.sent, finished.kind));
         let (sum, times) = self.summed(None);
-        let seconds = self.seconds(plan);
-        let (on_target, recovery) = target_metrics(plan, &seconds);
+        let seconds = totals_by_second(plan, &self.finished);
+        let recovery = recovery(plan, &self.finished);
         let counted = plan.duration.saturating_sub(plan.warm_up).as_secs_f64();
         let moves = happened
             .iter()
@@ -217,7 +217,7 @@ impl RequestStats {
             ("answered", f64::from(sum.good) / counted),
             ("good", f64::from(sum.good) / f64::from(sum.requests)),
             ("lost", f64::from(sum.requests - sum.good)),
-            ("onTarget", on_target),
+            ("onTarget", on_target(plan, &seconds)),
             (RECOVERY, recovery),
             ("moves", moves.count() as f64),
         ];
@@ -239,22 +239,6 @@ impl RequestStats {
             ));
         }
         outcome
-    }
-
-    /// Returns the request totals, grouped by the second in which requests were sent and by request
-    /// kind.
-    fn seconds(&self, plan: &ReschedulingScenario) -> Vec<Vec<RequestTotals>> {
-        let count =
-            usize::try_from(plan.duration.as_nanos().div_ceil(SECOND)).unwrap_or(usize::MAX);
-        let mut seconds =
-            vec![vec![RequestTotals::default(); plan.application.requests.len()]; count];
-        for finished in &self.finished {
-            let second = usize::try_from(finished.sent.as_nanos() / SECOND).unwrap_or(usize::MAX);
-            if let Some(kinds) = seconds.get_mut(second) {
-                kinds[finished.kind].add(finished);
-            }
-        }
-        seconds
     }
 
     /// Returns the request totals and the sorted response times in milliseconds, for one request
@@ -311,17 +295,33 @@ fn names(plan: &ReschedulingScenario) -> impl Iterator<Item = (usize, &str)> {
         .enumerate()
 }
 
-/// Returns the fraction of seconds in which the sliding window met the response time target, and
-/// the mean recovery time in milliseconds.
-///
-/// Recovery lasts from a network change to the last window that missed the target. It is infinite
-/// if the target was not met again before the next change or the end.
-fn target_metrics(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> (f64, f64) {
+/// Returns the request totals, grouped by the second in which requests were sent and by request
+/// kind.
+fn totals_by_second<'a>(
+    plan: &ReschedulingScenario,
+    requests: impl IntoIterator<Item = &'a FinishedRequest>,
+) -> Vec<Vec<RequestTotals>> {
+    let count = usize::try_from(plan.duration.as_nanos().div_ceil(SECOND)).unwrap_or(usize::MAX);
+    let mut seconds = vec![vec![RequestTotals::default(); plan.application.requests.len()]; count];
+    for request in requests {
+        let second = usize::try_from(request.sent.as_nanos() / SECOND).unwrap_or(usize::MAX);
+        if let Some(kinds) = seconds.get_mut(second) {
+            kinds[request.kind].add(request);
+        }
+    }
+    seconds
+}
+
+fn warm_up_seconds(plan: &ReschedulingScenario) -> usize {
+    usize::try_from(plan.warm_up.as_nanos().div_ceil(SECOND)).unwrap_or(0)
+}
+
+/// Returns the seconds in which the sliding window missed the response time target.
+fn late_seconds(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> Vec<usize> {
     let length = usize::try_from(plan.trigger.window.as_nanos() / SECOND)
         .unwrap_or(1)
         .max(1);
-    let warm_up = usize::try_from(plan.warm_up.as_nanos().div_ceil(SECOND)).unwrap_or(0);
-    let late: Vec<usize> = (warm_up..seconds.len())
+    (warm_up_seconds(plan)..seconds.len())
         .filter(|&second| {
             let (good, ms) = seconds[(second + 1).saturating_sub(length)..=second]
                 .iter()
@@ -330,9 +330,31 @@ fn target_metrics(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -
             // A window without a good response also misses the target.
             good == 0 || ms / f64::from(good) > plan.trigger.rule.target.as_millis_f64()
         })
-        .collect();
-    let looked = seconds.len().saturating_sub(warm_up);
-    let on_target = 1.0 - late.len() as f64 / looked as f64;
+        .collect()
+}
+
+/// Returns the fraction of seconds in which the sliding window met the response time target.
+fn on_target(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> f64 {
+    let counted = seconds.len().saturating_sub(warm_up_seconds(plan));
+    1.0 - late_seconds(plan, seconds).len() as f64 / counted as f64
+}
+
+/// Returns the mean recovery time in milliseconds.
+///
+/// Recovery lasts from a network change to the last window that missed the target. It is infinite
+/// if the target was not met again before the next change or the end.
+fn recovery(plan: &ReschedulingScenario, requests: &[FinishedRequest]) -> f64 {
+    let mut changes: Vec<Moment> = plan.path_changes().collect();
+    changes.sort();
+    // A request counts in the second in which it was sent. If a change slowed it down on its way,
+    // it would look like a failure to recover from the change before.
+    let undisturbed = requests.iter().filter(|request| {
+        let next = changes.get(changes.partition_point(|&at| at <= request.sent));
+        next.zip(request.took)
+            .is_none_or(|(&at, took)| request.sent + took <= at)
+    });
+    let seconds = totals_by_second(plan, undisturbed);
+    let late = late_seconds(plan, &seconds);
     let ends = plan
         .path_changes()
         .skip(1)
@@ -354,10 +376,7 @@ fn target_metrics(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -
             }
         })
         .collect();
-    (
-        on_target,
-        recoveries.iter().sum::<f64>() / recoveries.len() as f64,
-    )
+    recoveries.iter().sum::<f64>() / recoveries.len() as f64
 }
 
 /// Returns the mean time to compute a placement, in milliseconds.

@@ -16,7 +16,7 @@ fn load(topology: &str, rest: &str) -> Result<Plan, PlanError> {
          rescheduling:\n  application: {{services: [{{name: a, cpu: 1, memory: 1}}, {{name: b, cpu: 1, memory: 1}}], \
          requests: {{put: {{to: a, then: [{{to: b, requestBytes: 100000, responseBytes: 1000}}]}}}}}}\n  \
          nodes: {{cpu: 10, memory: 10}}\n  start: spread\n  duration: 10s\n  load: {{rate: 10/s, arrivals: fixed}}\n  \
-         service: {{time: {{fixed: 1ms}}}}\n  localRtt: 0ms\n  trigger: {{every: 2s, target: 9s, window: 5s, coolDown: 10s}}\n{rest}"
+         service: {{time: {{fixed: 1ms}}}}\n  localRtt: 0ms\n  trigger: {{every: 2s, target: 210ms, window: 5s, coolDown: 10s}}\n{rest}"
     );
     Plan::load(Path::new("plan.yaml"), |_| Ok(text.clone().into_bytes()))
 }
@@ -70,6 +70,17 @@ fn rates_beyond_the_model_are_refused() {
         .unwrap_err()
         .to_string();
     assert!(message.contains("with a queue"), "{message}");
+}
+
+#[test]
+fn recovery_ignores_requests_in_flight_during_a_change() {
+    // Only the requests in flight at 8 s are slow in both directions.
+    let timeline = "timeline: [{at: 1s, do: {link: {from: n1, to: n2, delay: 200ms}}}, \
+                    {at: 8s, do: {link: {from: n1, to: n2, delay: 5ms}}}, \
+                    {at: 8s, do: {link: {from: n2, to: n1, delay: 200ms}}}]";
+    let metrics = outcome("", timeline).metrics;
+    assert!(metrics["onTarget"] < 1.0);
+    assert!(metrics["recovery"] < 1.0, "{metrics:?}");
 }
 
 #[test]
