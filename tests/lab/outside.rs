@@ -45,7 +45,7 @@ fn nodes_reach_outer_network() {
     for user in User::all() {
         for end in ["down", "killed"] {
             let printed = run_script(&user, end);
-            let pages = "a page outside\na page outside\n203.0.113.1\n000\n";
+            let pages = "a page outside\na page outside\n203.0.113.1\ncode 7\n000\n";
             let (_, rest) = printed.split_once("(lab process ").unwrap();
             let (_, rest) = rest.split_once('\n').unwrap();
             let rest = rest.replace("lab `net` is down\n", "");

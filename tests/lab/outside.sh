@@ -45,6 +45,8 @@ processes="$(echo "$uplink" | tr , ' ') $(pgrep -P "$uplink" || true)"
 $as_user "$longhaul" lab exec a -- curl -s --max-time 10 http://203.0.113.2/
 $as_user "$longhaul" lab exec b -- curl -s --max-time 10 http://203.0.113.2/
 cut -d ' ' -f 1 requests | sort -u
+# A closed port refuses the connection (7), and does not let it time out (28).
+$as_user "$longhaul" lab exec a -- curl -s --max-time 10 http://203.0.113.2:81/ || echo "code $?"
 # The way back into the lab is that of answers alone, and delays are those of the matrix.
 $as_user "$longhaul" lab exec a -- curl -s -o /dev/null --max-time 10 -w '%{http_code}\n' http://b/ || true
 if [ "$3" = killed ]; then

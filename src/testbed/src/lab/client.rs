@@ -20,7 +20,6 @@ use super::lab_lookup::running_labs;
 use super::lab_process::{HOLDER_COMMAND, own_program};
 use super::namespaces::NodeNamespaces;
 use super::preflight::{killed_by_seccomp, require_proc};
-use super::uplink_choice::Firewall;
 use super::uplink_error::UplinkError;
 use super::{holder_error, registry, uplink};
 use crate::{ErrorKind, NodeResponses, OperationError, Testbed, TestbedError, WaitForEndFn};
@@ -59,7 +58,7 @@ pub struct Lab {
     partial: Vec<u8>,
     next_id: u64,
     holder: Option<Child>,
-    firewall: Option<Firewall>,
+    uplink_warning: Option<String>,
 }
 
 impl Lab {
@@ -143,10 +142,10 @@ impl Lab {
                     partial: Vec::new(),
                     next_id: 0,
                     holder: Some(child),
-                    firewall: None,
+                    uplink_warning: None,
                 };
                 if has_uplink {
-                    lab.firewall = uplink::start(name).map_err(UplinkError::for_option)?;
+                    lab.uplink_warning = uplink::start(name).map_err(UplinkError::for_option)?;
                 }
                 Ok(lab)
             }
@@ -178,7 +177,7 @@ impl Lab {
             partial: Vec::new(),
             next_id: 0,
             holder: None,
-            firewall: None,
+            uplink_warning: None,
         };
         match lab.exchange(LabRequest::Info)? {
             LabResponse::Info(info) => lab.info = info,
@@ -190,7 +189,7 @@ impl Lab {
     /// Returns the warning of the uplink, if this connection has started one.
     #[doc(hidden)]
     pub fn uplink_warning(&self) -> Option<String> {
-        self.firewall.map(Firewall::warning)
+        self.uplink_warning.clone()
     }
 
     pub fn info(&self) -> &LabInfo {

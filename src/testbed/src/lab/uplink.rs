@@ -46,8 +46,8 @@ impl HostNetworkAccess {
 }
 
 /// Starts the process that connects a lab to the host's network, and waits until it is connected.
-/// Returns the firewall that is in the way, if any.
-pub(super) fn start(lab: &str) -> Result<Option<Firewall>, UplinkError> {
+/// Returns a warning if the connection is limited.
+pub(super) fn start(lab: &str) -> Result<Option<String>, UplinkError> {
     let mut command = super::own_program();
     command
         .args([UPLINK_COMMAND, lab])

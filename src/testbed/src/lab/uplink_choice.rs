@@ -5,7 +5,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::unistd::Uid;
-use serde::{Deserialize, Serialize};
 
 use super::program::find as find_program;
 use super::uplink_error::UplinkError;
@@ -19,7 +18,7 @@ pub(super) const INTERFACE_PREFIX: &str = "lhlab";
 const LISTING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A firewall that drops forwarded packets by default, and has no rule for labs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Firewall {
     Iptables,
     Nftables,

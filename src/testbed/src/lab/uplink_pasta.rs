@@ -62,6 +62,14 @@ pub(super) fn start(gateway: &NodeNamespaces) -> Result<Child, UplinkError> {
     )))
 }
 
+/// Returns the warning for a gateway whose TCP is left to `pasta`.
+pub(super) fn no_relay_warning(error: &io::Error) -> String {
+    format!(
+        "cannot relay TCP to other hosts: {error}; limited downloads may be too slow, and closed \
+         ports may time out; run `modprobe -a nfnetlink_log nft_log nft_nat`"
+    )
+}
+
 fn spawn(gateway: &NodeNamespaces, anchor: Pid, errors: &fs::File) -> io::Result<Child> {
     let mut command = Command::new(PASTA);
     command

@@ -38,12 +38,7 @@ impl OtherHosts {
         Ok(Self {
             client: run_in(client, TcpSockets::open)?,
             gateway: run_in(gateway, TcpSockets::open)?,
-            warning: relayed.err().map(|error| {
-                format!(
-                    "cannot relay TCP to other hosts: {error}; limited downloads may be too slow, \
-                     and closed ports may time out; run `modprobe -a nfnetlink_log nft_log nft_nat`"
-                )
-            }),
+            warning: relayed.as_ref().err().map(uplink_pasta::no_relay_warning),
         })
     }
 

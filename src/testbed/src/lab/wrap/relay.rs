@@ -296,8 +296,8 @@ fn count_overflows() -> io::Result<u64> {
         count += read_counter(&text, name).ok_or(ErrorKind::InvalidData)?;
     }
     // This file has one counter in each line, and is missing without IPv6.
-    let ipv6 = fs::read_to_string("/proc/thread-self/net/snmp6").unwrap_or_default();
-    let ipv6 = ipv6.lines().find_map(|line| {
+    let snmp6 = fs::read_to_string("/proc/thread-self/net/snmp6").unwrap_or_default();
+    let ipv6 = snmp6.lines().find_map(|line| {
         line.strip_prefix("Udp6RcvbufErrors")?
             .trim()
             .parse::<u64>()

@@ -4,22 +4,22 @@ use std::fs;
 
 use super::{SOURCE, is_inside_wrapper, nodes};
 use crate::TestbedError;
-use crate::lab::uplink_choice::{Firewall, UplinkChoice, kernel_forwards};
+use crate::lab::uplink_choice::{UplinkChoice, kernel_forwards};
 use crate::lab::uplink_error::UplinkError;
 use crate::lab::{HostNetworkAccess, Lab, LabOptions, enclosing_lab, gateway, system, uplink};
 use longhaul_agent::entry_points::wrap_environment;
 use longhaul_core::topology::NodeName;
 
-/// The hosts that a wrapped command reaches besides `localhost`.
+/// The hosts that a wrapped command reaches besides `localhost`, with the uplink's warning.
 #[derive(Debug, Clone)]
-pub struct Reach(Result<Option<Firewall>, UplinkError>);
+pub struct Reach(Result<Option<String>, UplinkError>);
 
 impl Reach {
     /// Predicts the reach from this machine's settings, without starting a lab.
     pub fn predict() -> Self {
         let choice = check_routes().and_then(|()| UplinkChoice::detect());
         Self(choice.map(|choice| match choice {
-            UplinkChoice::BlockedVeth(firewall) => Some(firewall),
+            UplinkChoice::BlockedVeth(firewall) => Some(firewall.warning()),
             _ => None,
         }))
     }
@@ -39,7 +39,7 @@ impl Reach {
     }
 
     pub fn warning(&self) -> Option<String> {
-        self.0.as_ref().ok()?.map(Firewall::warning)
+        self.0.as_ref().ok()?.clone()
     }
 }
 
@@ -82,8 +82,8 @@ fn start_connected(
 ) -> Result<(Lab, Reach), UplinkError> {
     check_routes()?;
     let lab = start(name, environment, Some(HostNetworkAccess::detect()?))?;
-    let firewall = uplink::start(name)?;
-    Ok((lab, Reach(Ok(firewall))))
+    let warning = uplink::start(name)?;
+    Ok((lab, Reach(Ok(warning))))
 }
 
 fn start(
