@@ -214,6 +214,30 @@ fn output_extension_selects_format() {
 }
 
 #[test]
+fn diff_compares_topologies() {
+    let folder = tempfile::tempdir().unwrap();
+    let [lossy, fast, slow] = ["loss: 1", "rate: 10000", "rate: 5000"].map(|setting| {
+        let text = format!(
+            "name: wan\ntopology:\n  nodes: {{a: {{kind: linux}}, b: {{kind: linux}}}}\n  links:\n    \
+             - endpoints: ['a:eth1', 'b:eth1']\n      \
+             netem: [{{delay: 15ms, {setting}}}, {{delay: 16ms}}]\n"
+        );
+        file(&folder, &format!("{}.clab.yml", setting.replace(": ", "")), &text)
+    });
+    let plain = file(&folder, "plain.csv", ",a,b\na,0,15\nb,16,0\n");
+    for (first, second, expected_code, expected) in [
+        (&lossy, &lossy, 0, "no path differs"),
+        (&lossy, &plain, 1, "only in the first: loss"),
+        (&fast, &slow, 1, "that differ: rate"),
+        (&fast, &plain, 0, "no path differs"),
+    ] {
+        let (code, text) = matrix(&format!("diff {first} {second}")).unwrap();
+        assert_eq!(code, expected_code, "{first} and {second}: {text}");
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn gml_conversion_is_lossless() {
     let folder = tempfile::tempdir().unwrap();
     let gml = folder.path().join("net.gml").to_str().unwrap().to_owned();

@@ -59,8 +59,7 @@ pub(super) fn run(args: &DiffArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     if args.first == args.second && args.first.as_os_str() == "-" {
         anyhow::bail!("only one of the two matrices can come from standard input");
     }
-    let first = args.split.network(&args.first, args.split.options())?;
-    let second = args.split.network(&args.second, args.split.options())?;
+    let [first, second] = args.split.comparable(&args.first, &args.second)?;
     args.split.check_used()?;
     let difference = Difference::between(first.matrix(), second.matrix())?;
     let mtu = |network: &IntendedNetwork| network.mtu().map_or(DEFAULT_MTU, Mtu::bytes);

@@ -14,6 +14,7 @@ use crate::cli::output_formatting::stem;
 use crate::cli::trace_selection::TraceSelectionArgs;
 use longhaul_core::file_kind::FileKind;
 use longhaul_formats::csv::{CsvOptions, to_csv};
+use longhaul_formats::internal::{NonDelayImpairments, import};
 use longhaul_formats::{Problem, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{
@@ -213,14 +214,19 @@ enum RttSplitArg {
 impl SplitRtt {
     /// Reads a matrix from a file, or from standard input for `-`.
     pub fn load(&self, path: &Path) -> anyhow::Result<DelayMatrix> {
-        let matrix = self.read(path, self.options())?;
+        let bytes = self.read_file(path)?;
+        let network = self
+            .parse_network(path, &bytes, self.options())
+            .or_else(|error| {
+                match self.imported_impairments(path, &bytes) {
+                    // A path without a route has a delay of 0, and would pass for the fastest.
+                    Some(others) if others.unreachable.is_empty() => {
+                        self.intended_from(path, &bytes)
+                    }
+                    _ => Err(error),
+                }
+            })?;
         self.check_selection_used()?;
-        Ok(matrix)
-    }
-
-    /// Reads a matrix with explicit options, or the delays of an impairment file.
-    pub(super) fn read(&self, path: &Path, options: ReadOptions) -> anyhow::Result<DelayMatrix> {
-        let network = self.network(path, options)?;
         if let Some(others) = network.beyond_delay() {
             print_note(&format!(
                 "only the delays of {} are used, not its {others}",
@@ -236,15 +242,59 @@ impl SplitRtt {
         path: &Path,
         options: ReadOptions,
     ) -> anyhow::Result<IntendedNetwork> {
-        let bytes = self.read_file(path)?;
-        if is_impairment_file(path) && FileKind::detect(&bytes) == Some(FileKind::Network) {
+        self.parse_network(path, &self.read_file(path)?, options)
+    }
+
+    /// Reads two files for a comparison. If one has only delays, the rates of a graph or topology
+    /// are dropped with a note, so that such a file equals its conversion to a matrix.
+    pub(super) fn comparable(
+        &self,
+        first: &Path,
+        second: &Path,
+    ) -> anyhow::Result<[IntendedNetwork; 2]> {
+        let files = [
+            (first, self.read_file(first)?),
+            (second, self.read_file(second)?),
+        ];
+        let both_have_impairments = files.iter().all(|(path, bytes)| {
+            is_network_file(path, bytes) || self.imported_impairments(path, bytes).is_some()
+        });
+        let [first, second] = files.map(|(path, bytes)| {
+            if both_have_impairments {
+                return self.intended_from(path, &bytes);
+            }
+            match self.parse_network(path, &bytes, self.options()) {
+                Err(_) if self.imported_impairments(path, &bytes).is_some() => {
+                    self.intended_from(path, &bytes)
+                }
+                result => result,
+            }
+        });
+        Ok([first?, second?])
+    }
+
+    /// Returns the impairments of a valid topology, graph or list that has more than delays.
+    fn imported_impairments(&self, path: &Path, bytes: &[u8]) -> Option<NonDelayImpairments> {
+        let others = import(&shown(path), bytes, self.options())
+            .ok()?
+            .impairments;
+        (others != NonDelayImpairments::default()).then_some(others)
+    }
+
+    fn parse_network(
+        &self,
+        path: &Path,
+        bytes: &[u8],
+        options: ReadOptions,
+    ) -> anyhow::Result<IntendedNetwork> {
+        if is_network_file(path, bytes) {
             anyhow::ensure!(
                 options.latency_unit.is_none(),
                 "--latency-unit does not apply to an impairment file; remove the option"
             );
-            return self.intended_from(path, &bytes);
+            return self.intended_from(path, bytes);
         }
-        let matrix = longhaul_formats::parse(&shown(path), &bytes, options)?;
+        let matrix = longhaul_formats::parse(&shown(path), bytes, options)?;
         Ok(IntendedNetwork::plain(noted(matrix, |matrix| matrix)))
     }
 
@@ -393,6 +443,11 @@ impl SplitRtt {
             self.selection.as_flags()
         )
     }
+}
+
+/// Returns `true` for an impairment file, but not for a topology that is also written in YAML.
+fn is_network_file(path: &Path, bytes: &[u8]) -> bool {
+    is_impairment_file(path) && FileKind::detect(bytes) == Some(FileKind::Network)
 }
 
 /// Returns the name of a file for error messages.
