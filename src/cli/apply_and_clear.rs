@@ -46,6 +46,7 @@ Examples:
 
 Delays are changed in place: packets in flight keep their delay, and none is lost.
 Unchanged paths are not rewritten. If one node fails, all nodes keep their previous delays.
+A lab keeps its delays until `longhaul clear`; for a timed change there, use `longhaul set --for`.
 
 Exit code: 0 success, 1 the delays were interrupted while this command was running, 2 an input or
 system error.")]

@@ -21,7 +21,8 @@ pub(super) struct DetachArgs {
     /// Exit after applying the delays, and leave them in place for the time given by --for
     #[arg(long, requires = "stay")]
     detach: bool,
-    /// Keep the delays for this long after exiting, such as 30s, 10m or 2h; implies --detach
+    /// Keep the delays for this long after exiting, such as 30s or 2h; implies --detach. Has no
+    /// effect on a lab
     #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_stay)]
     stay: Option<Duration>,
 }

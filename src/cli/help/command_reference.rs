@@ -105,9 +105,7 @@ fn collect(
         })
         .map(Entry::new)
         .collect();
-    // The benchmarks are described only in their help.
-    let is_leaf = !command.has_subcommands() || command.get_name() == "bench";
-    if is_leaf || !entries.is_empty() {
+    if !command.has_subcommands() || !entries.is_empty() {
         let about = command
             .get_about()
             .map(ToString::to_string)
@@ -119,10 +117,7 @@ fn collect(
             entries,
         });
     }
-    for subcommand in command
-        .get_subcommands()
-        .filter(|one| !is_leaf && !one.is_hide_set())
-    {
+    for subcommand in command.get_subcommands().filter(|one| !one.is_hide_set()) {
         collect(sections, group, &name, subcommand);
     }
 }
@@ -251,4 +246,9 @@ fn page_matches_help() -> std::io::Result<()> {
         "{PAGE} is outdated; run `{UPDATE}=1 cargo test --lib reference`"
     );
     Ok(())
+}
+
+#[test]
+fn page_lists_benchmarks() {
+    assert!(page().contains("\n### longhaul bench inject\n"));
 }

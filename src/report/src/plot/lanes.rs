@@ -72,7 +72,7 @@ impl BarKind {
             Self::Failed => ("failed", Rgb(190, 190, 190)),
             Self::Unknown => ("unknown outcome", category(3)),
             Self::Contradicted => ("contradicted", INK),
-            Self::Offending => ("cause of the failure", ALARM),
+            Self::Offending => ("shows the failure", ALARM),
         }
     }
 
