@@ -100,6 +100,8 @@ struct ProposalSettings {
 struct MigrationRuleSettings {
     least: usize,
     longest: Option<Located<FromStrValue<Rtt>>>,
+    // Plans and `longhaul policies dreams` spell it like the alias.
+    #[serde(alias = "proposal_scale")]
     proposal_scale: Option<Located<f64>>,
     voters: VoterSet,
 }
@@ -335,6 +337,14 @@ state: y.state
             b"apiVersion: longhaul/v1\nservices: [{name: a, domain: x}]\naffinities: []\n";
         Config::parse("m.yaml", text.as_bytes(), &|_| Ok(application.to_vec()))
             .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn proposal_scale_has_both_spellings() {
+        for name in ["proposalScale", "proposal_scale"] {
+            let config = parse(&format!("{TEXT}rules: {{{name}: 7}}\n")).unwrap();
+            assert!((config.settings.rules.proposal_scale - 7.0).abs() < 1e-9);
+        }
     }
 
     #[test]
