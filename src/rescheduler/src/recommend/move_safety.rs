@@ -14,8 +14,8 @@ use longhaul_policies::placement::{Placement, start};
 use super::forecast::lengthened_links;
 use super::placement_model::{MovablePods, PlacementModel};
 use super::{
-    CostObjective, MAX_UNASSIGNED, MoveRestrictions, RecommendationRequest, RecommendedMove,
-    describe_unknown,
+    CostObjective, MAX_UNASSIGNED, MoveRestrictions, RecommendError, RecommendationRequest,
+    RecommendedMove, describe_unknown,
 };
 use crate::cluster::ClusterSnapshot;
 use crate::traffic::{TrafficEndpoint, TrafficGraph};
@@ -66,7 +66,7 @@ impl MoveSafety {
             entries: &[],
             restrictions: &MoveRestrictions::default(),
         };
-        assess(request, moves).unwrap_or_else(Self::Unknown)
+        assess(request, moves).unwrap_or_else(|error| Self::Unknown(error.to_string()))
     }
 
     pub fn is_safe(&self) -> bool {
@@ -80,33 +80,54 @@ pub fn is_safe_by_default(objective: CostObjective, policy: &str) -> bool {
     objective == CostObjective::Calls && matches!(policy, "search" | "exact")
 }
 
+/// The reason why moves cannot be assessed.
+#[derive(Debug, thiserror::Error)]
+enum AssessmentError {
+    #[error("the delays between the nodes are unknown")]
+    NoDelays,
+    #[error("the delays of {0} are unknown")]
+    UnmeasuredNode(String),
+    #[error("no traffic of {0} was seen")]
+    NoTraffic(String),
+    #[error("too much traffic was missed or is unassigned")]
+    IncompleteTraffic,
+    #[error("{count} pods of {workload} on {node} match the move")]
+    NoUniquePod {
+        count: usize,
+        workload: String,
+        node: String,
+    },
+    #[error(transparent)]
+    Model(#[from] RecommendError),
+}
+
 fn assess(
     request: RecommendationRequest<'_>,
     moves: &[RecommendedMove],
-) -> Result<MoveSafety, String> {
+) -> Result<MoveSafety, AssessmentError> {
     if request.delays.is_none() {
-        return Err("the delays between the nodes are unknown".to_owned());
+        return Err(AssessmentError::NoDelays);
     }
     let targets = moves_by_pod(request.snapshot, moves)?;
     let pods: Vec<usize> = targets.keys().copied().collect();
-    let model = PlacementModel::new(request, MovablePods::Given(&pods))
-        .map_err(|error| error.to_string())?;
+    let model = PlacementModel::new(request, MovablePods::Given(&pods))?;
     let mut placement = start(&model.problem);
     for (pod, step) in targets {
         let (service, _) = model
             .movable
             .iter()
             .find(|(_, movable)| movable.pod == pod)
-            .ok_or_else(|| format!("no traffic of {} was seen", step.workload))?;
+            .ok_or_else(|| AssessmentError::NoTraffic(step.workload.clone()))?;
         let host = (0..model.nodes.len())
             .find(|host| model.name(*host) == step.to)
-            .ok_or_else(|| format!("the delays of {} are unknown", step.to))?;
+            .ok_or_else(|| AssessmentError::UnmeasuredNode(step.to.clone()))?;
         placement.set(*service, host);
     }
     let safety = model.safety(&placement);
     let unassigned = request.traffic.unassigned_share(&model.scale.entries);
+    // Unseen traffic can hide an edge that gets longer, but cannot disprove one that was found.
     if safety.is_safe() && (request.traffic.is_incomplete || unassigned > MAX_UNASSIGNED) {
-        return Err("too much traffic was missed or is unassigned".to_owned());
+        return Err(AssessmentError::IncompleteTraffic);
     }
     Ok(safety)
 }
@@ -114,7 +135,7 @@ fn assess(
 fn moves_by_pod<'a>(
     snapshot: &ClusterSnapshot,
     moves: &'a [RecommendedMove],
-) -> Result<BTreeMap<usize, &'a RecommendedMove>, String> {
+) -> Result<BTreeMap<usize, &'a RecommendedMove>, AssessmentError> {
     let workloads = snapshot.workloads();
     let mut targets = BTreeMap::new();
     for step in moves {
@@ -128,12 +149,11 @@ fn moves_by_pod<'a>(
                     .is_none_or(|name| *name == pod.metadata.name)
         });
         let [pod] = replicas[..] else {
-            return Err(format!(
-                "{} pods of {} on {} match the move",
-                replicas.len(),
-                step.workload,
-                step.from
-            ));
+            return Err(AssessmentError::NoUniquePod {
+                count: replicas.len(),
+                workload: step.workload.clone(),
+                node: step.from.clone(),
+            });
         };
         targets.insert(pod, step);
     }

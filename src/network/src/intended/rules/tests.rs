@@ -36,9 +36,9 @@ const SIDES: [(&str, &[usize]); 8] = [
     ("tests,eu", &[0, 1, 4]),
 ];
 
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, limit: usize) -> usize {
         self.0 = fnv1a(self.0.to_le_bytes().into_iter());
         usize::try_from(self.0 >> 33).unwrap() % limit
@@ -121,13 +121,13 @@ fn long_sequences_stay_small_and_match_stepwise_edits() {
     let scope = scope(&[0, 2, 3]);
     let base = base(&scope, 50);
     let none = Regions::default();
-    let mut dice = Dice(1);
+    let mut rng = Rng(1);
     let mut rules = Rules::default();
     let mut edited = base.clone();
     for step in 0..4000 {
         // The second half has no resets, which would shorten the list.
-        let fields = dice.pick(&fields[usize::from(step >= 2000)..]);
-        let mut ends = dice.pick(&[["db", "cache"], ["db", "*"], ["*", "cache"]]);
+        let fields = rng.pick(&fields[usize::from(step >= 2000)..]);
+        let mut ends = rng.pick(&[["db", "cache"], ["db", "*"], ["*", "cache"]]);
         if fields.starts_with("up") || fields.starts_with("down") {
             ends[1] = "*";
         }

@@ -8,13 +8,13 @@ use super::*;
 fn seeded_lists_and_absences_agree_with_model() {
     let whole = scope(&ALL);
     for seed in 0..40 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut copies = vec![Rules::default(); ALL.len()];
         let mut delays: BTreeMap<NodePair, u64> = BTreeMap::new();
         let mut cuts: BTreeSet<NodePair> = BTreeSet::new();
         let mut away = None;
         for step in 1..60 {
-            let named: Vec<usize> = ALL.into_iter().filter(|_| dice.below(3) > 0).collect();
+            let named: Vec<usize> = ALL.into_iter().filter(|_| rng.below(3) > 0).collect();
             if named.len() < 2 {
                 continue;
             }
@@ -22,13 +22,13 @@ fn seeded_lists_and_absences_agree_with_model() {
                 absent: Vec::new(),
                 ..scope(&named)
             };
-            let sender = dice.pick(&named);
+            let sender = rng.pick(&named);
             let name = whole.nodes[sender].name.as_str();
             let paths = named
                 .iter()
                 .filter(|to| **to != sender)
                 .map(|to| (sender, *to));
-            let change = match dice.below(6) {
+            let change = match rng.below(6) {
                 0 => {
                     cuts.retain(|(from, _)| !named.contains(from));
                     RuleChange::Heal(None)
@@ -63,12 +63,12 @@ fn seeded_lists_and_absences_agree_with_model() {
                     .record(&change, &now, &Regions::default(), &base(&now, 0))
                     .unwrap();
             }
-            if dice.below(8) == 0 {
+            if rng.below(8) == 0 {
                 match away.take() {
                     Some(host) => {
                         copies[host] = copies[host].caught_up(&whole.nodes[host].name, &copies);
                     }
-                    None => away = Some(dice.pick(&ALL)),
+                    None => away = Some(rng.pick(&ALL)),
                 }
             }
             for path @ (from, to) in whole.paths().filter(|(from, _)| away != Some(*from)) {

@@ -54,10 +54,10 @@ impl Model {
     }
 
     /// Draws a change and applies it to the model. Returns it with the settings that it may change.
-    fn draw(&mut self, dice: &mut Dice) -> (RuleChange, Vec<String>) {
-        let index = dice.below(LINKS.len());
+    fn draw(&mut self, rng: &mut Rng) -> (RuleChange, Vec<String>) {
+        let index = rng.below(LINKS.len());
         let (name, link) = (LINKS[index].0, &mut self.links[index]);
-        let state = dice.pick(&[LinkState::Failed, LinkState::Up, LinkState::Up]);
+        let state = rng.pick(&[LinkState::Failed, LinkState::Up, LinkState::Up]);
         let on_link = |field: &str, state| {
             let mut rule = PathRule::everywhere().for_link(name, None, state);
             if let Some((field, text)) = field.split_once('=') {
@@ -67,13 +67,13 @@ impl Model {
         };
         let routes = format!("link `{name}`|delay|the route");
         let ends = [0, 1].map(|offset| ENDS[(index + offset) % 3]);
-        let (rule, named) = match dice.below(8) {
+        let (rule, named) = match rng.below(8) {
             0 => {
-                link.millis = dice.pick(&[3, 14, 45]);
+                link.millis = rng.pick(&[3, 14, 45]);
                 (on_link(&format!("delay={}ms", link.millis), None), routes)
             }
             1 => {
-                link.loss_percent = dice.pick(&[0, 5]);
+                link.loss_percent = rng.pick(&[0, 5]);
                 let fields = format!("loss={}%", link.loss_percent);
                 (on_link(&fields, None), format!("link `{name}`"))
             }
@@ -86,7 +86,7 @@ impl Model {
                 (on_link("", None), routes)
             }
             4 => {
-                let end = dice.below(ENDS.len());
+                let end = rng.below(ENDS.len());
                 self.failed_ends[end] = state == LinkState::Failed;
                 let links = LINKS.iter().filter(|(_, ends)| ends.contains(&end));
                 let links: Vec<_> = links.map(|(name, _)| format!("link `{name}`")).collect();
@@ -94,7 +94,7 @@ impl Model {
                 (PathRule::for_ends(ENDS[end], state), named)
             }
             5 => {
-                let (fields, named) = dice.pick(&[
+                let (fields, named) = rng.pick(&[
                     ("loss=3%", "loss"),
                     ("loss=0%", "loss"),
                     ("duplicate=1%", "duplicates"),
@@ -105,7 +105,7 @@ impl Model {
             }
             6 => {
                 let (fields, named) =
-                    dice.pick(&[("up=5mbit", "uplink"), ("down=none", "downlink")]);
+                    rng.pick(&[("up=5mbit", "uplink"), ("down=none", "downlink")]);
                 (rule([ends[0], "*"], false, fields), named.to_owned())
             }
             _ => {
@@ -155,7 +155,7 @@ fn seeded_sequences_change_only_what_they_name() {
     let (scope, base) = network();
     let mut reported = BTreeSet::new();
     for seed in 0..30 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut rules = Rules::default();
         let mut rows = base.clone();
         let mut model = Model {
@@ -163,7 +163,7 @@ fn seeded_sequences_change_only_what_they_name() {
             failed_ends: [false; 4],
         };
         for step in 0..60 {
-            let (change, named) = model.draw(&mut dice);
+            let (change, named) = model.draw(&mut rng);
             let context = format!("seed {seed}, step {step}, {named:?}");
             let before = NetworkState::from_rows(&scope, &rows).without_rule_list();
             rules

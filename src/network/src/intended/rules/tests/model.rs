@@ -53,9 +53,9 @@ impl Model {
     }
 
     /// Makes a random change at the time `now`, and returns it.
-    fn change(&mut self, dice: &mut Dice, now: u64) -> Option<RuleChange> {
-        let [(a, in_a), (b, in_b)] = [(); 2].map(|()| dice.pick(&SIDES));
-        let both_ways = dice.below(2) == 0;
+    fn change(&mut self, rng: &mut Rng, now: u64) -> Option<RuleChange> {
+        let [(a, in_a), (b, in_b)] = [(); 2].map(|()| rng.pick(&SIDES));
+        let both_ways = rng.below(2) == 0;
         if a == b && a != "*" {
             return None;
         }
@@ -63,14 +63,14 @@ impl Model {
         let all = || scope(&ALL).paths().collect::<Vec<NodePair>>();
         let mut paths = all();
         paths.retain(|&(x, y)| leads(x, y) || both_ways && leads(y, x));
-        let mut until = dice.pick(&[None, None, Some(Expiry(now + 3)), Some(Expiry(now + 20))]);
-        let change = match dice.below(14) {
+        let mut until = rng.pick(&[None, None, Some(Expiry(now + 3)), Some(Expiry(now + 20))]);
+        let change = match rng.below(14) {
             0 => {
                 self.cuts.clear();
                 return Some(RuleChange::Heal(None));
             }
             1 if !self.cuts.is_empty() => {
-                let (healed, ..) = self.cuts.remove(dice.below(self.cuts.len()));
+                let (healed, ..) = self.cuts.remove(rng.below(self.cuts.len()));
                 return Some(RuleChange::Heal(Some(healed)));
             }
             2..=4 => {
@@ -91,7 +91,7 @@ impl Model {
                 RuleChange::Partition(new)
             }
             7 => {
-                let (name, more) = dice.pick(&PROFILES);
+                let (name, more) = rng.pick(&PROFILES);
                 paths = all();
                 paths.retain(|(x, y)| in_a.contains(x) || in_a.contains(y));
                 let effect = Effect::Profile(more, in_a);
@@ -107,7 +107,7 @@ impl Model {
                 }
             }
             _ => {
-                let fields = dice.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
+                let fields = rng.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
                 until = until.filter(|_| !fields.is_empty());
                 let effect = Effect::Fields(fields);
                 self.entries.push(Entry {
@@ -132,7 +132,7 @@ impl Model {
 #[test]
 fn seeded_sequences_agree_with_model() {
     for seed in 0..40 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let (mut rules, mut model) = (Rules::default(), Model::default());
         if seed % 2 == 1 {
             let (name, millis) = PROFILES[0];
@@ -142,10 +142,10 @@ fn seeded_sequences_agree_with_model() {
         }
         for step in 0..100 {
             // Every step has other members and another base.
-            let running: Vec<usize> = ALL.into_iter().filter(|_| dice.below(4) > 0).collect();
+            let running: Vec<usize> = ALL.into_iter().filter(|_| rng.below(4) > 0).collect();
             let now = scope(&running);
-            let millis = dice.pick(&[0, 10, 80]) + model.profile_in_base;
-            let Some(change) = model.change(&mut dice, step) else {
+            let millis = rng.pick(&[0, 10, 80]) + model.profile_in_base;
+            let Some(change) = model.change(&mut rng, step) else {
                 continue;
             };
             let base = base(&now, millis);
@@ -187,15 +187,15 @@ fn seeded_changes_of_ports_agree_with_model() {
         ["tcp:1", "tcp:2", "tcp:3"].map(|text| text.parse().unwrap());
     let scope = scope(&[2, 3]);
     for seed in 0..20 {
-        let mut dice = Dice(seed);
-        let initial = dice.pick(&[0, 10]);
+        let mut rng = Rng(seed);
+        let initial = rng.pick(&[0, 10]);
         let base = base(&scope, initial);
         let mut rules = Rules::default();
         let mut model = [(initial, false); 3];
         for step in 0..40 {
-            let named = dice.pick(&services[..2]);
-            let action = dice.below(6);
-            let mode = if action < 4 { dice.below(3) } else { 0 };
+            let named = rng.pick(&services[..2]);
+            let action = rng.below(6);
+            let mode = if action < 4 { rng.below(3) } else { 0 };
             let ports = PortFilter {
                 only: Vec::from_iter((mode == 1).then_some(named)),
                 except: Vec::from_iter((mode == 2).then_some(named)),
