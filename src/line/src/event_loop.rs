@@ -299,6 +299,8 @@ impl EventLoop {
         let mut batch = SentBatch::default();
         let mut active = std::mem::take(&mut self.active);
         let pool = &mut self.resources.pool;
+        // A shared link must see the packets of all senders in time order. So the links may not
+        // advance past a packet that is still in a capture queue or in its sender's schedule.
         let mut horizon = self.complete_until.min(now);
         for (time, id) in self.events.iter().take_while(|(time, _)| *time <= now) {
             if batch.is_full() {

@@ -126,6 +126,8 @@ impl Window {
     }
 
     fn is_overloaded(&self) -> bool {
+        // The last condition averages over all packets, so that a minority that is only just late
+        // does not count as an overload.
         self.late >= MIN_LATE_PACKETS
             && self.late_slots >= MIN_LATE_SLOTS
             && self.late * 100 >= self.packets * MIN_LATE_PERCENT
@@ -143,6 +145,7 @@ impl LatenessMeter {
     /// Counts a packet that was `due` and leaves `now`.
     pub(crate) fn record(&mut self, due: MonotonicTime, now: MonotonicTime) {
         let Self { counts, window } = self;
+        // Windows follow the due times, as all packets that a stall has held up leave at once.
         if window.packets == 0 || (due >= window.end && window.packets >= WINDOW_PACKETS) {
             *window = Window {
                 end: due.plus(WINDOW),

@@ -460,6 +460,8 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
 
     /// Frees the memory that was allocated during a burst.
     pub(crate) fn shrink(&mut self) {
+        // The gap between an eighth and the new half-full heap keeps a varying load from
+        // reallocating it again and again.
         if self.heap.capacity() > 1024 && self.heap.len() < self.heap.capacity() / 8 {
             self.heap.shrink_to(self.heap.len() * 2);
         }

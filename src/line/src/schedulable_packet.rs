@@ -36,6 +36,7 @@ fn frames_and_headers(bytes: &[u8]) -> (usize, usize) {
     else {
         return (1, 0);
     };
+    // The checksum's offset tells TCP from UDP without parsing the IP headers.
     let transport = match frame.get(start + TCP_LENGTH) {
         Some(byte) if offset == TCP_CHECKSUM => usize::from(byte >> 4) * 4,
         _ => UDP_HEADER,

@@ -126,6 +126,7 @@ impl PathExpectation {
     pub(crate) fn enough(&self, arrived: usize, sent: usize) -> bool {
         let expected = sent as f64 * self.arriving;
         let chance = DEVIATIONS * (expected * (1.0 - self.arriving) * self.bursts.max(1.0)).sqrt();
+        // Half alone is too strict: with heavy or bursty loss, a correct path often delivers less.
         arrived as f64 >= (expected / 2.0).min(expected - chance)
     }
 

@@ -344,6 +344,7 @@ fn is_beyond_chance(count: u64, total: u64, intended: FractionRange) -> bool {
 /// Returns the Wilson interval of the proportion `count / total`, widened by the variance inflation
 /// factor `inflation`.
 fn wilson(count: u64, total: u64, inflation: f64, deviations: f64) -> (f64, f64) {
+    // Probes in one burst share their fate, so they count as fewer independent ones.
     let probes = total as f64 / inflation.max(1.0);
     let share = count as f64 / total as f64;
     let square = deviations * deviations;
@@ -425,6 +426,8 @@ fn is_too_narrow(measured: f64, expected: &ExpectedStats, count: f64) -> bool {
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // above zero, and a float saturates
 fn jitter_needed(kurtosis: f64) -> u64 {
     let reach = JUDGED_Z / SHARPNESS;
+    // The relative variance of a sample's standard deviation is about (kurtosis - 1) / 4n, so heavy
+    // tails need more probes. This solves it for n.
     ((reach * reach * (kurtosis - 1.0).max(0.1) / 4.0).ceil() as u64).max(MIN_PROBES)
 }
 

@@ -19,6 +19,7 @@ pub fn median_interval<T: Copy>(ascending: &[T]) -> Option<(T, T)> {
 /// Returns the largest 1-based rank `k` for which fewer than `k` of `n` samples fall below the
 /// median with probability at most [`TAIL`].
 fn lower_rank(n: usize) -> Option<usize> {
+    // Use logarithms, as 0.5^n underflows to zero beyond 1,074 samples.
     let mut ln_probability = n as f64 * 0.5f64.ln();
     let mut cumulated = 0.0;
     let mut rank = None;

@@ -36,6 +36,7 @@ impl Moments {
 
     pub(crate) fn variance(self) -> f64 {
         let deviations = self.squares - self.sum * self.mean().unwrap_or_default();
+        // Rounding can make the difference negative if all values are nearly equal.
         deviations.max(0.0) / (self.count - 1.0).max(1.0)
     }
 

@@ -161,6 +161,8 @@ impl Impairment {
         if share == 0.0 {
             0.0
         } else {
+            // After a reordered packet, `gap - 1` packets are always delayed. The next success then
+            // takes `1 / share` draws on average, and each such cycle reorders one packet.
             1.0 / (f64::from(reorder.gap.saturating_sub(1)) + 1.0 / share)
         }
     }

@@ -30,6 +30,8 @@ impl<const N: usize> MarkovChain<N> {
         if share <= 0.0 || share >= 1.0 {
             return (share.clamp(0.0, 1.0), 1.0);
         }
+        // The variance depends on how a selected packet changes the odds of later ones. So start
+        // from the distribution of states given that a packet was selected (Bayes' rule).
         let mut states: [f64; N] =
             std::array::from_fn(|state| stationary[state] * self.picks[state] / share);
         let later = std::iter::from_fn(|| {

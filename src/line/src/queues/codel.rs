@@ -108,6 +108,8 @@ impl<T: QueueablePacket> Codel<T> {
         let previous = self.count.saturating_sub(self.initial_count);
         let is_recent =
             now.since(self.next_drop).as_nanos() < MEMORY_INTERVALS * self.interval.as_nanos();
+        // The drop rate that has just controlled the queue is a better start than the lowest one,
+        // from which it would take many intervals to rise again.
         self.count = if previous > 1 && is_recent {
             previous
         } else {

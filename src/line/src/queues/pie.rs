@@ -126,6 +126,8 @@ impl<T> Pie<T> {
         } else {
             self.accumulated_probability + self.probability
         };
+        // Independent draws would cluster drops or leave long gaps. These bounds keep the distance
+        // between drops within 0.85 to 8.5 times `1 / probability` (RFC 8033, derandomisation).
         let signals = self.accumulated_probability >= 8.5
             || self.accumulated_probability >= 0.85
                 && unit_interval(&mut self.rng) < self.probability;

@@ -149,6 +149,8 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
         self.last_arrival = self.last_arrival.max(nominal).max(now);
 
         let route = &mut packet.route;
+        // A packet cannot arrive before it was sent, so later hops take the rest of its advance.
+        // `last_arrival` excludes the advance, which lets a reordered packet overtake others.
         let taken = route.advance.min(self.last_arrival.since(now));
         route.advance = route.advance.saturating_sub(taken);
         let arrival = MonotonicTime::from_nanos(self.last_arrival.as_nanos() - taken.as_nanos());

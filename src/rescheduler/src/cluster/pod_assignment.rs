@@ -64,6 +64,7 @@ impl<'a> PodAssignment<'a> {
     pub(crate) fn capacity(&self, node: usize, resource: &str, percent: u64) -> u64 {
         let allocatable = self.snapshot.nodes[node].status.allocatable.get(resource);
         match resource {
+            // Divide first, as thousandths of a byte times `percent` could overflow.
             "cpu" | "memory" => allocatable / 100 * percent + allocatable % 100 * percent / 100,
             _ => allocatable,
         }

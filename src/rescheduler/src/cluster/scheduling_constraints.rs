@@ -185,6 +185,9 @@ impl<'a> PodAssignment<'a> {
             let after = counts.iter().map(|(domain, count)| {
                 count + own * usize::from(domain == *to) - own * usize::from(Some(*domain) == from)
             });
+            // The scheduler admits the replacement while the old pod still counts, and does not
+            // check again when that pod is gone. So test both states. A skew that is already too
+            // large may stay, but not grow.
             **count + own - floor <= spread.max_skew
                 && floor_and_skew(spread, after).1 <= spread.max_skew.max(skew)
         });

@@ -51,6 +51,7 @@ pub(crate) fn next_start(now: Timestamp, expected: Duration) -> Timestamp {
     if !slot.is_quiet() && (now <= first || now + expected + GUARD <= slot.end()) {
         return now.max(first);
     }
+    // Odd slots are quiet, so the next slot for probes is the next even one.
     Slot(slot.0 / 2 * 2 + 2).start() + GUARD
 }
 

@@ -256,6 +256,8 @@ impl CostScale {
 
     pub(super) fn weight(&self, edge: &TrafficEdge) -> TrafficWeight {
         if self.objective == CostObjective::Calls {
+            // The search multiplies weights by one-way delays. A weight of 2, split evenly between
+            // the directions, makes each call and each handshake cost one round trip.
             let handshakes = RangeEstimate::exact(edge.connections.unwrap_or_default());
             return TrafficWeight {
                 kilobytes: self

@@ -150,6 +150,7 @@ impl<'a> SafeSearch<'a> {
     }
 
     fn is_promising(&self, traffic: f64, moves: usize) -> bool {
+        // The margin keeps a rounding error from passing as a gain, for which pods would move.
         moves <= self.max_moves
             && self.priced(traffic, moves) < self.best_cost - EPSILON * self.current_cost
     }

@@ -303,6 +303,7 @@ impl TrafficGraph {
         let mut total = 0.0;
         for ((from, to), edge) in &self.edges {
             let is_entry = entries.iter().any(|entry| to.local() == Some(entry));
+            // Unknown callers of an entry are its users, and no sign of a gap in the observation.
             if is_entry && *from == TrafficEndpoint::Unknown {
                 continue;
             }

@@ -42,6 +42,8 @@ impl DelayDistribution {
     /// Builds the distribution from ascending delays and their probabilities. A fraction `doubled`
     /// of the packets is duplicated, and for these the earlier copy counts.
     pub(super) fn from_packets(packets: impl Iterator<Item = (f64, f64)>, doubled: f64) -> Self {
+        // The earlier of two independent copies is below a delay with probability 1 - (1 - p)²,
+        // which exceeds that of a single packet by p(1 - p).
         let earlier = |below: f64| below + doubled * below * (1.0 - below);
         let mut below = 0.0;
         Self::new(packets.map(|(delay, share)| {
@@ -140,6 +142,8 @@ impl DelayDistribution {
             .map(|(delay, part)| delay * part / share)
             .sum();
         let variance = central_moment(&longer, share, mean, 2);
+        // A constant delay has no kurtosis, and dividing would only amplify rounding errors. Up to
+        // a deviation of half a nanosecond, use the value of the normal distribution.
         let mut kurtosis = 3.0;
         if variance > 0.25 {
             kurtosis = central_moment(&longer, share, mean, 4) / variance.powi(2);

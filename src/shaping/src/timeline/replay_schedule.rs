@@ -109,6 +109,7 @@ impl ReplaySchedule {
             if until == Span::ZERO {
                 return 0;
             }
+            // The end is exclusive: a replay that ends with a pass must not start the next one.
             elapsed = elapsed.min(until.as_nanos() - 1);
         }
         let length = self.length.map_or(0, Span::as_nanos);

@@ -152,6 +152,7 @@ fn p_value(values: &TrialValues) -> f64 {
 /// Turns the regressions that chance explains among this many rows into "worse", by the procedure
 /// of Benjamini and Hochberg. Returns their number.
 pub(super) fn discount_chance(rows: &mut [MetricComparison]) -> usize {
+    // An unchanged row cannot raise a false alarm, so counting it would only hide regressions.
     let changed = rows.iter().filter(|row| row.before != row.after).count();
     let step = FALSE_ALARM / changed as f64;
     let mut regressions: Vec<&mut MetricComparison> = rows
@@ -159,6 +160,8 @@ pub(super) fn discount_chance(rows: &mut [MetricComparison]) -> usize {
         .filter(|row| row.change == ChangeVerdict::Regression)
         .collect();
     regressions.sort_by(|a, b| a.p_value.total_cmp(&b.p_value));
+    // Search from the end: the highest rank that passes also keeps all lower ranks, even those that
+    // miss their own threshold.
     let kept = (1..=regressions.len())
         .rfind(|rank| regressions[rank - 1].p_value <= step * *rank as f64)
         .unwrap_or(0);

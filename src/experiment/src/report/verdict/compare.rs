@@ -215,6 +215,9 @@ impl ClaimEvaluator<'_> {
         else {
             return VerdictWithEvidence::new(Verdict::Unclear, seen);
         };
+        // The whole interval decides, not the mean, so noise gives "unclear" instead of a wrong
+        // verdict. The favourable side comes first, as a better result would otherwise refute the
+        // claim.
         let verdict = match self.better {
             FavourableBoundSide::Above if high < from => Verdict::Exceeded,
             FavourableBoundSide::Below if to < low => Verdict::Exceeded,
