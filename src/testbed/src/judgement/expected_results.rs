@@ -330,8 +330,7 @@ fn observable(
     (from, to): (NodeIndex, NodeIndex),
     expected: ExpectedStats,
 ) -> ExpectedStats {
-    // A reordered packet is recognised by its short delay. The clocks may err in either direction,
-    // so twice their error must fit below the delay that counts as held.
+    // A reordered packet is recognised by its short one-way delay, which a clock error can mimic.
     let is_known = clocks
         .bound(from, to)
         .is_some_and(|bound| 2 * bound.as_nanos() < expected.held_from.as_nanos());
