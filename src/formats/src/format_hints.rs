@@ -16,7 +16,7 @@ const ATLAS: &str = "a list of RIPE Atlas results; read it with `matrix convert 
     --split-rtt halves FILE…`";
 
 const NETEM: &str = "a list of containerlab's netem settings per interface, without the links; \
-    add the settings to the topology file as `netem`, and pass that file";
+    add the settings to a copy of the topology file as `netem`, and pass that copy";
 
 const MINIEDIT: &str = "a MiniEdit drawing, which has only the link delays that were entered \
     by hand; write the delays between the hosts as a matrix, or the links as a containerlab \

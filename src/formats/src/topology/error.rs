@@ -21,13 +21,13 @@ pub(crate) enum TopologyProblem {
     #[error(
         "this containerlab topology has no `netem` on its links, so it defines no delays; add \
          your `containerlab tools netem set` values next to `endpoints`, as in `netem: [{{delay: \
-         50ms}}, {{delay: 50ms}}]`"
+         50ms}}, {{delay: 50ms}}]`, in a copy of the file"
     )]
     NoNetem,
     #[error(
         "this command shapes traffic, but longhaul does not interpret commands; put its values \
          next to the link's `endpoints`, as in `netem: [{{delay: 50ms}}, {{}}]`, and remove the \
-         command or give every link a `netem`"
+         command or give every link a `netem`, in a copy of the file"
     )]
     ShapingCommand,
     #[error("a link needs two endpoints, but this one has {0}")]
