@@ -1,6 +1,7 @@
 //! Tests of delays between nodes, maintained either by a running command or by `NodeDelays`
 //! objects.
 
+use longhaul_harness::manual::assert_shown;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, file, node_delays, start};
@@ -58,6 +59,11 @@ fn kept_by_objects(cluster: &Cluster) {
     ] {
         applied.printed(text);
     }
+    assert_shown(
+        "docs/kubernetes/delays.md",
+        "longhaul apply --kube net.csv",
+        &applied.stdout,
+    );
     assert!(is_delayed(cluster));
     let versions = || cluster.field("nodedelays", ".items[*].metadata.generation");
     let before = versions();
