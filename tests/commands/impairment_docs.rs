@@ -41,18 +41,13 @@ fn examples_give_documented_results() {
         .collect();
     write("net.csv", blocks(MATRICES, "csv")[0]);
     write("wan.txt", &samples);
-    let [whole, regions, links] = blocks(PAGE, "yaml")[..] else {
+    let [_, regions, links] = blocks(PAGE, "yaml")[..] else {
         panic!("the page has other examples")
     };
-    write("net.yaml", whole);
     write("regions.yaml", regions);
     write("links.yaml", links);
     write("two.csv", "a,b\n0,10\n10,0\n");
     write("two.yaml", blocks(VERDICTS, "yaml")[0]);
-    let printed = blocks(PAGE, "text")[0]
-        .strip_prefix("$ longhaul matrix check net.yaml --show\n")
-        .unwrap();
-    assert_eq!(check(folder.path(), "net.yaml"), printed);
     assert_eq!(check(folder.path(), "regions.yaml").lines().count(), 1 + 6);
     let links = check(folder.path(), "links.yaml");
     assert!(

@@ -64,13 +64,16 @@ fn read(folder: &TempDir, file: &str) -> String {
 fn summary_and_top_of_page_name_all_incidents() {
     let folder = recording(30, true);
     let printed = expect_exit(folder.path(), "report day.csv", 0);
-    assert_has(&printed, "\n4 incidents:");
+    longhaul_harness::manual::assert_shown(
+        "docs/network/recordings.md",
+        "longhaul report",
+        &printed,
+    );
     let page = read(&folder, "day.html");
     let (top, rest) = page.split_once("</section>").unwrap();
     for incident in INCIDENTS {
         assert_has(&printed, incident);
         assert_has(top, incident);
-        assert_has(include_str!("../../docs/network/recordings.md"), incident);
     }
     assert_eq!(rest.matches("class=\"graph\"").count(), 12);
     assert_eq!(rest.matches("<table>").count(), 2);

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use longhaul_harness::manual::assert_shown;
 use longhaul_harness::programs;
 
 use super::user::{User, describe};
@@ -100,6 +101,15 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
                 .env("PYTHONPATH", &site),
         );
     }
+    let user = User::all().remove(0);
+    let printed = succeed(
+        in_copy(&user, "python", &site.join("bin/pytest"))
+            .args(["-q", "-p", "no:cacheprovider", "example/test_redis.py"])
+            .arg("--basetemp")
+            .arg(user.folder().join("tmp"))
+            .env("PYTHONPATH", &site),
+    );
+    assert_shown("docs/guides/test-runners.md", "pytest", &printed);
 }
 
 #[test]

@@ -146,6 +146,26 @@ fn hole_punching_fails_only_between_symmetric_nats() {
             for name in ["alice", "bob"] {
                 assert!(text.contains(&format!("{name}: {outcome}")), "{text}");
             }
+            // The peers finish in either order.
+            let mut lines: Vec<&str> = text
+                .lines()
+                .filter(|line| line.ends_with(outcome))
+                .collect();
+            lines.sort_unstable();
+            let printed = lines.join("\n");
+            if ports.is_empty() {
+                longhaul_harness::manual::assert_shown(
+                    "docs/guides/nat.md",
+                    "longhaul lab run net.yaml -- ./run.sh",
+                    &printed,
+                );
+            } else {
+                longhaul_harness::manual::assert_shown(
+                    "docs/guides/nat.md",
+                    "longhaul lab run net.yaml -- ./run.sh fully-random",
+                    &printed,
+                );
+            }
         }
     }
 }

@@ -230,6 +230,16 @@ faults: {kinds: partition, count: 3}"#,
             "faults left: 1 of 3",
         ],
     );
+    // The guide finds another bug, whose search takes minutes.
+    let as_in_guide = printed.replace(
+        "linearizable failed: a read returned a stale value",
+        "noLostWrites failed: an acknowledged write is lost",
+    );
+    longhaul_harness::manual::assert_shown(
+        "docs/guides/find-bugs.md",
+        "longhaul run",
+        &as_in_guide,
+    );
     let after = |prefix| {
         printed
             .lines()
