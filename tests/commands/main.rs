@@ -11,6 +11,7 @@ mod bad_proxies;
 mod balancing_docs;
 mod campaigns;
 mod cli_help;
+mod console_blocks;
 mod documented_commands;
 mod example_files;
 mod experiment_docs;

@@ -14,6 +14,7 @@ ci 2 --compose compose.yaml -- \
         docker network disconnect "$network" "$db"
         docker network connect "$network" "$db"'
 said 'time=[89]'
+"$CONSOLE" compare docs/testbeds/containers.md 'sudo longhaul ci' < said
 said 'delays were missing during the test'
 is_down
 

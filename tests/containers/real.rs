@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use longhaul_harness::contract::{self, Subject};
-use longhaul_harness::{programs, root_or_skip};
+use longhaul_harness::{manual, programs, root_or_skip};
 use tempfile::TempDir;
 
 use super::in_own_namespaces;
@@ -136,6 +136,7 @@ fn with_shell(engine: &Engine, script: &str, body: impl FnOnce(Command, TempDir)
                 &format!("exec 2>&1\n{ROOT}\n{}\n{script}", engine.setup),
             ])
             .current_dir(folder.path())
+            .env("CONSOLE", manual::SCRIPT)
             .env("LONGHAUL", env!("CARGO_BIN_EXE_longhaul"))
             .env("LONGHAUL_RUNTIME_DIR", folder.path().join("labs"));
         body(shell, folder);

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 
 use longhaul_harness::contract::fastest_ms;
-use longhaul_harness::wait_until;
+use longhaul_harness::{manual, wait_until};
 
 use crate::fixture::{by_v4, in_own_namespaces};
 use crate::site::{APPLIED_MS, FORWARD, Layout, Site, assert_line};
@@ -41,7 +41,11 @@ fn interface_option_narrows_later_commands_too() {
         site.run("clear --hosts h1,h2", 0);
         site.wait_until_clean();
         // The choice ends with the change.
-        site.run("set h1 h2 --delay 50ms --hosts h1,h2", 0);
+        let printed = site.run("set h1 h2 --delay 50ms --hosts h1,h2", 0);
+        // The addresses go to standard error, and come first in a terminal.
+        let (changes, addresses) = printed.split_at(printed.find("h1: ").unwrap());
+        let in_order = format!("{addresses}{changes}");
+        manual::assert_shown("docs/testbeds/hosts.md", "longhaul set", &in_order);
         site.assert_pairs(&[(0, 1, 50.0)]);
     });
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::CommandFactory;
 use longhaul::cli::Cli;
-use longhaul_harness::executable;
+use longhaul_harness::{executable, manual};
 
 use super::user::describe;
 
@@ -108,14 +108,15 @@ fn first_steps(name: &str) -> Page {
     examples_in(name, section)
 }
 
-/// Collects the `longhaul` commands in the code blocks of `text`, without their prompts.
+/// Collects the `longhaul` commands in the code blocks of `text`, except for the `console` blocks,
+/// which `tests/console` runs.
 fn examples_in(name: &str, text: &str) -> Page {
-    let mut is_code = false;
+    let mut language = None;
     let mut examples = Vec::new();
-    for line in text.lines() {
-        is_code ^= line.starts_with("```");
-        let line = line.strip_prefix("$ ").unwrap_or(line);
-        if is_code && line.starts_with("longhaul ") {
+    for line in text.replace("\\\n", " ").lines() {
+        if let Some(tag) = line.strip_prefix("```") {
+            language = language.xor(Some(tag));
+        } else if language.is_some_and(|tag| tag != "console") && line.starts_with("longhaul ") {
             examples.push(line.to_owned());
         }
     }
@@ -326,11 +327,17 @@ fn check(pages: &[Page], before: &str) {
     assert!(faults.is_empty(), "{faults}");
 }
 
+/// Provides the files that the examples use.
+const EXAMPLE_FILES: &str = "[ -e net.csv ] || longhaul example .";
+
+#[test]
+fn console_blocks_show_real_output() {
+    manual::assert_passes(&["run", env!("CARGO_BIN_EXE_longhaul")], "");
+}
+
 #[test]
 fn readme_examples_work() {
-    let pages = [document("README.md")];
-    assert!(pages.iter().all(|page| page.examples.len() > 10));
-    check(&pages, "true");
+    check(&[document("README.md")], EXAMPLE_FILES);
 }
 
 #[test]
@@ -354,12 +361,15 @@ fn recipes_work() {
 
 #[test]
 fn guide_examples_work() {
-    let with_files = ["docs/testbeds/hosts.md", "docs/kubernetes/README.md"].map(first_steps);
-    let without_files = [first_steps("docs/experiments/plans.md")];
-    let mut pages = with_files.iter().chain(&without_files);
-    assert!(pages.all(|page| page.examples.len() > 3));
-    check(&with_files, "[ -e net.csv ] || longhaul example .");
-    check(&without_files, "true");
+    let testbeds = ["docs/testbeds/hosts.md", "docs/kubernetes/README.md"].map(first_steps);
+    let plans = [first_steps("docs/experiments/plans.md")];
+    let mut pages = testbeds.iter().chain(&plans);
+    assert!(pages.all(|page| !page.examples.is_empty()));
+    check(&testbeds, EXAMPLE_FILES);
+    check(
+        &plans,
+        "[ -e plan.yaml ] || longhaul plan new balancing --output plan.yaml",
+    );
 }
 
 /// Commands whose examples need a running lab.
@@ -395,7 +405,7 @@ fn help_examples_work() {
     };
     let (on_a_lab, others): (Vec<Page>, Vec<Page>) = pages.partition(needs_lab);
     assert!(on_a_lab.len() > 8 && others.len() > 30);
-    check(&others, "[ -e net.csv ] || longhaul example .");
+    check(&others, EXAMPLE_FILES);
     check(
         &on_a_lab,
         "[ -e net.csv ] || longhaul example . && longhaul lab list | grep -q net || longhaul lab up net.csv --detach",

@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use longhaul_harness::programs;
+use longhaul_harness::{manual, programs};
 
 use super::user::{User, describe};
 
@@ -15,7 +15,8 @@ const OVERHEAD_MS: f64 = 60.0;
 /// yet.
 struct Reader {
     user: User,
-    commands: std::vec::IntoIter<&'static str>,
+    /// Each command with its line number.
+    commands: std::vec::IntoIter<(usize, &'static str)>,
 }
 
 impl Reader {
@@ -23,12 +24,17 @@ impl Reader {
     /// follow a prompt.
     fn new(user: User) -> Self {
         let parts: Vec<&str> = PAGE.split("```").collect();
-        let mut commands = Vec::new();
+        let commands: Vec<_> = PAGE
+            .lines()
+            .enumerate()
+            .filter_map(|(index, line)| Some((index + 1, line.strip_prefix("$ ")?)))
+            .collect();
         for pair in parts.chunks_exact(2) {
             let (language, code) = pair[1].split_once('\n').unwrap();
             if language == "console" {
-                commands.extend(code.lines().filter_map(|line| line.strip_prefix("$ ")));
-            } else if let Some(prose) = pair[0].trim_end().strip_suffix("`:") {
+                continue;
+            }
+            if let Some(prose) = pair[0].trim_end().strip_suffix("`:") {
                 user.write(prose.rsplit('`').next().unwrap(), code);
             }
         }
@@ -38,16 +44,19 @@ impl Reader {
         }
     }
 
-    /// Runs the next command, which must contain `words`.
+    /// Runs the next command, which must contain `words` and print what the page shows.
     fn run(&mut self, words: &str) -> Output {
-        let command = self.commands.next().expect("another command");
+        let (line, command) = self.commands.next().expect("another command");
         assert!(command.contains(words), "`{command}` lacks `{words}`");
-        let script = format!("PATH=$PWD:$PATH; {command}");
+        let script = format!("exec 2>&1; PATH=$PWD:$PATH; {command}");
         let mut shell = self.user.command_for("timeout");
-        shell.args(["300", "sh", "-c", &script]).output().unwrap()
+        let output = shell.args(["300", "sh", "-c", &script]).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        manual::assert_shown("docs/start/tutorial.md", &line.to_string(), &printed);
+        output
     }
 
-    /// Runs the next command, which must succeed, and returns its standard output.
+    /// Runs the next command, which must succeed, and returns its output.
     fn succeed(&mut self, words: &str) -> String {
         let output = self.run(words);
         assert!(output.status.success(), "{words}: {}", describe(&output));

@@ -208,6 +208,18 @@ fn virtual_time_fast_forwards_sleeps_and_enforces_timeout() {
 }
 
 #[test]
+fn ten_minutes_of_pings_match_the_manual() {
+    let user = users().pop().unwrap();
+    let pings = "longhaul lab exec a -- ping -q -c 600 b";
+    let printed = script(&user, &["--virtual"], pings, 0).concat();
+    longhaul_harness::manual::assert_shown(
+        "docs/testbeds/virtual-time.md",
+        "longhaul lab run",
+        &printed,
+    );
+}
+
+#[test]
 fn syscall_and_fsync_costs_are_configurable() {
     let user = users().pop().unwrap();
     let text = "python3 -c 'import os, time; file = os.open(\"f\", os.O_CREAT); start = time.time(); os.fsync(file); print(round((time.time() - start) * 1e3, 1))'";

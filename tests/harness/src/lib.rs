@@ -10,6 +10,7 @@ pub mod accuracy;
 pub mod contract;
 pub mod executable;
 mod holder;
+pub mod manual;
 pub mod messages;
 pub mod namespaces;
 pub mod programs;
