@@ -69,6 +69,7 @@ fn summary_and_top_of_page_name_all_incidents() {
         "longhaul report",
         &printed,
     );
+    longhaul_harness::manual::assert_shown("README.md", "longhaul report", &printed);
     let page = read(&folder, "day.html");
     let (top, rest) = page.split_once("</section>").unwrap();
     for incident in INCIDENTS {
