@@ -239,7 +239,16 @@ pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> TrialOutcome {
         ResultTable::from_rows(ends),
         placement_table(&domains, &locations),
     ];
-    let outcome = TrialOutcome::new(metrics, tables);
+    let mut outcome = TrialOutcome::new(metrics, tables);
+    if migrations
+        .iter()
+        .any(|(_, migration)| domains.fixed[migration.service])
+    {
+        outcome.caveats.push(
+            "`saga` moved services that are `fixed`, so the managers may be unable to reach its cost"
+                .to_owned(),
+        );
+    }
     let limits = plan.limits(trial);
     with_limits(
         outcome,

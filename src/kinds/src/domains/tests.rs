@@ -35,6 +35,9 @@ fn load_on(
             Ok(match path.to_str().unwrap() {
                 "plan.yaml" => text.as_bytes(),
                 "ten.yaml" => TEN.as_bytes(),
+                "fixed.yaml" => {
+                    return Ok(TEN.replace(", domain:", ", fixed: true, domain:").into());
+                }
                 _ => clouds.as_bytes(),
             }
             .to_vec())
@@ -50,6 +53,14 @@ fn run(plan: &Plan) -> Vec<TrialOutcome> {
             simulated.unwrap().outcome
         })
         .collect()
+}
+
+#[test]
+fn saga_reports_moves_of_fixed_services() {
+    for (application, count) in [("file: ten.yaml", 0), ("file: fixed.yaml", 1)] {
+        let outcomes = run(&load("{policy: saga}", application, "").unwrap());
+        assert_eq!(outcomes[0].caveats.len(), count, "{application}");
+    }
 }
 
 #[test]
