@@ -96,8 +96,8 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             let rows = comparison.rows.len();
             writeln!(
                 out,
-                "of {rows} comparisons, {regressions} are regressions, {missing} have missing \
-                 values, and {} need more repetitions for a verdict",
+                "comparisons: {rows}; regressions: {regressions}; with missing values: {missing}; \
+                 needing more repetitions for a verdict: {}",
                 comparison.undecided()
             )?;
         }
