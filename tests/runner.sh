@@ -5,7 +5,7 @@ logs=$(realpath -m "${CARGO_TARGET_DIR:-target}")/test-logs
 mkdir -p "$logs" || exit 2
 # Steps in the background are other processes, so results are collected in files.
 state=$(mktemp -d) || exit 2
-touch "$state"/{counts,durations,failed,skips}
+touch "$state"/{counts,durations,failed,inconclusive,skips}
 background=()
 trap 'kill "${background[@]}" 2> /dev/null; remove_service_policy; rm -rf "$state"' EXIT
 trap 'exit 130' INT
@@ -87,6 +87,7 @@ logged() { # NAME COMMAND...
   env --default-signal=INT,QUIT "$@" > "$log" 2>&1 < /dev/null
   code=$?
   sed -n 's/^SKIP: //p' "$log" | sort -u >> "$state/skips"
+  sed -n 's/^INCONCLUSIVE: //p' "$log" >> "$state/inconclusive"
   return $code
 }
 
@@ -213,6 +214,7 @@ summarise() { # LEFT_OUT...
     fi | cut -c 1-1000
   done < "$state/failed"
   echo
+  sed 's/^/inconclusive: /' "$state/inconclusive"
   sed 's/^/skipped: /' "$state/skips"
   if [ $# != 0 ]; then
     others=$(printf '%s, ' "$@")

@@ -29,7 +29,10 @@ pub fn console(arguments: &[&str], input: &str) -> Output {
 #[track_caller]
 pub fn assert_passes(arguments: &[&str], input: &str) {
     let output = console(arguments, input);
-    print!("{}", String::from_utf8_lossy(&output.stdout));
+    // Write directly, because the test runner discards the printed output of passing tests.
+    std::io::stderr()
+        .write_all(&output.stdout)
+        .expect("standard error is writable");
     let faults = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{faults}");
 }
