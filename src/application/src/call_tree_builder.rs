@@ -30,15 +30,25 @@ pub(super) enum StepDocument {
     Fields(Box<StepFields>),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(StepDocument: String, StepFields);
+
 /// The fields of a request step: a single call, parallel calls, or a reference to a reusable step.
 #[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(super) struct StepFields {
+    /// Called service.
     to: Option<String>,
+    /// Size of the request in bytes.
     request_bytes: u32,
+    /// Size of the response in bytes.
     response_bytes: u32,
+    /// Steps that the called service takes in order before it answers.
     then: Vec<Located<StepDocument>>,
+    /// Steps that run in parallel.
     together: Vec<Located<StepDocument>>,
+    /// Name of an entry of `parts` to use as this step.
     part: Option<String>,
     /// Number of times the step is repeated. Repetitions are sequential, except inside a `together`
     /// step, where they are parallel.

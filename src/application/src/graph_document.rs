@@ -39,34 +39,51 @@ impl GraphError {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct GraphDocument {
+    /// Version of the format: `longhaul/v1`. Optional inside a plan.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     api_version: Located<String>,
+    /// Services with the resources that they request.
     services: Located<Vec<ServiceDocument>>,
     /// Traffic between services. Defaults to the traffic caused by one request of each kind.
     calls: Option<Vec<Located<CallDocument>>>,
     /// Named steps that several requests can reuse.
     #[serde(default)]
     parts: OrderedMap<Located<StepDocument>>,
+    /// First call of each kind of request, by name.
     #[serde(default)]
     requests: OrderedMap<Located<StepDocument>>,
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(ServiceGraph: GraphDocument);
+
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ServiceDocument {
+    /// Name of the service.
     name: Located<String>,
+    /// Requested millicores.
     cpu: u64,
+    /// Requested MiB.
     memory: u64,
 }
 
 /// A call from one service to another, with the request and response traffic in kilobytes.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct CallDocument {
+    /// Calling service.
     from: String,
+    /// Called service.
     to: String,
+    /// Traffic to the called service, in kilobytes.
     request: u32,
+    /// Traffic back to the caller, in kilobytes.
     response: u32,
 }
 

@@ -18,13 +18,18 @@ type Amounts = [u64; 3];
 
 /// An entry of `limits`. It replaces the values that earlier entries gave the same fields.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LimitDocument {
-    /// All domains by default.
+    /// Domain that the entry limits. Default: all.
     domain: Option<Located<String>>,
+    /// Minimum number of services.
     least: Option<u32>,
+    /// Maximum number of services.
     most: Option<u32>,
+    /// Maximum sum of the services' millicores.
     cpu: Option<u32>,
+    /// Maximum sum of the services' MiB.
     memory: Option<u32>,
 }
 

@@ -66,22 +66,35 @@ pub struct DomainsError {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct DomainsFileDocument {
+    /// Version of the format: `longhaul/v1`.
     api_version: Located<String>,
+    /// Services, each with its first domain.
     pub(crate) services: Located<Vec<ServiceDocument>>,
+    /// Pairs of services that benefit from sharing a domain.
     affinities: Vec<AffinityDocument>,
+    /// Wrong beliefs of services about the domain of another service.
     #[serde(default)]
     beliefs: Vec<AssumedLocationDocument>,
+    /// Bounds on the content of domains. Later entries override earlier ones.
     #[serde(default)]
     pub(crate) limits: Vec<Located<LimitDocument>>,
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(DomainModel: DomainsFileDocument);
+
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ServiceDocument {
+    /// Name of the service.
     name: Located<String>,
+    /// Domain in which the service starts.
     domain: Located<String>,
+    /// Keeps the service from migrating.
     #[serde(default)]
     fixed: bool,
     /// Requested millicores.
@@ -94,19 +107,26 @@ pub(crate) struct ServiceDocument {
 
 /// An entry in a domains file that gives the affinity between two services.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct AffinityDocument {
+    /// Names of two services.
     between: (Located<String>, Located<String>),
+    /// Affinity between the two services.
     strength: u32,
 }
 
 /// An entry in a domains file that gives some services a wrong belief about another service's
 /// domain.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct AssumedLocationDocument {
+    /// Services that hold the belief.
     by: Vec<Located<String>>,
+    /// Service that the belief is about.
     of: Located<String>,
+    /// Domain in which the service is believed to run.
     domain: Located<String>,
 }
 

@@ -42,6 +42,8 @@ pub mod remedy;
 #[doc(hidden)]
 pub mod routing;
 pub mod sanitize;
+#[cfg(feature = "schema")]
+pub mod schema;
 pub mod shell_quoting;
 pub mod storage;
 pub mod terminal;

@@ -9,6 +9,7 @@ use crate::units::Delay;
 
 /// The quantity that routes minimise. The other one breaks ties, and then the order of the edges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum RoutingMetric {
     #[default]

@@ -1,8 +1,8 @@
 //! The kinds of experiment that a plan can run.
 //!
 //! Each kind is a module that implements [`ExperimentKind`], with its own plan section, simulation,
-//! lab and figures. Add a new one to [`KINDS`]; nothing else refers to it. A program registers the
-//! kinds with the engine by naming this crate, at least with `use longhaul_kinds as _`.
+//! lab and figures. Add a new one to [`KINDS`] and to `examples/schemas.rs`. A program registers
+//! the kinds with the engine by naming this crate, at least with `use longhaul_kinds as _`.
 //!
 //! ```
 //! let kind = longhaul_kinds::KINDS.iter().find(|kind| kind.name() == "balancing");

@@ -29,6 +29,26 @@ pub(crate) enum NodesDocument {
     Fields(OrderedMap<Located<NumberOrCapacity>>),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(NodesDocument: PathBuf, NodeFields);
+
+/// The keys of [`NodesDocument::Fields`].
+#[cfg(feature = "schema")]
+#[derive(schemars::JsonSchema)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct NodeFields {
+    /// Capacity of every node in millicores.
+    cpu: Option<u64>,
+    /// Capacity of every node in MiB.
+    memory: Option<u64>,
+    /// Capacity of the nodes that are not listed by name.
+    each: Option<NodeCapacityDocument>,
+    /// Total capacity as a multiple of the total demand, such as 1.5. Only for placement.
+    slack: Option<f64>,
+    #[schemars(flatten)]
+    by_name: std::collections::BTreeMap<String, NodeCapacityDocument>,
+}
+
 /// Either a number that applies to all nodes (`cpu`, `memory`, `slack`), or the capacity of a
 /// single node.
 #[derive(Debug)]
@@ -39,9 +59,12 @@ pub(crate) enum NumberOrCapacity {
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeCapacityDocument {
+    /// Capacity in millicores.
     cpu: Option<u64>,
+    /// Capacity in MiB.
     memory: Option<u64>,
 }
 

@@ -25,26 +25,36 @@ pub(crate) const MAX_DURATION: Span = Span::from_secs(1_000_000);
 
 /// A service time distribution as written in a plan.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) enum ServiceTimeDocument {
+    /// Constant time, such as 5ms.
     Fixed(FromStrValue<Span>),
+    /// Log-normally distributed times.
     LogNormal(LogNormalDocument),
+    /// Mean of exponentially distributed times.
     Exponential(FromStrValue<Span>),
+    /// Times that are drawn from a file. Only for load balancing.
     Measured(MeasuredTimesDocument),
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MeasuredTimesDocument {
+    /// Table with a column of times, such as `work_ms`.
     pub(crate) file: Located<PathBuf>,
     /// The mean to which the times are scaled.
     pub(crate) mean: Option<Located<FromStrValue<Span>>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LogNormalDocument {
+    /// Mean of the times, such as 5ms.
     mean: FromStrValue<Span>,
+    /// Coefficient of variation of the times, from 0 to 10.
     cv: f64,
 }
 
@@ -89,10 +99,13 @@ pub(crate) fn time_in_words(time: ServiceTime) -> String {
 
 /// A load stage as written in a plan.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LoadStageDocument {
+    /// Duration of the ramp. 0s makes a step.
     #[serde(rename = "for")]
     span: FromStrValue<Span>,
+    /// Rate at the end of the ramp, such as 100/s.
     to: FromStrValue<RequestRate>,
 }
 

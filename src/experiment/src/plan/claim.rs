@@ -9,7 +9,7 @@ use self::definition::{Claim, ClaimSource};
 pub use self::expectation::ExpectedResult;
 use self::points::{point, points};
 use super::claim_bounds::{self, ClaimBounds};
-use super::document::{
+use super::claim_document::{
     ClaimDocument, ClaimSourceDocument, CurveCrossingDocument, RatioBaselineDocument,
 };
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, both};

@@ -5,7 +5,8 @@ use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Rate, Span};
 use longhaul_core::yaml::{Located, YamlLocation};
 
-use super::document::{ClaimDocument, RawBounds, SweepAxisDocument};
+use super::claim_document::ClaimDocument;
+use super::document::{RawBounds, SweepAxisDocument};
 use super::error::{LocatedPlanError, PlanErrorKind, out_of_range};
 use super::value_conversion::number_and_unit;
 use crate::trial_outcome::{MetricSpec, MetricUnit, limits};

@@ -4,12 +4,12 @@ use std::fmt;
 use std::path::PathBuf;
 
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::claim_document::ClaimDocument;
 use super::node_draws::DrawDefault;
 use super::value_conversion::plain_text;
-use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
 use longhaul_network::intended::TcpSettings;
@@ -55,17 +55,25 @@ pub(super) const REQUIRED: [&str; 5] =
 /// Unknown and missing fields are checked beforehand. An invalid field is left out, so that the
 /// others can still be validated.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", schemars(extend("required" = REQUIRED)))]
 pub(crate) struct PlanDocument {
+    /// Version of the format: `longhaul/v1`.
     #[serde(default, deserialize_with = "present")]
     pub(crate) api_version: Option<Located<String>>,
+    /// Name of the experiment.
     #[serde(default, deserialize_with = "present")]
     pub(crate) name: Option<Located<String>>,
+    /// Question that the report answers.
     #[serde(default, deserialize_with = "present")]
     pub(crate) question: Option<String>,
+    /// Testbed of the trials: `simulation`, `lab`, `virtual`, `hosts` or `kubernetes`.
     #[serde(default, deserialize_with = "present")]
     pub(crate) testbed: Option<Located<String>>,
+    /// Seed of the repetitions' random draws. Default: 1.
     pub(crate) seed: Option<Located<u64>>,
+    /// Number of trials of each strategy on each topology.
     pub(crate) repetitions: Option<Located<u32>>,
     /// The only trial that runs, unless the command line selects others.
     pub(crate) trial: Option<Located<String>>,
@@ -77,13 +85,18 @@ pub(crate) struct PlanDocument {
     pub(crate) time_scale: Option<Located<f64>>,
     /// TCP settings of all topologies, which override those of their impairment files.
     pub(crate) tcp: Option<Located<TcpSettings>>,
+    /// Backend that delays packets: `auto`, `netem` or `userspace`. Default: `auto`.
     pub(super) backend: Option<Located<FromStrValue<BackendChoice>>>,
+    /// Options of virtual time.
     #[serde(rename = "virtual")]
     pub(super) kernel: Option<Located<VirtualTimeDocument>>,
+    /// Networks on which every strategy runs.
     #[serde(default, deserialize_with = "present")]
     pub(crate) topologies: Option<Located<Vec<TopologyDocument>>>,
+    /// Policies or settings to compare.
     #[serde(default, deserialize_with = "present")]
     pub(crate) strategies: Option<Located<Vec<Located<StrategyDocument>>>>,
+    /// Values to vary. Every combination runs, besides the plan as written.
     #[serde(default)]
     pub(crate) sweep: Vec<SweepAxisDocument>,
     /// Maximum deviation of the lab's metrics from those of a simulation.
@@ -91,11 +104,15 @@ pub(crate) struct PlanDocument {
     /// Claims that this run tests.
     #[serde(default)]
     pub(crate) claims: Vec<Located<ClaimDocument>>,
+    /// Further figures for the report.
     #[serde(default)]
     pub(crate) figures: Vec<FigureDocument>,
     /// Name of the figure that the report shows beside its answer.
     pub(crate) main_figure: Option<String>,
 }
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(super::ScenarioInput<'_>: PlanDocument);
 
 /// Deserializes a field that may be absent but not null.
 fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
@@ -159,35 +176,63 @@ impl PlanDocument {
 
 /// A topology as written in a plan: one source of delays, and options that modify them.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct TopologyDocument {
+    /// Name of the topology in claims and reports.
     pub(super) name: Option<Located<String>>,
     /// Path of a delay matrix file, relative to the plan.
     pub(super) matrix: Option<Located<PathBuf>>,
     /// Path of a file that lists cities, relative to the plan.
     pub(super) cities: Option<Located<PathBuf>>,
+    /// Generates random delays.
     pub(super) random: Option<Located<RandomMatrixDocument>>,
+    /// Generates regions along a line.
     pub(super) regions: Option<Located<RegionsMatrixDocument>>,
+    /// Generates the same delay between all nodes.
     pub(super) uniform: Option<Located<UniformMatrixDocument>>,
     /// Path of an impairment file, relative to the plan.
     pub(super) impairments: Option<Located<PathBuf>>,
     /// Standard deviation of the noise on the round trips between cities.
     pub(super) noise: Option<Located<FromStrValue<Rtt>>>,
+    /// Seed of the topology's random delays or noise.
     pub(super) seed: Option<Located<u64>>,
     /// Number of closely connected copies that replace each node of the matrix.
     pub(super) each: Option<Located<usize>>,
+    /// Factor for every delay.
     pub(super) scale: Option<Located<f64>>,
+    /// Time that is added to every delay, such as 1ms.
     pub(super) add: Option<Located<FromStrValue<Delay>>>,
+    /// Variation of every delay, such as 1ms.
     pub(super) jitter: Option<Located<FromStrValue<Span>>>,
+    /// Distribution of the jitter: `uniform`, `normal`, `pareto` or `paretonormal`.
     pub(super) distribution: Option<Located<FromStrValue<Distribution>>>,
+    /// Correlation of each delay with the previous one.
     pub(super) jitter_correlation: Option<Located<FromStrValue<Probability>>>,
+    /// Share of packets that every path loses, such as 0.5%.
     pub(super) loss: Option<Located<FromStrValue<Probability>>>,
+    /// Correlation of each loss decision with the previous one.
     pub(super) loss_correlation: Option<Located<FromStrValue<Probability>>>,
+    /// Mean number of packets that are lost in a row.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub(super) burst_length: Option<Located<serde_json::Value>>,
+    /// Applies all impairments to single packets (true) or to whole segments (false).
+    #[cfg_attr(feature = "schema", schemars(with = "Option<bool>"))]
     pub(super) per_packet: Option<Located<serde_json::Value>>,
+    /// Bandwidth of every path, such as 50mbit.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub(super) rate: Option<Located<serde_json::Value>>,
+    /// Size or discipline of the queue for `rate`, such as 100ms.
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Option<longhaul_shaping::QueueDocument>")
+    )]
     pub(super) queue: Option<Located<serde_json::Value>>,
     /// The access profile of all nodes, or a map from nodes to their profiles.
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Option<longhaul_core::schema::Either<String, OrderedMap<String>>>")
+    )]
     pub(super) profile: Option<Located<serde_json::Value>>,
     /// TCP settings, which override those of the plan.
     pub(crate) tcp: Option<Located<TcpSettings>>,
@@ -196,37 +241,52 @@ pub(crate) struct TopologyDocument {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RandomMatrixDocument {
+    /// Number of nodes.
     pub(super) nodes: usize,
+    /// Base delay of every path, such as 5ms.
     pub(super) base: FromStrValue<Delay>,
+    /// Scale of the random delay that is added to `base`, such as 20ms.
     pub(super) addition: FromStrValue<Delay>,
 }
 
 /// Parameters of the generator that places regions along a line.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RegionsMatrixDocument {
+    /// Number of regions.
     pub(super) regions: usize,
+    /// Number of nodes in each region.
     pub(super) nodes: usize,
 }
 
 /// A generated topology with the same delay between all nodes.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct UniformMatrixDocument {
+    /// Number of nodes.
     pub(super) nodes: usize,
+    /// One-way delay, such as 20ms.
     pub(super) delay: Option<FromStrValue<Delay>>,
+    /// Round-trip time, instead of `delay`.
     pub(super) rtt: Option<FromStrValue<Rtt>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StrategyDocument {
+    /// Name in claims and reports. Default: the name of the policy.
     pub(crate) name: Option<Located<String>>,
+    /// Built-in policy, as listed by `longhaul policies`.
     pub(crate) policy: Option<Located<String>>,
     /// Command line of an external program that replaces a built-in policy.
     pub(crate) program: Option<Located<Vec<String>>>,
+    /// Parameters of the policy, or values for the placeholders of commands.
     #[serde(default)]
     pub(crate) parameters: OrderedMap<Located<String>>,
 }
@@ -241,27 +301,35 @@ impl StrategyDocument {
 
 /// A timeline entry: a one-time or periodic event.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TimelineEntryDocument<E> {
+    /// Time of a single event, such as 20s.
     pub at: Option<FromStrValue<Span>>,
+    /// Period of an event that repeats.
     pub every: Option<Located<FromStrValue<Span>>>,
     /// Time of the first occurrence of a periodic event.
     pub from: Option<Located<FromStrValue<Span>>>,
+    /// Time at which a periodic event stops repeating.
     pub until: Option<Located<FromStrValue<Span>>>,
-    /// Duration of a temporary link change.
+    /// Time after which a link change or a fault ends.
     #[serde(rename = "for")]
     pub lasts: Option<Located<FromStrValue<Span>>>,
+    /// Action of the event.
     #[serde(rename = "do")]
     pub event: Located<E>,
 }
 
 /// A sweep axis: a plan field and the values that it takes.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SweepAxisDocument {
     /// Dot-separated path of the varied value, made of field names and list indices.
     pub(crate) vary: Located<String>,
+    /// List of values, or a map that names each value.
     pub(crate) over: Located<SweepValuesDocument>,
+    /// Name of the axis in claims and figures.
     pub(crate) label: Option<String>,
 }
 
@@ -269,6 +337,9 @@ pub(crate) struct SweepAxisDocument {
 /// from names to values.
 #[derive(Debug)]
 pub(crate) struct SweepValuesDocument(pub(crate) Vec<(String, serde_json::Value)>);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(SweepValuesDocument: Vec<serde_json::Value>, OrderedMap<serde_json::Value>);
 
 impl<'de> Deserialize<'de> for SweepValuesDocument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -303,170 +374,42 @@ impl<'de> Visitor<'de> for SweepValuesVisitor {
 /// A lower and an upper bound as written in the plan, such as `0.9`, `90%` or `170ms`.
 pub(super) type RawBounds = (String, String);
 
-/// A claim: its statement and the expected result.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(crate) struct ClaimDocument {
-    /// Short identifier of the claim, such as a figure number in the publication.
-    pub(super) id: Option<Located<String>>,
-    pub(super) source: Option<ClaimSourceDocument>,
-    pub(super) says: String,
-    /// How this experiment differs from the published one.
-    pub(super) deviation: Option<String>,
-    pub(super) metric: Option<Located<String>>,
-    /// Restricts the metric to this kind of request.
-    pub(super) request: Option<Located<String>>,
-    /// The strategy that the claim is about.
-    pub(super) of: Option<Located<String>>,
-    /// Inclusive bounds of the mean.
-    pub(super) between: Option<Located<RawBounds>>,
-    /// Expected mean, with a tolerance of 10 %.
-    pub(super) about: Option<Located<String>>,
-    /// Expected gain at the best sweep point.
-    pub(super) up_to: Option<Located<String>>,
-    /// Applies the condition to every trial instead of the mean.
-    pub(super) invariant: Option<Located<bool>>,
-    pub(super) exceeded: Option<Located<super::FavourableBoundSide>>,
-    pub(super) assume: Option<longhaul_report::statistics::DistributionAssumption>,
-    #[serde(default)]
-    pub(super) ours: Vec<String>,
-    pub(super) at_least: Option<Located<String>>,
-    pub(super) at_most: Option<Located<String>>,
-    /// Claims that the mean is greater than the mean of the strategy named here.
-    pub(super) above: Option<Located<String>>,
-    /// Claims that the mean is less than the mean of the strategy named here.
-    pub(super) below: Option<Located<String>>,
-    /// A baseline strategy. If set, the bounds apply to the ratio of the mean to the baseline's
-    /// mean.
-    pub(super) over: Option<Located<String>>,
-    /// The range of a sweep axis in which the means of two strategies cross.
-    pub(super) crossing: Option<Located<CurveCrossingDocument>>,
-    /// Restricts the claim to this topology.
-    pub(super) topology: Option<Located<String>>,
-    /// A baseline topology or sweep point. If set, the bounds apply to the ratio of the mean to the
-    /// baseline's mean.
-    pub(super) relative_to: Option<Located<RatioBaselineDocument>>,
-    /// The sweep points at which the claim is judged, instead of the plan as written.
-    pub(super) at: Option<Located<PointSelectionDocument>>,
-    /// The reason why the claim cannot be tested here.
-    pub(super) not_testable: Option<String>,
-}
-
-/// The publication that makes a claim.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ClaimSourceDocument {
-    pub(super) paper: Located<String>,
-    /// The section, figure or table that makes the claim.
-    pub(super) place: Option<Located<String>>,
-}
-
-/// A selection of sweep points: `everywhere`, or the points that match the given value for each
-/// label.
-#[derive(Debug)]
-pub(super) enum PointSelectionDocument {
-    Everywhere,
-    With(OrderedMap<serde_json::Value>),
-}
-
-impl<'de> Deserialize<'de> for PointSelectionDocument {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(PointSelectionVisitor)
-    }
-}
-
-/// The baseline of a ratio: another topology or another sweep point.
-#[derive(Debug)]
-pub(super) enum RatioBaselineDocument {
-    Topology(String),
-    Point(OrderedMap<serde_json::Value>),
-}
-
-impl<'de> Deserialize<'de> for RatioBaselineDocument {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(RatioBaselineVisitor)
-    }
-}
-
-struct RatioBaselineVisitor;
-
-impl<'de> Visitor<'de> for RatioBaselineVisitor {
-    type Value = RatioBaselineDocument;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a topology name, or a sweep label with its value")
-    }
-
-    fn visit_str<E: Error>(self, name: &str) -> Result<RatioBaselineDocument, E> {
-        Ok(RatioBaselineDocument::Topology(name.to_owned()))
-    }
-
-    /// Accepts a numeric topology name.
-    fn visit_u64<E: Error>(self, name: u64) -> Result<RatioBaselineDocument, E> {
-        self.visit_str(&name.to_string())
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<RatioBaselineDocument, A::Error> {
-        OrderedMap::deserialize(MapAccessDeserializer::new(map)).map(RatioBaselineDocument::Point)
-    }
-}
-
-struct PointSelectionVisitor;
-
-impl<'de> Visitor<'de> for PointSelectionVisitor {
-    type Value = PointSelectionDocument;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("`everywhere`, or a sweep label with its value")
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<PointSelectionDocument, E> {
-        match text {
-            "everywhere" => Ok(PointSelectionDocument::Everywhere),
-            _ => Err(E::custom(format_args!(
-                "`{}` is not a point of the sweep; expected `everywhere`, or a label with its \
-                 value, such as {{rate: 400/s}}",
-                excerpt(text)
-            ))),
-        }
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<PointSelectionDocument, A::Error> {
-        OrderedMap::deserialize(MapAccessDeserializer::new(map)).map(PointSelectionDocument::With)
-    }
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct CurveCrossingDocument {
-    pub(super) metric: Located<String>,
-    pub(super) of: Located<String>,
-    pub(super) with: Located<String>,
-    pub(super) over: Located<String>,
-    pub(super) between: Located<RawBounds>,
-}
-
-#[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct FigureDocument {
+    /// Name of the figure's file.
     pub(super) name: Option<Located<String>>,
+    /// Dimension of the horizontal axis, such as `topology` or a label of the sweep.
     pub(super) x: Located<String>,
+    /// Metric of the vertical axis.
     pub(super) y: Located<String>,
+    /// Dimensions that tell lines apart, the first by colour.
     pub(super) series: Option<Located<FigureDimensions>>,
+    /// Dimension with a panel for each value.
     pub(super) panels: Option<Located<String>>,
+    /// Draws only these values, such as `{strategy: [mine]}`.
     #[serde(default)]
     pub(super) at: OrderedMap<serde_json::Value>,
+    /// Scale of the horizontal axis: `linear` or `log`.
     pub(super) x_scale: Option<AxisScaleDocument>,
+    /// Scale of the vertical axis: `linear` or `log`.
     pub(super) y_scale: Option<AxisScaleDocument>,
+    /// Limits of the vertical axis, such as `[90%, 100%]`.
     pub(super) y_range: Option<Located<RawBounds>>,
+    /// Draws the 95 % intervals of verdicts instead of the trials.
     #[serde(default)]
     pub(super) intervals: bool,
+    /// Label of the horizontal axis.
     pub(super) x_label: Option<String>,
+    /// Label of the vertical axis.
     pub(super) y_label: Option<String>,
+    /// Title of the figure.
     pub(super) title: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "expected a name, or a list of names")]
 pub(super) enum FigureDimensions {
     One(String),
@@ -474,6 +417,7 @@ pub(super) enum FigureDimensions {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum AxisScaleDocument {
     Linear,
@@ -481,11 +425,16 @@ pub(crate) enum AxisScaleDocument {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct VirtualTimeDocument {
+    /// MiB for all programs and the files that they write. Default: 2048.
     pub(super) memory: Option<Located<u32>>,
+    /// Time that a thread sleeps in each system call, such as 5us.
     pub(super) syscall_cost: Option<Located<FromStrValue<Span>>>,
+    /// Time that a thread sleeps in `fsync` and in synchronous writes, such as 2ms.
     pub(super) fsync_cost: Option<Located<FromStrValue<Span>>>,
+    /// Further environment variables.
     #[serde(default)]
     pub(super) env: OrderedMap<Located<String>>,
 }

@@ -6,6 +6,7 @@
 
 pub(crate) mod claim;
 pub(crate) mod claim_bounds;
+mod claim_document;
 pub(crate) mod custom_figure;
 mod delay_adjustments;
 pub(crate) mod document;

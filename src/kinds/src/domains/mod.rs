@@ -74,6 +74,7 @@ pub enum ApplicationSource {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RandomApplication {
     /// Number of services per domain.

@@ -35,9 +35,14 @@ pub(crate) static KIND: PlacementKind = PlacementKind;
 pub(crate) struct PlacementKind;
 
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct PlanSections {
+    /// Experiment in which policies assign services to nodes.
     placement: Located<PlacementDocument>,
 }
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(PlacementScenario: PlanSections);
 
 impl ExperimentKind for PlacementKind {
     fn name(&self) -> &'static str {

@@ -9,16 +9,21 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_core::yaml::{FromStrValue, Located};
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct PlacementDocument {
+    /// Services to place, and their traffic.
     pub(super) services: Located<ServicesDocument>,
+    /// Capacities of the nodes, or the path of a file that lists them.
     pub(super) nodes: Located<NodesDocument>,
+    /// Initial placement: `spread`, `random`, `fitting` or `nowhere`. Default: `spread`.
     pub(super) start: Option<Located<String>>,
     /// Wall-clock time limit for a policy. Without one, the policy decides when to stop.
     pub(super) time: Option<Located<FromStrValue<Span>>>,
     /// Cost of each overcommitted core, in kilobytes times milliseconds. By default, capacities
     /// must not be exceeded.
     pub(super) overload_price: Option<Located<f64>>,
+    /// Weights of requests and responses in the cost.
     pub(super) weights: Option<Located<WeightsDocument>>,
     /// True if traffic in each direction is weighted by the full round-trip time instead of the
     /// one-way delay, as in the TraDE paper.
@@ -29,17 +34,22 @@ pub(super) struct PlacementDocument {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) enum ServicesDocument {
     /// Path of a file that lists the services and their traffic.
     Graph(PathBuf),
+    /// Draws services and traffic in each repetition.
     Generated(RandomServicesDocument),
+    /// One group of identical services.
     Alike(IdenticalServicesDocument),
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct RandomServicesDocument {
+    /// Number of services.
     pub(super) services: usize,
     /// Number of callers per service, or `all`.
     pub(super) callers: FromStrValue<CallerCount>,
@@ -76,10 +86,12 @@ impl std::str::FromStr for CallerCount {
 
 /// A group of identical services.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct IdenticalServicesDocument {
     /// Number of services: a single value for all topologies, or one per topology.
     pub(super) count: Located<ServiceCounts>,
+    /// Requested millicores.
     pub(super) cpu: u64,
     /// Requested memory in mebibytes.
     pub(super) memory: u64,
@@ -89,14 +101,18 @@ pub(super) struct IdenticalServicesDocument {
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct WeightsDocument {
+    /// Weight of the traffic to a called service, such as 0.5.
     pub(super) request: f64,
+    /// Weight of the traffic back to the caller, such as 0.5.
     pub(super) response: f64,
 }
 
 /// The number of services on all topologies, or on each.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(
     untagged,
     expecting = "expected a number of services, or a list with one for each topology"

@@ -29,10 +29,14 @@ pub(super) const METRICS: [MetricSpec; 2] = [
 ];
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct LoadTestDocument {
+    /// Duration of each step.
     each: FromStrValue<Span>,
+    /// Request rate of each step, such as `[15/s, 30/s]`.
     rates: Vec<FromStrValue<RequestRate>>,
+    /// Maximum number of open requests from one node. Further requests fail at once.
     pub(super) in_flight: Option<Located<usize>>,
 }
 

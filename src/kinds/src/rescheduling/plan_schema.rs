@@ -1,5 +1,4 @@
-//! Serde types for the `rescheduling:` section and its events. The fields are documented on the
-//! validated types that are built from these.
+//! Serde types for the `rescheduling:` section and its events.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,49 +16,84 @@ use longhaul_dataplane::workload::RequestRate;
 use longhaul_experiment::plan::{DocumentTree, TimelineEntryDocument};
 use longhaul_network::intended::PathRule;
 
+#[cfg(feature = "schema")]
+type SectionForms =
+    longhaul_core::schema::Either<ReschedulingDocument, super::cluster::ClusterSectionDocument>;
+
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub(super) struct PlanSections {
+    /// Experiment in which services move while delays change.
+    #[cfg_attr(feature = "schema", schemars(with = "SectionForms"))]
     pub(super) rescheduling: Located<ReschedulingDocument>,
+    /// Events of each trial.
     #[serde(default)]
     pub(super) timeline: Vec<Located<TimelineEntryDocument<EventDocument>>>,
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(super::ReschedulingScenario: PlanSections);
+
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ReschedulingDocument {
+    /// Service graph, inline or as the path of a file.
     pub(super) application: Located<ApplicationDocument>,
+    /// Capacities of the nodes, or the path of a file that lists them.
     pub(super) nodes: Located<NodesDocument>,
+    /// Services that must not move, as a list or with their nodes, such as `{shop: n1}`.
     #[serde(default)]
     pub(super) pinned: PinnedServices,
+    /// Settings of single services, by name.
     #[serde(default)]
     pub(super) services: OrderedMap<ServiceSettingsDocument>,
+    /// Node of the clients.
     pub(super) clients: Option<Located<String>>,
+    /// Initial placement: `kubernetes`, `spread` or `random`. Default: `kubernetes`.
     pub(super) start: Option<Located<String>>,
+    /// Duration of a trial, such as 60s.
     pub(super) duration: Located<FromStrValue<Span>>,
+    /// Initial period that is excluded from the results.
     pub(super) warm_up: Option<Located<FromStrValue<Span>>>,
+    /// Requests that the clients send.
     pub(super) load: Located<LoadDocument>,
+    /// Steps of load that measure the throughput after `duration`.
     pub(super) load_test: Option<Located<LoadTestDocument>>,
+    /// Speed of all services.
     pub(super) service: ServiceDocument,
+    /// Time until a client gives up on a request.
     pub(super) timeout: Option<FromStrValue<Span>>,
+    /// Round-trip time within a node.
     pub(super) local_rtt: Option<FromStrValue<Rtt>>,
+    /// Time until a new instance answers.
     pub(super) start_time: Option<FromStrValue<Span>>,
+    /// Conditions under which the policy runs.
     pub(super) trigger: TriggerDocument,
+    /// Measure of the traffic that policies see: `bytes` or `calls`.
     pub(super) traffic: Option<Located<String>>,
 }
 
 /// The settings of one service.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct ServiceSettingsDocument {
+    /// Number of instances, which receive calls in turn.
     pub(super) replicas: Option<Located<usize>>,
+    /// Processing time of a call on one core.
     pub(super) time: Option<Located<ServiceTimeDocument>>,
+    /// Cores of each instance.
     pub(super) cores: Option<Located<u32>>,
+    /// Nodes on which the replicas start.
     pub(super) start: Option<Located<OneOrMoreNames>>,
+    /// Nodes on which the service may run.
     #[serde(default)]
     pub(super) nodes: Vec<Located<String>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "expected a name, or a list of names")]
 pub(super) enum OneOrMoreNames {
     One(String),
@@ -82,6 +116,9 @@ impl OneOrMoreNames {
 /// Services that must not move: a list of names, or a map from names to nodes.
 #[derive(Debug, Default)]
 pub(super) struct PinnedServices(pub(super) Vec<(Located<String>, Option<Located<String>>)>);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(PinnedServices: Vec<String>, OrderedMap<Option<String>>, ());
 
 impl<'de> Deserialize<'de> for PinnedServices {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -123,6 +160,9 @@ pub(super) enum ApplicationDocument {
     Inline(DocumentTree),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(ApplicationDocument: PathBuf, longhaul_application::ServiceGraph);
+
 impl<'de> Deserialize<'de> for ApplicationDocument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ApplicationVisitor)
@@ -148,39 +188,58 @@ impl<'de> Visitor<'de> for ApplicationVisitor {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct LoadDocument {
+    /// Request rate, such as 50/s.
     pub(super) rate: Option<FromStrValue<RequestRate>>,
+    /// Spacing of requests: `poisson` or `fixed`. Default: `poisson`.
     pub(super) arrivals: Option<Located<String>>,
+    /// Linear ramps of the rate, one after the other. The last rate stays.
     #[serde(default)]
     pub(super) stages: Vec<Located<LoadStageDocument>>,
     /// A trace file to replay instead of sending requests at `rate`.
     pub(super) trace: Option<Located<PathBuf>>,
+    /// Weight of each kind of request.
     pub(super) mix: Option<Located<OrderedMap<f64>>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct ServiceDocument {
+    /// Processing time of a call on one core.
     pub(super) time: Located<ServiceTimeDocument>,
+    /// Cores of each instance. Default: 1.
     pub(super) cores: Option<Located<u32>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct TriggerDocument {
+    /// Time between checks.
     pub(super) every: Located<FromStrValue<Span>>,
+    /// Mean response time above which the policy runs.
     pub(super) target: FromStrValue<Span>,
+    /// Share of failed requests above which the policy runs.
     pub(super) errors: Option<FromStrValue<Probability>>,
+    /// Period that each check looks back on.
     pub(super) window: Located<FromStrValue<Span>>,
+    /// Minimum time before the policy runs again.
     pub(super) cool_down: Located<FromStrValue<Span>>,
+    /// Share of the cost that a new placement must save.
     pub(super) least_gain: Option<FromStrValue<Probability>>,
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) enum EventDocument {
+    /// Replaces all delays with the matrix in this file.
     Matrix(PathBuf),
+    /// Makes the next new instance of this service fail.
     FailMove(String),
+    /// Changes paths or a shared link, like a rule of an impairment file.
     Link(Box<PathRule>),
 }

@@ -22,57 +22,79 @@ use longhaul_shaping::{AccessLink, PacketSelector, QueueConfig, SelectorError};
 const VERSION: &str = "longhaul/v1";
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ImpairmentDocument {
+    /// Version of the format: `longhaul/v1`.
     api_version: Located<String>,
     /// Path of the delay matrix, relative to the file.
     pub(super) matrix: Option<Located<PathBuf>>,
     /// Separate matrices for delay, jitter, loss and rate.
     #[serde(default)]
     pub(super) matrices: MatrixFiles,
+    /// Named lists of nodes or patterns, such as `{eu: [paris, oslo]}`.
     #[serde(default)]
     pub(super) regions: OrderedMap<Located<Vec<Located<String>>>>,
+    /// One-way delays between regions, such as `{eu: {us: 40ms}}`. They override the matrix.
     pub(super) delays: Option<Located<RegionDelays>>,
+    /// Ends of links that have no address or process.
     #[serde(default)]
     pub(super) routers: Vec<Located<String>>,
+    /// Links that paths share, by name.
     #[serde(default)]
     pub(super) links: OrderedMap<LinkDocument>,
+    /// Choice of the routes over `links`.
     pub(super) routing: Option<Located<RoutingDocument>>,
-    /// Per-node settings.
+    /// Settings for a node, a pattern or a region.
     #[serde(default)]
     pub(super) nodes: OrderedMap<NodeSettings>,
+    /// Whole number that makes random effects repeatable.
     pub(super) seed: Option<FromStrValue<Seed>>,
+    /// Largest IP packet in a lab, from 1280 to 65535 bytes. Default: 1500.
     pub(super) mtu: Option<FromStrValue<Mtu>>,
+    /// TCP settings of a lab's nodes.
     #[serde(default)]
     pub(super) tcp: TcpSettings,
+    /// Rule for every path.
     #[serde(default)]
     pub(super) defaults: Rule,
     /// Path rules; later rules override earlier ones field by field.
     #[serde(default)]
     pub(super) paths: Vec<Rule>,
-    /// Programs that a lab starts. This parser ignores them; the experiment code parses them.
+    /// Programs that a lab starts.
+    // The crate `kinds` parses them, and provides their schema.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<()>"))]
     pub(super) programs: Option<IgnoredAny>,
 }
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(super::IntendedNetwork: ImpairmentDocument);
 
 pub(super) type RegionDelays = OrderedMap<OrderedMap<Located<FromStrValue<Delay>>>>;
 
 /// File paths of the delay, jitter, loss and rate matrices, relative to the impairment file.
 #[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(super) struct MatrixFiles {
+    /// File with the delay of each path.
     pub(super) delay: Option<Located<PathBuf>>,
+    /// File with the jitter of each path.
     pub(super) jitter: Option<Located<PathBuf>>,
+    /// File with the loss of each path.
     pub(super) loss: Option<Located<PathBuf>>,
+    /// File with the bandwidth of each path.
     pub(super) rate: Option<Located<PathBuf>>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct NodeSettings {
     /// Networks that are reached through the node.
     #[serde(default)]
     pub(super) networks: Vec<FromStrValue<IpPrefix>>,
-    /// The access network, which also gives the defaults of `up` and `down`.
+    /// Access network, such as `lte`. It also gives the defaults of `up` and `down`.
     pub(super) profile: Option<FromStrValue<super::AccessProfile>>,
     /// Rate of the uplink, shared by all paths from the node.
     pub(super) up: Option<Located<FromStrValue<Rate>>>,

@@ -32,6 +32,9 @@ use longhaul_shaping::{
 #[serde(transparent)]
 pub struct PathRule(pub(super) Rule);
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(PathRule: Rule);
+
 impl PathRule {
     /// Returns `true` if the rule resets its paths to the applied state.
     pub fn puts_back(&self) -> bool {

@@ -19,6 +19,9 @@ pub(super) enum NodeSelector {
     Several(Vec<Located<String>>),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(NodeSelector: String, Vec<String>);
+
 impl<'de> Deserialize<'de> for NodeSelector {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(NodeSelectorVisitor)
@@ -64,6 +67,9 @@ pub(super) enum EndpointPair {
     Random,
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(EndpointPair: String, [NodeSelector; 2]);
+
 impl<'de> Deserialize<'de> for EndpointPair {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(EndpointPairVisitor)
@@ -104,6 +110,9 @@ pub(super) enum DistributionSpec {
     File(DistributionFile),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(DistributionSpec: String, DistributionFields);
+
 /// A file of quantiles, or of samples.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DistributionFile {
@@ -115,9 +124,12 @@ pub(super) enum DistributionFile {
 /// The YAML map form of a jitter distribution ([`DistributionSpec`]); exactly one field must be
 /// set.
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct DistributionFields {
+    /// File of quantiles in the format of `tc`'s `.dist` files.
     table: Option<PathBuf>,
+    /// File of measured delays.
     samples: Option<PathBuf>,
 }
 
@@ -159,6 +171,17 @@ pub(super) enum FlowSpread {
     Samples(PathBuf),
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(FlowSpread: String, Vec<String>, SpreadFields);
+
+#[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+struct SpreadFields {
+    /// File of measured delays.
+    samples: PathBuf,
+}
+
 impl<'de> Deserialize<'de> for FlowSpread {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(FlowSpreadVisitor)
@@ -187,13 +210,7 @@ impl<'de> Visitor<'de> for FlowSpreadVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<FlowSpread, A::Error> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Fields {
-            samples: PathBuf,
-        }
-
-        let fields = Fields::deserialize(MapAccessDeserializer::new(map))?;
+        let fields = SpreadFields::deserialize(MapAccessDeserializer::new(map))?;
         Ok(FlowSpread::Samples(fields.samples))
     }
 }
@@ -201,6 +218,9 @@ impl<'de> Visitor<'de> for FlowSpreadVisitor {
 /// A rate, or `none` for no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RateOrNone(pub Option<Rate>);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(RateOrNone: String);
 
 impl<'de> Deserialize<'de> for RateOrNone {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -222,11 +242,16 @@ impl FromStr for RateOrNone {
 
 /// Loss by the Gilbert–Elliott model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct GilbertElliottSpec {
+    /// Probability per packet of entering the bad state (p).
     to_bad: FromStrValue<Probability>,
+    /// Probability per packet of leaving the bad state (r).
     to_good: FromStrValue<Probability>,
+    /// Loss in the bad state.
     bad_loss: FromStrValue<Probability>,
+    /// Loss in the good state. Default: 0%.
     #[serde(default = "never")]
     good_loss: FromStrValue<Probability>,
 }
@@ -251,14 +276,20 @@ impl GilbertElliottSpec {
 
 /// Loss by the four-state model, with netem's parameter names and `tc`'s defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct FourStateSpec {
+    /// Probability that a burst of losses begins.
     p13: FromStrValue<Probability>,
+    /// Probability that a burst ends. Default: 100% minus `p13`.
     p31: Option<FromStrValue<Probability>>,
+    /// Probability of a good packet after a lost one within a burst. Default: 0%.
     #[serde(default = "never")]
     p32: FromStrValue<Probability>,
+    /// Probability of a lost packet after a good one within a burst. Default: 100%.
     #[serde(default = "always")]
     p23: FromStrValue<Probability>,
+    /// Probability of a single loss outside a burst. Default: 0%.
     #[serde(default = "never")]
     p14: FromStrValue<Probability>,
 }

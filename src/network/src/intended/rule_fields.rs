@@ -54,18 +54,32 @@ macro_rules! rule_fields {
         pub const RULE_FIELDS: &[RuleField] = &[$(RuleField { name: stringify!($name), help: $help }),*];
 
         #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         #[serde(deny_unknown_fields, rename_all = "camelCase", default, remote = "Self")]
+        #[cfg_attr(feature = "schema", schemars(rename = "Rule"))]
         pub(super) struct Rule {
+            /// Senders: a node, a pattern with one `*`, a region, or a list. Default: all.
             pub(super) from: Option<Located<NodeSelector>>,
+            /// Receivers: a node, a pattern with one `*`, a region, or a list. Default: all.
             pub(super) to: Option<Located<NodeSelector>>,
+            /// Both ends, for both directions, such as `[paris, [oslo, tokyo]]`.
             pub(super) between: Option<Located<EndpointPair>>,
+            /// Restricts the rule to a protocol or port, such as `udp` or `tcp:22`.
+            #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
             pub(super) service: Option<Located<ProtocolPorts>>,
+            /// Protocols or ports that are not impaired, such as `[tcp:22]`.
+            #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
             pub(super) except: Vec<Located<ProtocolPorts>>,
-            $(pub(super) $name: Option<Located<$type>>,)*
-            /// The link that the rule changes, in place of paths.
+            $(
+                #[cfg_attr(feature = "schema", schemars(description = $help))]
+                pub(super) $name: Option<Located<$type>>,
+            )*
+            /// In an event, the shared link to change instead of paths.
             pub(super) name: Option<Located<String>>,
+            /// In an event, the new state of the shared link: `failed` or `up`.
             pub(super) state: Option<Located<LinkState>>,
-            /// Always `None` after parsing, which converts it to `delay`.
+            /// Round-trip time, half of which becomes the `delay` of each direction.
+            // Always `None` after parsing.
             pub(super) rtt: Option<Located<FromStrValue<DelayChange>>>,
             /// Change of the sender's uplink. Files set it under `nodes`.
             #[serde(skip)]

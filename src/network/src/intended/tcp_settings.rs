@@ -16,9 +16,11 @@ const MAX_NAME: usize = 15;
 
 /// TCP settings for all nodes. A field that is `None` keeps its default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct TcpSettings {
+    /// Congestion control algorithm, such as `cubic`, `bbr` or `reno`.
     pub congestion: Option<CongestionControl>,
     /// Size up to which the kernel grows a connection's send buffer.
     pub send_buffer: Option<BufferSize>,
@@ -31,10 +33,16 @@ pub struct TcpSettings {
 #[serde(try_from = "String")]
 pub struct CongestionControl(String);
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(CongestionControl: String);
+
 /// The size of a socket buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BufferSize(u32);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(BufferSize: String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

@@ -69,27 +69,44 @@ enum InvalidScheduleError {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct ScheduleDocument {
+    /// Version of the format: `longhaul/v1`.
     api_version: String,
+    /// Steps with their own times, instead of `every` and `matrices`.
     timeline: Option<Vec<StepDocument>>,
+    /// Time for which each of the `matrices` applies, such as 10m.
     every: Option<StepOffset>,
+    /// Files of the matrices that apply in turn.
     matrices: Option<Vec<String>>,
+    /// Duration of one pass through `timeline`. Required with `repeat`.
     length: Option<StepOffset>,
+    /// Time from which no further step begins.
     until: Option<StepOffset>,
+    /// Number of passes, or `forever`.
     repeat: Option<FromStrValue<RepeatCount>>,
 }
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(Schedule: ScheduleDocument);
+
 #[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct StepDocument {
+    /// Time since the start of the pass, such as 30s.
     at: StepOffset,
+    /// File of the matrix that applies from then on.
     matrix: String,
 }
 
 /// A time offset in a schedule file: a duration with a unit, or a plain number of seconds.
 #[derive(Debug, Clone, Copy)]
 struct StepOffset(Span);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(StepOffset: String);
 
 impl<'de> Deserialize<'de> for StepOffset {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

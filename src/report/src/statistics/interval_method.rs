@@ -29,6 +29,7 @@ const ROUNDING: f64 = 1e-12;
 
 /// A condition under which an interval holds. A user can state the first two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum DistributionAssumption {
     Normal,

@@ -90,13 +90,22 @@ impl fmt::Display for QueueSettings {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueueDocument(pub QueueConfig);
 
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(QueueDocument: String, QueueFields);
+
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct QueueFields {
+    /// Queue discipline: `fifo`, `codel`, `fq_codel` or `pie`.
     kind: String,
+    /// Size of the queue, such as 50ms, 100 (packets) or 150kB.
     limit: Option<String>,
+    /// Marks packets that support ECN instead of dropping them.
     ecn: Option<bool>,
+    /// Waiting time that the discipline aims for, such as 5ms.
     target: Option<FromStrValue<Span>>,
+    /// Period over which the discipline judges the waiting time, such as 100ms.
     interval: Option<FromStrValue<Span>>,
 }
 

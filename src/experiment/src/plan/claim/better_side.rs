@@ -2,7 +2,7 @@
 
 use super::ExpectedResult;
 use super::definition::{Claim, FavourableBoundSide};
-use crate::plan::document::ClaimDocument;
+use crate::plan::claim_document::ClaimDocument;
 use crate::plan::error::{LocatedPlanError, PlanErrorKind};
 use crate::trial_outcome::{MetricDirection, MetricSpec};
 

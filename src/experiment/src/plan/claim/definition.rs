@@ -79,6 +79,7 @@ pub enum SweepPointSelection {
 
 /// The side of its bounds on which a claim is exceeded instead of refuted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum FavourableBoundSide {
     Above,

@@ -1,7 +1,7 @@
 //! Resolves the sweep points that a claim refers to.
 
 use super::definition::SweepPointSelection;
-use crate::plan::document::{ClaimDocument, PointSelectionDocument};
+use crate::plan::claim_document::{ClaimDocument, PointSelectionDocument};
 use crate::plan::error::{LocatedPlanError, PlanErrorKind};
 use crate::plan::known_names::{ReferenceableNames, known};
 use crate::plan::value_conversion::plain_text;

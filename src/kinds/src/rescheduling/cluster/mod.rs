@@ -65,28 +65,46 @@ struct PlanSections {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct ClusterSectionDocument {
+#[cfg_attr(feature = "schema", schemars(title = "with manifests"))]
+pub(super) struct ClusterSectionDocument {
+    /// Application to deploy in the cluster.
     application: ApplicationDocument,
+    /// Services that must not move, as a list or with their nodes, such as `{shop: n1}`.
     #[serde(default)]
     pinned: PinnedServices,
+    /// Initial placement: `kubernetes`, `spread` or `random`. Default: `kubernetes`.
     start: Option<Located<String>>,
+    /// Node of the clients.
     clients: Option<Located<String>>,
+    /// Duration of a trial, such as 60s.
     duration: Located<FromStrValue<Span>>,
+    /// Initial period that is excluded from the results.
     warm_up: Option<Located<FromStrValue<Span>>>,
+    /// Requests that the clients send.
     load: Located<LoadDocument>,
+    /// Steps of load that measure the throughput after `duration`.
     load_test: Option<Located<LoadTestDocument>>,
+    /// Time until a client gives up on a request.
     timeout: Option<FromStrValue<Span>>,
+    /// Conditions under which the policy runs.
     trigger: TriggerDocument,
+    /// Measure of the traffic that policies see: `bytes` or `calls`.
     traffic: Option<Located<String>>,
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ApplicationDocument {
+    /// Files or folders of namespaced Kubernetes objects.
     manifests: Located<OneOrMoreNames>,
+    /// Service that receives the load.
     entry: String,
+    /// Port of the `entry` Service.
     port: Option<u16>,
+    /// Path to GET for each kind of request. The trigger probes the first.
     #[serde(default)]
     requests: OrderedMap<Located<String>>,
 }

@@ -25,27 +25,42 @@ use longhaul_shaping::{Hop, Impairment, NodeAttachment, QueueDocument, Topology}
 
 /// A link, or the settings of its reverse direction.
 #[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(in crate::intended) struct LinkDocument {
+    /// Two nodes, regions or routers that the link joins.
     between: Option<Located<EndpointPair>>,
+    /// One-way delay, such as 10ms.
     delay: Option<Located<FromStrValue<Delay>>>,
+    /// Variation of the delay, such as 2ms.
     jitter: Option<Located<FromStrValue<Span>>>,
+    /// Distribution of the jitter: `uniform`, `normal`, `pareto` or `paretonormal`.
     distribution: Option<Located<DistributionSpec>>,
+    /// Share of packets that are lost, such as 1%.
     loss: Option<Located<FromStrValue<Probability>>>,
+    /// Mean number of packets that are lost in a row.
     burst_length: Option<Located<FromStrValue<BurstLength>>>,
+    /// Bursty loss by the Gilbert-Elliott model.
     bursts: Option<Located<GilbertElliottSpec>>,
+    /// Loss by netem's four-state Markov model.
     states: Option<Located<FourStateSpec>>,
+    /// Share of packets with a flipped bit.
     corrupt: Option<Located<FromStrValue<Probability>>>,
+    /// Bandwidth of each direction, such as 10mbit.
     rate: Option<Located<RateOrNone>>,
+    /// Size or discipline of the queue for `rate`. Default: 100ms.
     queue: Option<Located<QueueDocument>>,
-    /// The settings that differ from the second end to the first.
+    /// Other values for the direction from the second end to the first.
     back: Option<Located<Box<LinkDocument>>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::intended) struct RoutingDocument {
+    /// Quantity that routes minimise: `delay` or `hops`. Default: `delay`.
     pub(super) by: Option<RoutingMetric>,
+    /// Time until routes follow a failure or repair. Default: 0s.
     convergence: Option<FromStrValue<Span>>,
 }
 
