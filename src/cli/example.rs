@@ -1,5 +1,6 @@
 //! `longhaul example`: writes the files that the examples in the help and the manual use.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 
 use super::paper_example::{PLAN, PaperExample};
+use super::schema::SchemaKind;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
@@ -141,28 +143,30 @@ const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let files = files();
-    let mut texts: Vec<(PathBuf, &str)> = files
+    let mut texts: BTreeMap<String, &str> = files
         .iter()
-        .map(|file| (args.folder.join(file.path), file.text))
+        .map(|file| (file.path.to_owned(), file.text))
         .collect();
     for paper in PaperExample::value_variants() {
-        let folder = args.folder.join(paper.name());
-        texts.extend(
-            paper
-                .files()
-                .iter()
-                .map(|(name, text)| (folder.join(name), *text)),
-        );
+        for &(name, text) in paper.files() {
+            texts.insert(format!("{}/{name}", paper.name()), text);
+        }
     }
-    for (path, text) in &texts {
-        check(path, text)?;
+    for kind in SchemaKind::value_variants() {
+        let schema = kind.file();
+        texts.insert(schema.path.to_owned(), schema.text);
     }
-    for (path, text) in texts {
+    for (name, text) in &texts {
+        check(&args.folder.join(name), &schema_line(name), text)?;
+    }
+    for (name, text) in texts {
+        let path = args.folder.join(&name);
+        let text = schema_line(&name) + text;
         let folder = path.parent().unwrap_or(&args.folder);
         fs::create_dir_all(folder)
             .map_err(remedy::writing)
             .with_context(|| format!("cannot create the folder {}", shown_path(folder)))?;
-        storage::write(&path, text)?;
+        storage::write(&path, text.as_str())?;
     }
     for file in &files {
         writeln!(out, "{:<24} {}", file.path, file.purpose)?;
@@ -175,6 +179,11 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             "{path:<24} plan of `run --example {name}`, with its inputs"
         )?;
     }
+    writeln!(
+        out,
+        "{:<24} JSON Schemas, with which editors complete fields",
+        "schemas/"
+    )?;
     let folder = shown_path(&args.folder);
     let enter = if args.folder == Path::new(".") {
         String::new()
@@ -198,15 +207,32 @@ fn files() -> Vec<ExampleFile> {
     files
 }
 
-/// Fails if `path` exists with content other than `text`.
-fn check(path: &Path, text: &str) -> anyhow::Result<()> {
+/// Returns the line that points editors to the schema of an example file, or an empty string.
+fn schema_line(path: &str) -> String {
+    // The inputs of the papers' plans get none, as `--resume` compares them with the built-in ones.
+    let kind = match path.rsplit('/').next() {
+        Some(PLAN) => SchemaKind::Plan,
+        Some("net.yaml") => SchemaKind::Impairments,
+        Some("lab.yaml") => SchemaKind::Lab,
+        Some("day.yaml") => SchemaKind::Schedule,
+        Some("edge.yaml") => SchemaKind::Inventory,
+        Some("domains.yaml") => SchemaKind::Domains,
+        _ => return String::new(),
+    };
+    let up = "../".repeat(path.matches('/').count());
+    format!("# yaml-language-server: $schema={up}{}\n", kind.file().path)
+}
+
+/// Fails if `path` exists with content other than `text`, with or without `first_line`.
+fn check(path: &Path, first_line: &str, text: &str) -> anyhow::Result<()> {
     let existing = match fs::read(path) {
         Ok(existing) => existing,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error).with_context(|| shown_path(path)),
     };
+    let rest = existing.strip_prefix(first_line.as_bytes());
     ensure!(
-        existing == text.as_bytes(),
+        rest.unwrap_or(&existing) == text.as_bytes(),
         "{} already exists with other content; name a new folder",
         shown_path(path)
     );

@@ -46,6 +46,7 @@ mod reject;
 mod replay;
 mod report;
 mod run;
+mod schema;
 mod selector_options;
 mod set_impairments;
 mod shared_args;
@@ -165,6 +166,7 @@ enum CliCommand {
     Proxy(proxy::ProxyArgs),
     Service(service::ServiceArgs),
     Manifests(kube::ManifestsArgs),
+    Schema(schema::SchemaArgs),
     Completions(man_and_completions::CompletionArgs),
     Man(man_and_completions::ManArgs),
 }
@@ -330,6 +332,7 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Proxy(args) => proxy::run(&args, out),
         CliCommand::Service(args) => service::run(args, out),
         CliCommand::Manifests(args) => kube::run_manifests(&args, out),
+        CliCommand::Schema(args) => schema::run(&args, out),
         CliCommand::Completions(args) => man_and_completions::run_completions(&args, out),
         CliCommand::Man(args) => man_and_completions::run_man(&args, out),
     }

@@ -42,6 +42,36 @@ fn example_command_is_idempotent_and_keeps_user_edits() {
 }
 
 #[test]
+fn example_files_point_to_the_schemas_that_the_command_prints() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    // A file that only lacks the line is not a user's edit.
+    let plain = include_str!("../../examples/first/net.yaml");
+    fs::write(folder.join("net.yaml"), plain).unwrap();
+    expect_exit(folder, "example .", 0);
+    for (name, kind, field) in [
+        ("plan.yaml", "plan", "strategies"),
+        ("dreams/plan.yaml", "plan", "domains"),
+        ("net.yaml", "impairments", "paths"),
+        ("lab.yaml", "lab", "programs"),
+        ("day.yaml", "schedule", "every"),
+        ("edge.yaml", "inventory", "hosts"),
+        ("servers/domains.yaml", "domains", "affinities"),
+    ] {
+        let path = folder.join(name);
+        let text = fs::read_to_string(&path).unwrap();
+        let line = text.lines().next().unwrap();
+        let target = line.strip_prefix("# yaml-language-server: $schema=");
+        let written = fs::read(path.parent().unwrap().join(target.unwrap())).unwrap();
+        assert_eq!(written, longhaul(folder, &["schema", kind]).stdout);
+        let schema: serde_json::Value = serde_json::from_slice(&written).unwrap();
+        assert!(schema["properties"][field].is_object(), "{name}");
+    }
+    let refusal = expect_exit(folder, "schema matrix", 2);
+    assert!(refusal.contains("inventory"), "{refusal}");
+}
+
+#[test]
 fn paper_examples_run_from_an_empty_folder_and_equal_their_written_plans() {
     for name in ["trade", "qedgeproxy", "dreams"] {
         let folder = tempfile::tempdir().unwrap();

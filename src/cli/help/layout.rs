@@ -234,7 +234,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
     (
         "Tools",
         &[],
-        &["bench", "kernel", "completions", "man", "help"],
+        &["bench", "kernel", "schema", "completions", "man", "help"],
     ),
 ];
 

@@ -79,6 +79,8 @@ subjects:
     forms: {plain: {settings: FOLDER=one, samples: [FOLDER=two]}}
   - name: doctor
     forms: {plain: {keep: '^file .*'}}
+  - name: schema
+    forms: {plain: {settings: KIND=schedule, samples: [KIND=inventory]}}
   - name: completions
     forms: {plain: {settings: SHELL=bash, samples: [SHELL=fish]}}
   - name: man
