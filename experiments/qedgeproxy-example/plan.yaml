@@ -1,7 +1,7 @@
 # QEdgeProxy (arXiv 2512.18915), section VII-D1, figure 10, with real proxies, services and clients.
 #
 # Size is halved: 15 nodes, 5 instances and 30 + 16 clients, for the paper's 30, 10 and 60 + 30.
-# Time is shortened: a trial takes 20 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
+# Time is shortened: a trial takes 23 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
 # timers shrink by the same factor. A client's rate and the latency limit are the paper's.
 apiVersion: longhaul/v1
 name: qedgeproxy-example
@@ -21,7 +21,7 @@ strategies:
   - {name: QEdgeProxy, policy: qedgeproxy, parameters: {interval: 1s, cooldown: 1s}}
 
 balancing:
-  duration: 20s
+  duration: 23s
   warmUp: 2s
   # The paper gives no service time. 5.5 ms is the assumption of our other plans for this paper.
   # The comparisons depend on it: with slower services, proxy-mity fails in more of the draws.
@@ -34,7 +34,7 @@ balancing:
   connections: opened
 
 timeline:
-  - {at: 4s, do: {join: {nodes: 8, each: 2}}}
+  - {at: 7s, do: {join: {nodes: 8, each: 2}}}
 
 # At this size, the surge overloads proxy-mity in fewer than half of the draws, and the others are ties.
 # Four repetitions cannot rank the strategies, so no claim does. The figure and the table show them all.
