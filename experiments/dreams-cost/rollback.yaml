@@ -35,6 +35,7 @@ claims:
     metric: undone
     of: failing target
     atLeast: 1
+    invariant: true
   # longhaul's own questions.
   - id: D16
     says: "after a rollback, no service is missing or runs twice"

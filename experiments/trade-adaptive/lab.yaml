@@ -48,6 +48,7 @@ claims:
     metric: lost
     of: TraDE
     atMost: 0
-  - {says: nor with the search, metric: lost, of: search, between: [0, 0]}
+    invariant: true
+  - {says: nor with the search, metric: lost, of: search, atMost: 0, invariant: true}
   - {says: "lower response time than NetMARKS (figure 11)", metric: meanTime, of: NetMARKS, above: TraDE}
   - {says: "lower response time than with Kubernetes' default", metric: meanTime, of: Kubernetes, above: TraDE}
