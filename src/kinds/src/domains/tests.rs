@@ -36,7 +36,7 @@ fn load_on(
                 "plan.yaml" => text.as_bytes(),
                 "ten.yaml" => TEN.as_bytes(),
                 "fixed.yaml" => {
-                    return Ok(TEN.replace(", domain:", ", fixed: true, domain:").into());
+                    return Ok(TEN.replace("{name: ms", "{fixed: true, name: ms").into());
                 }
                 _ => clouds.as_bytes(),
             }
