@@ -30,6 +30,7 @@ pub(crate) mod sweep;
 mod testbed_kind;
 mod testbed_options;
 pub(crate) mod topology;
+mod topology_overrides;
 mod trial_id;
 mod value_conversion;
 pub(crate) mod value_override;

@@ -1,7 +1,5 @@
 //! Builds a plan's topologies from a file or a generator, and scales their delays.
 
-use std::path::Path;
-
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::topology::{NameError, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
@@ -17,9 +15,9 @@ use serde_json::{Map, Value};
 
 use super::delay_adjustments::{scaled, with_profiles};
 use super::document::{TopologyDocument, UniformMatrixDocument};
-use super::document_tree::DocumentTree;
 use super::error::{LocatedPlanError, PlanError, PlanErrorKind, out_of_range};
 use super::file_reader::PlanFileReader;
+use super::topology_overrides::impairment_file;
 
 /// A named set of nodes and the paths between them.
 #[derive(Debug, Clone)]
@@ -108,46 +106,6 @@ pub(crate) fn topology(
             || !intended.tcp().is_empty())
         .then_some(intended),
     })
-}
-
-/// Reads an impairment file and applies the overrides in the topology's `set` field.
-fn impairment_file(
-    document: &TopologyDocument,
-    file: &Path,
-    read: PlanFileReader,
-) -> Result<IntendedNetwork, PlanError> {
-    let Some(set) = &document.set else {
-        return Ok(IntendedNetwork::load(file, ReadOptions::default(), read)?);
-    };
-    let Ok(mut tree @ DocumentTree::Fields(_)) = yaml::parse::<DocumentTree>(&read(file)?) else {
-        IntendedNetwork::load(file, ReadOptions::default(), read)?;
-        let to = "impairment files in YAML";
-        return Err((set.spot, PlanErrorKind::Belongs { field: "set", to }).into());
-    };
-    for (path, value) in &set.value.0 {
-        tree.put(&path.value, value.clone()).ok_or_else(|| {
-            let missing = format!("no such field in {}", file.display());
-            (
-                path.spot,
-                PlanErrorKind::NothingToSet {
-                    path: path.value.clone(),
-                    missing,
-                },
-            )
-        })?;
-    }
-    let changed = tree.to_string().into_bytes();
-    Ok(IntendedNetwork::load(
-        file,
-        ReadOptions::default(),
-        |path| {
-            if path == file {
-                Ok(changed.clone())
-            } else {
-                read(path)
-            }
-        },
-    )?)
 }
 
 impl TopologyDocument {
