@@ -13,7 +13,7 @@ strategies:                        # `longhaul policies` lists all with their pa
   - {name: DREAMS, policy: dreams}
 
 domains:
-  application: {generated: {each: 5, links: 3}}       # or {file: services.yaml}
+  application: {generated: {each: 5, links: 3}}       # or {file: domains.yaml}
   limits: [{least: 2, most: 8}]    # services per domain
   duration: 60s
   propose: {every: 2s, timeout: 1s}

@@ -14,7 +14,7 @@ strategies:                        # `longhaul policies` lists all with their pa
   - {name: TraDE, policy: pga}
 
 placement:
-  services: {generated: {services: 20, callers: 2, kilobytes: 100, cpu: 400}}   # or {graph: services.yaml}
+  services: {generated: {services: 20, callers: 2, kilobytes: 100, cpu: 400}}   # or {graph: graph.yaml}
   nodes: {slack: 1.5}              # total capacity is 1.5 times the demand; or {cpu: 4000, memory: 16384}
   start: spread
   time: 250ms                      # time limit per placement; without it, each policy decides when to stop
