@@ -77,6 +77,39 @@ plan:
   - topologies: [{profile: lte, queue: {kind: codel}}, {profile: {n1: lte}}]
 """
 
+# Each `<right|wrong>` gives one file that the program reads, and one that it refuses.
+MISTAKES = """
+impairments defaults: {distribution: <normal|nromal>}
+impairments defaults: {queue: {kind: <fq_codel|fqcodel>}}
+impairments defaults: {keepOrder: <"true"|yes>}
+impairments defaults: {from: <null|a>}
+impairments paths: [{<from|name>: a}]
+impairments paths: [{<to|state>: failed}]
+impairments nodes: {a: {profile: <LTE|ltee>}, b: {profile: starlink}}
+impairments links: {l: {<between: [a, b], |>back: {rate: 1mbit}}}
+impairments programs: {start: [{name: a, run: b, cwd: c, restart: <no|always>}]}
+impairments programs: {start: [{<name: a, |>run: b}], prepare: [{run: c}]}
+impairments programs: {start: [{name: a<, run: b|>}]}
+schedule repeat: <forever|forevr>
+schedule repeat: <2|0>
+schedule repeat: <"2"|1.5>
+plan apiVersion: longhaul/<v1|v2>
+plan testbed: <simulation|simulaton>
+plan testbed: <lab|null>
+plan virtual: {memory: <"2048"|2Gi>}
+plan backend: <null|netm>
+plan topologies: [{profile: {a: <4g|6g>}}]
+plan faults: <kill|kil>
+plan faults: [partition, <kill|kil>]
+plan faults: {kinds: [<powerLoss|powerloss>]}
+plan faults: {<kinds: kill, |>count: 2}
+plan programs: {duration: 1s, check: [{run: a}, <linearizable|linearisable>]}
+plan programs: {duration: 1s, start: [{name: a, run: b<|, cwd: c>}]}
+plan programs: {duration: 1s, load: [{run: b<|, name: a>}]}
+"""
+VERSION = {"apiVersion": "longhaul/v1"}
+COMMON = VERSION | {"name": "a", "testbed": "lab", "topologies": [], "strategies": []}
+
 
 def parse(text):
     """Parses YAML 1.2, in which `on` and `no` are strings."""
@@ -164,6 +197,16 @@ def names_at(root, path):
     return {name for it in found for name in it.get("properties", {})}
 
 
+def parts(value):
+    """Yields every map in a schema, except the forms that editors do not suggest."""
+    if isinstance(value, dict) and value.get("if") is not True and "doNotSuggest" not in value:
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from parts(item)
+
+
 class Schemas(unittest.TestCase):
     def test_schemas_are_valid(self):
         for schema in SCHEMAS.values():
@@ -199,6 +242,31 @@ class Schemas(unittest.TestCase):
                     parent[key] = parent.pop(key + "x")
         self.assertFalse(accepted)
         self.assertGreater(len(tried), 500)
+
+    def test_wrong_words_and_missing_or_misplaced_fields_are_rejected(self):
+        for line in MISTAKES.strip().splitlines():
+            kind, text = line.split(" ", 1)
+            base = COMMON | {"programs": {"duration": "1s"}} if kind == "plan" else VERSION
+            right, wrong = (parse(re.sub(r"<(.*)\|(.*)>", side, text)) for side in (r"\1", r"\2"))
+            with self.subTest(line):
+                self.assertTrue(WHOLE[kind].is_valid(base | right))
+                self.assertFalse(WHOLE[kind].is_valid(base | wrong))
+
+    def test_a_plan_needs_an_experiment(self):
+        self.assertFalse(WHOLE["plan"].is_valid(COMMON))
+
+    def test_editors_get_readable_texts_and_no_null(self):
+        for schema in SCHEMAS.values():
+            for name, definition in schema["definitions"].items():
+                if "properties" in definition:
+                    self.assertIn("title", definition, name)
+            for part in parts(schema):
+                self.assertNotIn("null", part.get("type", []), part)
+                self.assertNotIn("examples", part)
+                text = part.get("description", "")
+                self.assertNotRegex(text, r"^[a-z]+ ")
+                if "`" in text:
+                    self.assertEqual(part["markdownDescription"], text)
 
     def test_events_belong_to_their_kind(self):
         for section in SECTIONS:

@@ -68,7 +68,7 @@ fn parameter(definition: &Definition) -> Value {
         definition.default
     );
     match definition.kind {
-        Kind::Choice(choices) => json!({ "description": description, "examples": choices }),
+        Kind::Choice(choices) => json!({ "description": description, "enum": choices }),
         _ => json!({ "description": description }),
     }
 }

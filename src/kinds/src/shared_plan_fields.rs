@@ -20,6 +20,11 @@ use longhaul_experiment::time_scale::TimeScale;
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
 
+pub(crate) const ARRIVALS: [(&str, ArrivalProcess); 2] = [
+    ("poisson", ArrivalProcess::Poisson),
+    ("fixed", ArrivalProcess::Fixed),
+];
+
 /// Maximum duration of an experiment.
 pub(crate) const MAX_DURATION: Span = Span::from_secs(1_000_000);
 
@@ -202,11 +207,7 @@ pub(crate) fn cores(at: Option<&Located<u32>>) -> Result<usize, LocatedPlanError
 }
 
 fn arrivals(at: Option<&Located<String>>) -> Result<ArrivalProcess, LocatedPlanError> {
-    let keywords = [
-        ("poisson", ArrivalProcess::Poisson),
-        ("fixed", ArrivalProcess::Fixed),
-    ];
-    word(at, "arrival process", &keywords)
+    word(at, "arrival process", &ARRIVALS)
 }
 
 /// Looks up a keyword in a table of choices. If no keyword is given, the first choice is used.

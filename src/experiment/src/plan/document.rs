@@ -12,6 +12,8 @@ use super::node_draws::DrawDefault;
 use super::value_conversion::plain_text;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
+#[cfg(feature = "schema")]
+use longhaul_network::intended::AccessProfile;
 use longhaul_network::intended::TcpSettings;
 use longhaul_shaping::{BackendChoice, Distribution};
 
@@ -70,6 +72,7 @@ pub(crate) struct PlanDocument {
     pub(crate) question: Option<String>,
     /// Testbed of the trials: `simulation`, `lab`, `virtual`, `hosts` or `kubernetes`.
     #[serde(default, deserialize_with = "present")]
+    #[cfg_attr(feature = "schema", schemars(extend("words" = testbed_names())))]
     pub(crate) testbed: Option<Located<String>>,
     /// Seed of the repetitions' random draws. Default: 1.
     pub(crate) seed: Option<Located<u64>>,
@@ -86,6 +89,7 @@ pub(crate) struct PlanDocument {
     /// TCP settings of all topologies, which override those of their impairment files.
     pub(crate) tcp: Option<Located<TcpSettings>>,
     /// Backend that delays packets: `auto`, `netem` or `userspace`. Default: `auto`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<BackendChoice>"))]
     pub(super) backend: Option<Located<FromStrValue<BackendChoice>>>,
     /// Options of virtual time.
     #[serde(rename = "virtual")]
@@ -113,6 +117,15 @@ pub(crate) struct PlanDocument {
 
 #[cfg(feature = "schema")]
 longhaul_core::written_as!(super::ScenarioInput<'_>: PlanDocument);
+
+#[cfg(feature = "schema")]
+type ProfileForms = longhaul_core::schema::Either<AccessProfile, OrderedMap<AccessProfile>>;
+
+#[cfg(feature = "schema")]
+fn testbed_names() -> Vec<&'static str> {
+    let testbeds = super::TestbedKind::ALL.iter();
+    testbeds.map(|testbed| testbed.labels().name).collect()
+}
 
 /// Deserializes a field that may be absent but not null.
 fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
@@ -206,6 +219,7 @@ pub(crate) struct TopologyDocument {
     /// Variation of every delay, such as 1ms.
     pub(super) jitter: Option<Located<FromStrValue<Span>>>,
     /// Distribution of the jitter: `uniform`, `normal`, `pareto` or `paretonormal`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = Distribution::ALL.map(|it| it.to_string()))))]
     pub(super) distribution: Option<Located<FromStrValue<Distribution>>>,
     /// Correlation of each delay with the previous one.
     pub(super) jitter_correlation: Option<Located<FromStrValue<Probability>>>,
@@ -229,10 +243,7 @@ pub(crate) struct TopologyDocument {
     )]
     pub(super) queue: Option<Located<serde_json::Value>>,
     /// The access profile of all nodes, or a map from nodes to their profiles.
-    #[cfg_attr(
-        feature = "schema",
-        schemars(with = "Option<longhaul_core::schema::Either<String, OrderedMap<String>>>")
-    )]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<ProfileForms>"))]
     pub(super) profile: Option<Located<serde_json::Value>>,
     /// TCP settings, which override those of the plan.
     pub(crate) tcp: Option<Located<TcpSettings>>,

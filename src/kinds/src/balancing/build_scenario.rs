@@ -28,6 +28,16 @@ use longhaul_experiment::plan::{
     check_all, failure_of, out_of_range,
 };
 
+pub(super) const DISCIPLINES: [(&str, QueueDiscipline); 2] = [
+    ("fifo", QueueDiscipline::Fifo),
+    ("sharing", QueueDiscipline::Sharing),
+];
+
+pub(super) const CONNECTIONS: [(&str, ConnectionMode); 2] = [
+    ("ready", ConnectionMode::Ready),
+    ("opened", ConnectionMode::Opened),
+];
+
 /// Maximum number of clients per node in one `clients` entry or timeline event.
 const MAX_CLIENTS: u32 = 10_000;
 
@@ -90,11 +100,13 @@ fn without_events(
     measured: Option<&MeasuredTimes>,
     input: &ScenarioInput,
 ) -> Result<BalancingScenario, PlanBuildError> {
-    let ways = [
-        ("ready", ConnectionMode::Ready),
-        ("opened", ConnectionMode::Opened),
-    ];
-    let connections = || word(document.connections.as_ref(), "connection mode", &ways);
+    let connections = || {
+        word(
+            document.connections.as_ref(),
+            "connection mode",
+            &CONNECTIONS,
+        )
+    };
     let independent = check_all([
         failure_of(times(document)),
         failure_of(window(document)),
@@ -159,11 +171,7 @@ fn service(
     document: &ServiceDocument,
     measured: Option<&MeasuredTimes>,
 ) -> Result<ServiceSettings, PlanBuildError> {
-    let disciplines = [
-        ("fifo", QueueDiscipline::Fifo),
-        ("sharing", QueueDiscipline::Sharing),
-    ];
-    let discipline = word(document.discipline.as_ref(), "discipline", &disciplines);
+    let discipline = word(document.discipline.as_ref(), "discipline", &DISCIPLINES);
     let time = measured.map_or_else(|| service_time(&document.time), |times| Ok(times.summary()));
     let ((time, cores), discipline) = both(both(time, cores(document.cores.as_ref())), discipline)?;
     Ok(ServiceSettings {

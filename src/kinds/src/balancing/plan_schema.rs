@@ -7,6 +7,10 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 
+#[cfg(feature = "schema")]
+use super::build_scenario::{CONNECTIONS, DISCIPLINES};
+#[cfg(feature = "schema")]
+use crate::shared_plan_fields::ARRIVALS;
 use crate::shared_plan_fields::{LoadStageDocument, ServiceTimeDocument};
 use longhaul_core::units::{Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OneOrMany, OrderedMap};
@@ -48,6 +52,7 @@ pub(super) struct BalancingDocument {
     /// Round-trip time within a node.
     pub(super) local_rtt: Option<FromStrValue<Rtt>>,
     /// State of connections: `ready` or `opened`. Opening one takes a round trip.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = CONNECTIONS.map(|it| it.0))))]
     pub(super) connections: Option<Located<String>>,
     /// Time between measurements of round trips.
     pub(super) probe_every: Option<FromStrValue<Span>>,
@@ -62,6 +67,7 @@ pub(super) struct ServiceDocument {
     /// Cores of each instance. Default: 1.
     pub(super) cores: Option<Located<u32>>,
     /// Use of the cores by requests: `fifo` or `sharing`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = DISCIPLINES.map(|it| it.0))))]
     pub(super) discipline: Option<Located<String>>,
 }
 
@@ -140,6 +146,7 @@ pub(super) struct ClientsDocument {
     /// Request rate of each client, such as 10/s.
     pub(super) rate: Option<FromStrValue<RequestRate>>,
     /// Spacing of requests: `poisson` or `fixed`. Default: `poisson`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = ARRIVALS.map(|it| it.0))))]
     pub(super) arrivals: Option<Located<String>>,
     /// Linear ramps of the rate, one after the other. The last rate stays.
     #[serde(default)]

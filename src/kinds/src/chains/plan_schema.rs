@@ -2,6 +2,8 @@
 
 use serde::Deserialize;
 
+#[cfg(feature = "schema")]
+use crate::shared_plan_fields::ARRIVALS;
 use crate::shared_plan_fields::LoadStageDocument;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_core::yaml::{FromStrValue, Located};
@@ -96,6 +98,7 @@ pub(super) struct LoadDocument {
     /// Request rate, such as 100/s.
     pub(super) rate: FromStrValue<RequestRate>,
     /// Spacing of requests: `poisson` or `fixed`. Default: `poisson`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = ARRIVALS.map(|it| it.0))))]
     pub(super) arrivals: Option<Located<String>>,
     /// Linear ramps of the rate, one after the other. The last rate stays.
     #[serde(default)]

@@ -16,6 +16,13 @@ use super::{
     Capacity, InitialPlacement, PlacementScenario, RandomGraphSettings, ServiceGraph, ServiceSource,
 };
 
+pub(super) const STARTS: [(&str, InitialPlacement); 4] = [
+    ("spread", InitialPlacement::Spread),
+    ("random", InitialPlacement::Random),
+    ("fitting", InitialPlacement::Fitting),
+    ("nowhere", InitialPlacement::Nowhere),
+];
+
 /// Maximum number of services in a fully connected graph.
 const MAX_MESHED: usize = 2_000;
 
@@ -156,20 +163,16 @@ fn start(at: Option<&Located<String>>) -> Result<InitialPlacement, LocatedPlanEr
     let Some(Located { value: name, spot }) = at else {
         return Ok(InitialPlacement::Spread);
     };
-    match name.as_str() {
-        "spread" => Ok(InitialPlacement::Spread),
-        "random" => Ok(InitialPlacement::Random),
-        "fitting" => Ok(InitialPlacement::Fitting),
-        "nowhere" => Ok(InitialPlacement::Nowhere),
-        _ => {
-            let problem = PlanErrorKind::Unknown {
-                what: "start",
-                name: name.clone(),
-                known: "; expected spread, random, fitting or nowhere".to_owned(),
-            };
-            Err((*spot, problem))
-        }
+    if let Some((_, start)) = STARTS.into_iter().find(|(known, _)| known == name) {
+        return Ok(start);
     }
+    let [others @ .., last] = STARTS.map(|(known, _)| known);
+    let problem = PlanErrorKind::Unknown {
+        what: "start",
+        name: name.clone(),
+        known: format!("; expected {} or {last}", others.join(", ")),
+    };
+    Err((*spot, problem))
 }
 
 fn time(document: &PlacementDocument) -> Result<Option<Span>, LocatedPlanError> {

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
+#[cfg(feature = "schema")]
+use super::build_scenario::STARTS;
 use crate::node_capacities::NodesDocument;
 use longhaul_core::units::{Delay, Span};
 use longhaul_core::yaml::{FromStrValue, Located};
@@ -17,6 +19,7 @@ pub(super) struct PlacementDocument {
     /// Capacities of the nodes, or the path of a file that lists them.
     pub(super) nodes: Located<NodesDocument>,
     /// Initial placement: `spread`, `random`, `fitting` or `nowhere`. Default: `spread`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = STARTS.map(|it| it.0))))]
     pub(super) start: Option<Located<String>>,
     /// Wall-clock time limit for a policy. Without one, the policy decides when to stop.
     pub(super) time: Option<Located<FromStrValue<Span>>>,

@@ -9,6 +9,10 @@ use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 
 use super::fault::ClockSkew;
+#[cfg(feature = "schema")]
+use super::{
+    build::RESTARTS, build::measures::DIRECTIONS, fault::FaultKind, history::ConsistencyCheck,
+};
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
 use longhaul_experiment::plan::TimelineEntryDocument;
@@ -23,6 +27,7 @@ pub(super) struct PlanSections {
     #[serde(default)]
     pub(super) timeline: Vec<Located<TimelineEntryDocument<EventDocument>>>,
     /// Faults that each trial of `programs` draws, such as `[partition, kill]`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = FaultKind::ALL.map(|it| it.0))))]
     pub(super) faults: Option<Located<NamesOrFields<FaultsDocument>>>,
     #[cfg_attr(feature = "schema", schemars(skip))]
     pub(super) strategies: Vec<Located<StrategyDocument>>,
@@ -71,6 +76,7 @@ pub(super) struct ProgramsDocument {
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
+#[cfg_attr(feature = "schema", schemars(extend("required" = ["run"])))]
 pub(super) struct WorkloadDocument {
     /// Command line of the adapter.
     pub(super) run: Option<Located<String>>,
@@ -109,8 +115,10 @@ pub(super) struct MisplacedFaults {
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
+#[cfg_attr(feature = "schema", schemars(extend("required" = ["kinds"])))]
 pub(super) struct FaultsDocument {
     /// Kinds to draw: `partition`, `kill`, `pause`, `powerLoss` or `skew`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = FaultKind::ALL.map(|it| it.0))))]
     pub(super) kinds: Option<Located<WordList>>,
     /// Programs to kill or pause. Default: all.
     pub(super) programs: Option<Located<WordList>>,
@@ -136,7 +144,7 @@ pub(super) struct FaultsDocument {
 /// The fields `T`, or names as a short form of them.
 #[derive(Debug)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(untagged))]
+#[cfg_attr(feature = "schema", schemars(untagged, inline))]
 pub(super) enum NamesOrFields<T> {
     Names(WordList),
     Fields(Box<T>),
@@ -174,6 +182,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for NamesOrFieldsVisitor<T> {
 #[derive(Debug)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(untagged))]
+#[cfg_attr(feature = "schema", schemars(extend("words" = ConsistencyCheck::ALL.map(|it| it.to_string()))))]
 pub(super) enum CheckDocument {
     BuiltIn(String),
     Command(Box<CommandDocument>),
@@ -229,6 +238,7 @@ longhaul_core::written_as!(super::LabPrograms: LabProgramsDocument);
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
+#[cfg_attr(feature = "schema", schemars(extend("required" = ["name", "run"])))]
 pub(super) struct CommandDocument {
     /// Name of the program or role.
     pub(super) name: Option<Located<String>>,
@@ -255,6 +265,7 @@ pub(super) struct CommandDocument {
     /// The program that must be ready before this command runs.
     pub(super) after: Option<Located<String>>,
     /// Restart policy: `no` or `on-failure`. Default: `no`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = RESTARTS.map(|it| it.0))))]
     pub(super) restart: Option<Located<String>>,
     /// Lets the program end or fail without failing the trial.
     #[serde(rename = "mayFail")]
@@ -286,6 +297,7 @@ pub(super) struct MetricDocument {
     /// Unit in the report, such as `ms`, `share`, `/s`, `Mbit/s` or `count`.
     pub(super) unit: Option<Located<String>>,
     /// Direction of an improvement: `more` or `less`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = DIRECTIONS.map(|it| it.0))))]
     pub(super) better: Option<Located<String>>,
     /// CSV or JSON file in `{results}` that holds the values.
     pub(super) from: Option<Located<PathBuf>>,

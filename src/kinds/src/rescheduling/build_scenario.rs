@@ -29,6 +29,15 @@ use longhaul_experiment::plan::{
     failure_of, out_of_range,
 };
 
+pub(super) const STARTS: [(&str, InitialPlacement); 3] = [
+    ("kubernetes", InitialPlacement::Kubernetes),
+    ("spread", InitialPlacement::Spread),
+    ("random", InitialPlacement::Random),
+];
+
+pub(super) const TRAFFIC_UNITS: [(&str, TrafficUnit); 2] =
+    [("bytes", TrafficUnit::Bytes), ("calls", TrafficUnit::Calls)];
+
 /// Builds the scenario from a plan. Fails if any topology does not support it.
 pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario, PlanBuildError> {
     let own: PlanSections = input.parse()?;
@@ -114,12 +123,7 @@ pub(super) fn times(
 }
 
 pub(super) fn start(given: Option<&Located<String>>) -> Result<InitialPlacement, LocatedPlanError> {
-    let starts = [
-        ("kubernetes", InitialPlacement::Kubernetes),
-        ("spread", InitialPlacement::Spread),
-        ("random", InitialPlacement::Random),
-    ];
-    word(given, "start", &starts)
+    word(given, "start", &STARTS)
 }
 
 /// Builds the scenario without its events.
@@ -272,7 +276,6 @@ pub(super) fn watch(
         (window, MAX_DURATION),
         "at least as long as `window`",
     )?;
-    let units = [("bytes", TrafficUnit::Bytes), ("calls", TrafficUnit::Calls)];
     Ok(TriggerSettings {
         every,
         window,
@@ -282,6 +285,6 @@ pub(super) fn watch(
             cool_down,
             least_gain: document.least_gain.map_or(0.0, |text| text.0.as_f64()),
         },
-        traffic: word(traffic, "traffic", &units)?,
+        traffic: word(traffic, "traffic", &TRAFFIC_UNITS)?,
     })
 }

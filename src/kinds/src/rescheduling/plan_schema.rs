@@ -7,8 +7,12 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+#[cfg(feature = "schema")]
+use super::build_scenario::{STARTS, TRAFFIC_UNITS};
 use super::load_test::LoadTestDocument;
 use crate::node_capacities::NodesDocument;
+#[cfg(feature = "schema")]
+use crate::shared_plan_fields::ARRIVALS;
 use crate::shared_plan_fields::{LoadStageDocument, ServiceTimeDocument};
 use longhaul_core::units::{Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
@@ -51,6 +55,7 @@ pub(super) struct ReschedulingDocument {
     /// Node of the clients.
     pub(super) clients: Option<Located<String>>,
     /// Initial placement: `kubernetes`, `spread` or `random`. Default: `kubernetes`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = STARTS.map(|it| it.0))))]
     pub(super) start: Option<Located<String>>,
     /// Duration of a trial, such as 60s.
     pub(super) duration: Located<FromStrValue<Span>>,
@@ -71,6 +76,7 @@ pub(super) struct ReschedulingDocument {
     /// Conditions under which the policy runs.
     pub(super) trigger: TriggerDocument,
     /// Measure of the traffic that policies see: `bytes` or `calls`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = TRAFFIC_UNITS.map(|it| it.0))))]
     pub(super) traffic: Option<Located<String>>,
 }
 
@@ -194,6 +200,7 @@ pub(super) struct LoadDocument {
     /// Request rate, such as 50/s.
     pub(super) rate: Option<FromStrValue<RequestRate>>,
     /// Spacing of requests: `poisson` or `fixed`. Default: `poisson`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = ARRIVALS.map(|it| it.0))))]
     pub(super) arrivals: Option<Located<String>>,
     /// Linear ramps of the rate, one after the other. The last rate stays.
     #[serde(default)]

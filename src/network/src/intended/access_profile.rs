@@ -189,6 +189,19 @@ impl fmt::Display for AccessProfile {
     }
 }
 
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for AccessProfile {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "AccessProfile".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        let names = PROFILES.iter().map(|profile| profile.name);
+        let words: Vec<_> = names.chain(ALIASES.map(|(alias, _)| alias)).collect();
+        schemars::json_schema!({ "type": "string", "words": words, "ignoresCase": true })
+    }
+}
+
 impl FromStr for AccessProfile {
     type Err = UnknownProfile;
 

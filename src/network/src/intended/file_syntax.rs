@@ -26,6 +26,7 @@ const VERSION: &str = "longhaul/v1";
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ImpairmentDocument {
     /// Version of the format: `longhaul/v1`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = [VERSION])))]
     api_version: Located<String>,
     /// Path of the delay matrix, relative to the file.
     pub(super) matrix: Option<Located<PathBuf>>,
@@ -95,6 +96,7 @@ pub(super) struct NodeSettings {
     #[serde(default)]
     pub(super) networks: Vec<FromStrValue<IpPrefix>>,
     /// Access network, such as `lte`. It also gives the defaults of `up` and `down`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<super::AccessProfile>"))]
     pub(super) profile: Option<FromStrValue<super::AccessProfile>>,
     /// Rate of the uplink, shared by all paths from the node.
     pub(super) up: Option<Located<FromStrValue<Rate>>>,

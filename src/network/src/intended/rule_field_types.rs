@@ -105,13 +105,14 @@ impl<'de> Visitor<'de> for EndpointPairVisitor {
 
 /// A jitter distribution, given by name or by file.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(untagged))]
+#[cfg_attr(feature = "schema", schemars(extend("words" = Distribution::ALL.map(|it| it.to_string()))))]
 pub(super) enum DistributionSpec {
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     Named(Distribution),
+    #[cfg_attr(feature = "schema", schemars(with = "DistributionFields"))]
     File(DistributionFile),
 }
-
-#[cfg(feature = "schema")]
-longhaul_core::written_as!(DistributionSpec: String, DistributionFields);
 
 /// A file of quantiles, or of samples.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

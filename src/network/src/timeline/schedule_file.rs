@@ -85,6 +85,8 @@ struct ScheduleDocument {
     /// Time from which no further step begins.
     until: Option<StepOffset>,
     /// Number of passes, or `forever`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = [RepeatCount::Forever.to_string()])))]
+    #[cfg_attr(feature = "schema", schemars(extend("takesCount" = true)))]
     repeat: Option<FromStrValue<RepeatCount>>,
 }
 

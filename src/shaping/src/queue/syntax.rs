@@ -98,6 +98,7 @@ longhaul_core::written_as!(QueueDocument: String, QueueFields);
 #[serde(deny_unknown_fields)]
 struct QueueFields {
     /// Queue discipline: `fifo`, `codel`, `fq_codel` or `pie`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = DISCIPLINES.map(|it| it.0))))]
     kind: String,
     /// Size of the queue, such as 50ms, 100 (packets) or 150kB.
     limit: Option<String>,

@@ -16,6 +16,11 @@ use longhaul_experiment::plan::{
 };
 use longhaul_experiment::trial_outcome::{MetricDirection, MetricSpec, MetricUnit};
 
+pub(crate) const DIRECTIONS: [(&str, MetricDirection); 2] = [
+    ("more", MetricDirection::More),
+    ("less", MetricDirection::Less),
+];
+
 /// The units that a plan may name.
 const UNITS: [MetricUnit; 13] = [
     MetricUnit::Count,
@@ -198,13 +203,9 @@ fn better(
         _ if unit.is_bit_rate() => MetricDirection::More,
         _ => MetricDirection::Less,
     };
-    let keywords = [
-        ("more", MetricDirection::More),
-        ("less", MetricDirection::Less),
-    ];
     match document.better.as_ref() {
         None => Ok(usual),
-        better => word(better, "`better` value", &keywords),
+        better => word(better, "`better` value", &DIRECTIONS),
     }
 }
 

@@ -5,7 +5,7 @@ mod checks;
 mod commands;
 mod events;
 mod fault_limits;
-mod measures;
+pub(super) mod measures;
 mod placeholders;
 mod workload;
 
@@ -29,6 +29,9 @@ use regex::Regex;
 
 /// Default timeout for a program to become ready.
 const DEFAULT_READY_TIMEOUT: Span = Span::from_secs(60);
+
+/// The values of `restart`, and whether each restarts a program that has failed.
+pub(super) const RESTARTS: [(&str, bool); 2] = [("no", false), ("on-failure", true)];
 
 /// Returns an error with a free-form message.
 fn invalid(location: YamlLocation, message: impl Into<String>) -> LocatedPlanError {
@@ -255,11 +258,11 @@ fn start_entry(
     refused_fields(value, &["after"], "prepare")?;
     let ready = value.ready.as_ref().map(|at| ready(at, value, topologies));
     let restarts_on_failure = match &value.restart {
-        Some(at) if at.value == "on-failure" => true,
-        Some(at) if at.value != "no" => {
-            return Err(invalid(at.spot, "`restart` must be `on-failure` or `no`"));
-        }
-        _ => false,
+        Some(at) => RESTARTS
+            .into_iter()
+            .find_map(|(word, restarts)| (word == at.value).then_some(restarts))
+            .ok_or_else(|| invalid(at.spot, "`restart` must be `on-failure` or `no`"))?,
+        None => false,
     };
     Ok(LongRunningProgram {
         restarts_on_failure,

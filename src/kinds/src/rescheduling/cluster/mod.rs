@@ -20,6 +20,8 @@ use longhaul_dataplane::workload::ServiceTime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::time::DurationWithUnit;
 
+#[cfg(feature = "schema")]
+use super::build_scenario::{STARTS, TRAFFIC_UNITS};
 use super::build_scenario::{load, start, times, watch};
 use super::load_test::{self, LoadTest, LoadTestDocument, Step};
 use super::metrics::METRICS;
@@ -75,6 +77,7 @@ pub(super) struct ClusterSectionDocument {
     #[serde(default)]
     pinned: PinnedServices,
     /// Initial placement: `kubernetes`, `spread` or `random`. Default: `kubernetes`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = STARTS.map(|it| it.0))))]
     start: Option<Located<String>>,
     /// Node of the clients.
     clients: Option<Located<String>>,
@@ -91,6 +94,7 @@ pub(super) struct ClusterSectionDocument {
     /// Conditions under which the policy runs.
     trigger: TriggerDocument,
     /// Measure of the traffic that policies see: `bytes` or `calls`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = TRAFFIC_UNITS.map(|it| it.0))))]
     traffic: Option<Located<String>>,
 }
 

@@ -27,6 +27,7 @@ use longhaul_shaping::{Hop, Impairment, NodeAttachment, QueueDocument, Topology}
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+#[cfg_attr(feature = "schema", schemars(extend("required" = ["between"])))]
 pub(in crate::intended) struct LinkDocument {
     /// Two nodes, regions or routers that the link joins.
     between: Option<Located<EndpointPair>>,
