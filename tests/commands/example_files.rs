@@ -43,8 +43,8 @@ fn example_command_is_idempotent_and_keeps_user_edits() {
 
 #[test]
 fn example_files_point_to_the_schemas_that_the_command_prints() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
     // A file that only lacks the line is not a user's edit.
     let plain = include_str!("../../examples/first/net.yaml");
     fs::write(folder.join("net.yaml"), plain).unwrap();
