@@ -29,7 +29,7 @@ rescheduling:
   pinned: [nginx-thrift, jaeger]
   start: kubernetes
   duration: 16s
-  warmUp: 1s
+  warmUp: 2s                                          # connections open, and nothing moves yet
   load: {rate: 15/s, arrivals: poisson, mix: {compose-post: 1}}
   loadTest: {each: 1.5s, rates: [15/s, 30/s], inFlight: 4}      # afterwards, on the final placement
   service: {time: {logNormal: {mean: 1ms, cv: 1}}}

@@ -53,7 +53,7 @@ pub(super) trait RunningApplication {
     /// Measures the row-major matrix of delays between nodes.
     fn measure(&mut self) -> Result<Vec<Delay>, Self::Error>;
 
-    /// Returns `true` if time is paused while an external program decides.
+    /// Returns `true` in simulation, where time is paused while an external program decides.
     fn is_virtual(&self) -> bool;
 }
 
@@ -248,8 +248,11 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         running: &mut R,
     ) -> Result<(), R::Error> {
         let is_moving = !self.migrations.is_empty() || self.scheduled_moves.is_some();
+        // The first real requests open connections at every hop, which is no reason to move.
+        let is_cold = !running.is_virtual() && now < Moment::START + self.plan.warm_up;
+        let must_wait = is_moving || is_cold;
         let counters = running.counted()?;
-        let Some(reason) = self.rescheduler.observe(now, counters, is_moving) else {
+        let Some(reason) = self.rescheduler.observe(now, counters, must_wait) else {
             return Ok(());
         };
         let delays = running.measure()?;
