@@ -16,14 +16,15 @@ rescheduling:
   application: social.yaml
   nodes: {cpu: 1000, memory: 8192}
   pinned: [nginx-thrift, jaeger]
-  duration: 16s
+  duration: 17s
+  warmUp: 2s
   load: {rate: 20/s}
   loadTest: {each: 2s, rates: [200/s], inFlight: 1}
   service: {time: {fixed: 1ms}}
   trigger: {every: 1s, target: 60ms, window: 2s, coolDown: 4s}
 timeline:
   - {at: 0s, do: {failMove: text-service}}
-  - {at: 5s, do: {matrix: heavy.csv}}
+  - {at: 6s, do: {matrix: heavy.csv}}
 ";
 
 #[test]
@@ -46,6 +47,7 @@ fn no_request_is_lost_or_duplicated_during_migration() {
             .filter(|line| line["event"] == event)
             .collect::<Vec<_>>()
     });
+    assert!(number(&history[0], "at_s") >= 2.0, "{history:?}");
     assert!(moved.len() >= 10, "{history:?}");
     let [stayed] = &stayed[..] else {
         panic!("{history:?}")

@@ -178,12 +178,12 @@ impl Rescheduler {
     }
 
     /// Records a periodic counter snapshot, and returns the reason if a new placement is due. No
-    /// placement is triggered while services are moving.
+    /// placement is triggered if `must_wait` is set, as while services are moving.
     pub(super) fn observe(
         &mut self,
         now: Moment,
         counters: LoadCounters,
-        is_moving: bool,
+        must_wait: bool,
     ) -> Option<Reason> {
         let intervals = self
             .trigger_settings
@@ -194,7 +194,7 @@ impl Rescheduler {
             self.counters.pop_front();
         }
         self.counters.push_back(counters);
-        if is_moving {
+        if must_wait {
             None
         } else {
             self.trigger.look(now, self.seen())
