@@ -337,7 +337,9 @@ fn console_blocks_show_real_output() {
 
 #[test]
 fn readme_examples_work() {
-    check(&[document("README.md")], EXAMPLE_FILES);
+    let readme = document("README.md");
+    assert!(readme.examples.len() >= 11);
+    check(&[readme], EXAMPLE_FILES);
 }
 
 #[test]
