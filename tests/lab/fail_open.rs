@@ -205,8 +205,12 @@ fn in_the_same_network(first: i32, second: i32) -> bool {
 }
 
 /// Returns `true` if the process is gone, or is a zombie that its stopped parent cannot reap.
+///
+/// The main thread can be a zombie before the others have exited. The last one closes the files,
+/// which detaches the BPF program.
 fn is_dead(pid: i32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ")
-        .is_none_or(|(_, rest)| rest.starts_with('Z'))
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else {
+        return true;
+    };
+    status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
 }
