@@ -138,7 +138,7 @@ spec:
     metadata:
       annotations:
         # Of the ConfigMap: another configuration starts the scheduler again.
-        longhaul.dev/configuration: "fc357cd09bbde886"
+        longhaul.dev/configuration: "aad0143100315a55"
       labels:
         app.kubernetes.io/name: longhaul-scheduler
         app.kubernetes.io/part-of: longhaul
