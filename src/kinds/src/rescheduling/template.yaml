@@ -4,7 +4,7 @@ name: rescheduling                 # names the run directory
 question: Does moving services make answers faster?
 testbed: simulation                # or lab: real processes on this machine
 seed: 1
-repetitions: 6                     # each with different arrivals and initial nodes
+repetitions: 10                    # each with different arrivals and initial nodes
 
 topologies:                        # or {matrix: delays.csv}, a file beside the plan
   - {name: drawn, random: {nodes: 5, base: 5ms, addition: 60ms}, seed: 1}
