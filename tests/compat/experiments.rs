@@ -73,7 +73,9 @@ fn later_fields_of_a_plan_reach_its_run() {
 #[test]
 fn foreign_trial_is_a_file_error() {
     let folder = tempfile::tempdir().unwrap();
-    let (directory, _) = simulate(&load(""), folder.path());
+    let mut plan = load("");
+    plan.repetitions = 2;
+    let (directory, _) = simulate(&plan, folder.path());
     let trials = folder.path().join("trials");
     fs::rename(trials.join("p0-t0-r0-s0"), trials.join("p0-t0-r9-s0")).unwrap();
     let error = directory.records().unwrap_err();
