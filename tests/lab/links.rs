@@ -205,10 +205,10 @@ fn senders_share_adjustable_downlink() {
         assert!((4.5..5.5).contains(&sum), "{sum} Mbit/s");
         let status = user.succeed(&["status"]);
         assert!(status.contains("b: downlink 5mbit queue 100ms"), "{status}");
-        assert!(links_of_b(&user).contains("lhin0"));
+        assert!(links_of_b(&user).contains(": lhin0"));
         user.succeed(&["clear"]);
         assert!(
-            !links_of_b(&user).contains("lhin0"),
+            !links_of_b(&user).contains(": lhin0"),
             "{}",
             links_of_b(&user)
         );

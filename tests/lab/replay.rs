@@ -564,7 +564,8 @@ fn interrupted_measurement_saves_results_and_clears() {
         );
     }
     let links = user.succeed(&["lab", "exec", "n1", "--", "ip", "-o", "link", "show"]);
-    assert!(!links.contains("lh0"), "{links}");
+    // With the colon, as the alias of `lo` holds a folder with a random name.
+    assert!(!links.contains(": lh0"), "{links}");
     user.succeed(&["lab", "down"]);
 }
 
