@@ -81,7 +81,7 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
     assert!(
         site.join(format!(
             "pytest_longhaul-{}.dist-info",
-            env!("CARGO_PKG_VERSION")
+            env!("CARGO_PKG_VERSION").replace("-dev", ".dev0")
         ))
         .exists()
     );
