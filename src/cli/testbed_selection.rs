@@ -305,6 +305,9 @@ impl RemoteTestbedArgs {
         let inventory = if let Some(names) = &self.containers {
             Inventory::from_container_names(names).context("--containers")?
         } else if let Some(value) = &self.hosts {
+            if let Some(warning) = Inventory::hosts_option_warning(value) {
+                super::hold::print_notes([format!("warning: {warning}")]);
+            }
             Inventory::from_hosts_option(value)?
         } else {
             return Ok(None);

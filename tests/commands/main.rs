@@ -15,6 +15,7 @@ mod console_blocks;
 mod documented_commands;
 mod example_files;
 mod experiment_docs;
+mod host_arguments;
 mod impairment_docs;
 mod kernel_source;
 mod kubernetes_jobs;

@@ -108,17 +108,17 @@ fn ansible_inventories_name_the_same_hosts() {
         );
         assert!(!printed.contains("hunter2"), "{printed}");
         fixture.assert_round_trip(0, 1, 30.0);
-        for source in ["site", "site.yml", "script"] {
+        for source in ["site/", "site.yml", "./script"] {
             run(&fixture, &format!("$0 status --hosts {source}"), 0);
         }
         assert_eq!(fs::read_to_string(fixture.path("runs")).unwrap(), "run\n");
         run(&fixture, "cat site/hosts | $0 clear --hosts /dev/stdin", 0);
         fixture.assert_round_trip(0, 1, 0.0);
 
-        let printed = run(&fixture, "PATH=/nonexistent $0 status --hosts site", 2);
+        let printed = run(&fixture, "PATH=/nonexistent $0 status --hosts ./site", 2);
         assert!(printed.contains("install ansible-core"), "{printed}");
         fixture.write("site/broken", "[a\nx ansible_password=hunter2 y\n");
-        let printed = run(&fixture, "$0 status --hosts site", 2);
+        let printed = run(&fixture, "$0 status --hosts ./site", 2);
         assert!(
             printed.contains("--list") && !printed.contains("hunter2"),
             "{printed}"

@@ -1,5 +1,7 @@
 //! Reads the value of `--hosts`: a list of names, or a file in one of several formats.
 
+use std::fs::File;
+use std::io::Read;
 use std::net::Ipv6Addr;
 use std::path::Path;
 
@@ -7,6 +9,7 @@ use super::ansible::{self, AnsibleError};
 use crate::inventory::name_list::content_lines;
 use crate::inventory::{Inventory, InventoryError, NameListError, parse};
 use longhaul_core::limited_reader;
+use longhaul_core::sanitize::shown_path;
 use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_network::intended::is_impairment_file;
 
@@ -42,7 +45,7 @@ impl Inventory {
     #[doc(hidden)]
     pub fn from_hosts_option(value: &Path) -> Result<Self, HostSourceError> {
         let name = value.display().to_string();
-        if !value.exists() && !is_file_name(&name) {
+        if shadows_path(value) || (!value.exists() && !is_file_name(&name)) {
             return Self::from_ssh_names(&name).map_err(|error| HostSourceError::List(name, error));
         }
         if value.is_dir() {
@@ -67,6 +70,42 @@ impl Inventory {
             }
         }
     }
+
+    /// Returns a warning if `value` means a host although a folder or program has its name.
+    #[doc(hidden)]
+    pub fn hosts_option_warning(value: &Path) -> Option<String> {
+        if !shadows_path(value) {
+            return None;
+        }
+
+        let kind = if value.is_dir() { "folder" } else { "program" };
+        let name = shown_path(value);
+        Some(format!(
+            "--hosts {name} means the host; if the {kind} is your inventory, write --hosts ./{name}"
+        ))
+    }
+}
+
+/// Returns `true` if `value` could be a host name, but is also that of a folder or a program.
+/// Ansible would run the program, or every executable in the folder, so the host must win.
+fn shadows_path(value: &Path) -> bool {
+    let name = value.to_string_lossy();
+    if value.is_dir() {
+        return value.file_name().is_some() && !name.contains('/');
+    }
+    !is_file_name(&name) && is_program(value)
+}
+
+/// Judges by the content, as all files are executable on some file systems.
+fn is_program(path: &Path) -> bool {
+    // Reading from a pipe would consume its data.
+    if !path.is_file() {
+        return false;
+    }
+
+    let mut magic = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(4).read_to_end(&mut magic));
+    read.is_ok() && (magic.starts_with(b"#!") || magic == b"\x7fELF")
 }
 
 fn is_file_name(value: &str) -> bool {
