@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::{self, json_instead};
 use super::overwrite_protection::write_picture;
@@ -30,7 +31,7 @@ Trials with the same strategy, topology, swept values and repetition form a pair
 shown with its 95 % confidence interval. A change is a regression if its whole interval is worse
 than --tolerance and it remains significant after correcting for multiple comparisons.
 Exit code: 0 no regression, 1 a regression or missing values (only with --tolerance), 2 the runs
-cannot be compared.")]
+cannot be compared, or no change could be judged against --tolerance.")]
 pub(super) struct CompareArgs {
     /// Directory of the earlier run
     before: PathBuf,
@@ -105,9 +106,19 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     if let Some(file) = &args.plot {
         write_picture(file, &comparison.svg(), 2.0)?;
     }
-    Ok(ExitCode::from(u8::from(
-        args.tolerance.is_some() && regressions + missing > 0,
-    )))
+
+    if args.tolerance.is_none() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !comparison.has_verdict() {
+        let remedy = if comparison.undecided() > 0 {
+            "repeat both runs with more --repetitions, or narrow the intervals with --assume"
+        } else {
+            "these runs are not comparable, so follow the note or record a new baseline"
+        };
+        anyhow::bail!("no change could be judged against --tolerance; {remedy}");
+    }
+    Ok(yes_or_no(regressions + missing == 0))
 }
 
 fn table(comparison: &RunComparison) -> String {

@@ -234,8 +234,15 @@ pub(super) fn run(args: &LoadArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
             write_csv(file, &records, &qos)
         })?;
     }
-    let interrupted = signal.number().filter(|_| cut_short.is_some());
-    Ok(interrupted.map_or(code, |signal| ExitCode::from(128 + signal)))
+
+    if let (Some(signal), Some(_)) = (signal.number(), cut_short) {
+        return Ok(ExitCode::from(128 + signal));
+    }
+    anyhow::ensure!(
+        args.at_least.is_none() || !records.is_empty(),
+        "no request was due, so --at-least judged nothing; raise --request-rate or --for"
+    );
+    Ok(code)
 }
 
 fn incomplete(args: &LoadArgs, cut: EarlyStop) -> String {

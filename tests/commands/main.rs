@@ -13,6 +13,7 @@ mod campaigns;
 mod cli_help;
 mod console_blocks;
 mod documented_commands;
+mod empty_gates;
 mod example_files;
 mod experiment_docs;
 mod host_arguments;

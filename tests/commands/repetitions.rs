@@ -118,7 +118,7 @@ fn other_seeds_do_not_contradict_a_verdict() {
         }
         assert_eq!(decided.len() == 2, is_fixed, "{decided:?}");
     }
-    let printed = folder.longhaul("compare true-1 true-2 --metric p50 --tolerance 1%", 0);
+    let printed = folder.longhaul("compare true-1 true-2 --metric p50 --tolerance 1%", 2);
     assert!(
         printed.contains("drew its random nodes only once"),
         "{printed}"

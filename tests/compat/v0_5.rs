@@ -49,6 +49,24 @@ fn interrupted_run_is_resumed() {
 }
 
 #[test]
+fn baseline_never_passes_a_gate_without_a_verdict() {
+    let folder = Folder::with(RELEASE, &["files", "moves"]);
+    let run = "run files/moves.yaml --set rescheduling.service.time.fixed=20ms --shard 1/1";
+    let gate = "--metric meanTime --tolerance 5%";
+
+    folder.run(0, &format!("{run} --output drawn"));
+    for options in ["", " --json"] {
+        let printed = folder.run(2, &format!("compare moves drawn {gate}{options}"));
+        assert!(printed.contains("`--set redraw=false`"), "{printed}");
+        assert!(printed.contains("not comparable"), "{printed}");
+    }
+
+    folder.run(0, &format!("{run} --set redraw=false --output fixed"));
+    let printed = folder.run(1, &format!("compare moves fixed {gate}"));
+    assert!(printed.contains("REGRESSION"), "{printed}");
+}
+
+#[test]
 fn plans_are_accepted() {
     let folder = Folder::with(RELEASE, &["files"]);
     for (plan, strategy) in [("moves", "TraDE"), ("workload", "single")] {

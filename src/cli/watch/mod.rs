@@ -19,6 +19,7 @@ use super::shared_args::ToleranceArg;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_measure::Verdict;
 use longhaul_replay::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 use longhaul_report::measurement_rounds::{round_json_with, round_lines_with};
 use longhaul_testbed::supervision::SignalQueue;
@@ -112,7 +113,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let kind = testbed.identity.kind;
     let name = testbed.identity.name.clone();
     let measurement = MeasurementHandle::start(testbed, schedule, args.tolerance.0, recorder)?;
-    let mut code = ExitCode::SUCCESS;
+    let mut code = exit_code(Verdict::NotMeasured);
     loop {
         match measurement.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}

@@ -174,6 +174,7 @@ fn discount_draws(runs: &[RunResults; 2], rows: &mut [MetricComparison]) -> Opti
     {
         row.change = ChangeVerdict::Unclear;
         row.assumes = None;
+        row.is_comparable = false;
     }
     if has_other_order {
         let text = "no verdicts: only one run drew the order of services and nodes; \

@@ -78,6 +78,7 @@ pub(super) fn row(
             .and_then(|interval| interval.assumption)
             .filter(|_| !matches!(change, ChangeVerdict::Unclear | ChangeVerdict::Missing)),
         trials,
+        is_comparable: true,
         p_value: p_value(&TrialValues::new(excess)),
         texts: texts.map(|text| text.unwrap_or_else(|| "–".to_owned())),
     })
@@ -117,11 +118,19 @@ fn judge(
 }
 
 impl super::outcome::RunComparison {
+    /// Returns `true` if any row is known to pass or to fail the tolerance.
+    #[doc(hidden)]
+    pub fn has_verdict(&self) -> bool {
+        let mut changes = self.rows.iter().map(|row| row.change);
+        changes.any(|change| !matches!(change, ChangeVerdict::Worse | ChangeVerdict::Unclear))
+    }
+
     /// Counts the rows that more repetitions could decide.
     #[doc(hidden)]
     pub fn undecided(&self) -> usize {
         let rows = self.rows.iter().filter(|row| {
             matches!(row.change, ChangeVerdict::Worse | ChangeVerdict::Unclear)
+                && row.is_comparable
                 && row.pairs > 0
                 && row.trials[0].invalid == 0
         });

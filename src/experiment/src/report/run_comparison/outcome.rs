@@ -138,6 +138,9 @@ pub struct MetricComparison {
     pub assumes: Option<DistributionAssumption>,
     /// The trials of the earlier and of the later run.
     pub trials: [TrialCounts; 2],
+    /// `false` if the runs' draws differ in a way that repetitions do not average out.
+    #[serde(skip)]
+    pub(super) is_comparable: bool,
     #[serde(skip)]
     pub(super) p_value: f64,
     /// The formatted values before and after, and their difference.
