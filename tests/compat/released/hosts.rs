@@ -68,7 +68,7 @@ fn old_and_new_versions_manage_each_others_delays() {
             let status = succeed(&fixture, second, "status");
             assert!(status.contains("0 of 2 nodes differ from "), "{status}");
             assert_round_trip(&fixture, 20.0);
-            succeed(&fixture, second, "measure --probes 3 --tolerance 5%,1s");
+            succeed(&fixture, second, "measure --tolerance 5%,5ms");
             succeed(&fixture, second, "apply far.csv --detach --for 1h");
             assert_round_trip(&fixture, 60.0);
             succeed(&fixture, second, "clear");

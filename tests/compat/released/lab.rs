@@ -39,9 +39,13 @@ fn old_and_new_versions_manage_each_others_labs() {
         assert!(succeed(second, "lab list").contains("left"));
         assert!(succeed(second, "status --name left").contains("0 of 2 nodes differ"));
         assert!(succeed(second, "apply far.csv --name left").starts_with("applied to lab `left`"));
-        assert!(
-            succeed(second, "measure --name left --probes 3 --tolerance 5%,1s").contains("PASS")
-        );
+        // The tolerance is half of the change, so the earlier delay fails.
+        let measured = succeed(second, "measure --name left --tolerance 5%,10ms");
+        assert!(measured.contains("PASS"), "{measured}");
+        let pinged = succeed(second, "lab exec --name left n1 -- ping -c 5 -i 0.2 n2");
+        let (_, times) = pinged.split_once("mdev = ").unwrap();
+        let fastest_ms: f64 = times.split('/').next().unwrap().parse().unwrap();
+        assert!((60.0..70.0).contains(&fastest_ms), "{pinged}");
         assert!(succeed(second, "lab exec --name left n1 -- ip -br link").contains("eth0"));
         succeed(second, "clear --name left");
         succeed(second, "lab down left");
