@@ -18,7 +18,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: tests/book
+      - run: tests/scripts/book
       - uses: actions/upload-pages-artifact@v3
         with:
           path: target/book/html

@@ -47,4 +47,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
-      - run: tests/lint --advisories
+      - run: tests/scripts/lint --advisories

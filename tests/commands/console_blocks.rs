@@ -1,10 +1,10 @@
-//! Checks that some test covers each `console` block, and that `tests/console` finds wrong ones.
+//! Checks that some test covers each `console` block, and that `tests/scripts/console` finds wrong ones.
 
 use std::fs;
 
 use longhaul_harness::manual;
 
-/// Runs a subcommand of `tests/console` on a page with this text, and returns its faults.
+/// Runs a subcommand of `tests/scripts/console` on a page with this text, and returns its faults.
 fn faults(subcommand: &str, text: &str, arguments: &[&str], input: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("page.md");

@@ -1,4 +1,4 @@
-//! Tests `tests/watchdog` with a real suite, as it relies on the order of Rust's test runner.
+//! Tests `tests/scripts/watchdog` with a real suite, as it relies on the order of Rust's test runner.
 
 use std::fs;
 use std::process::Command;
@@ -15,7 +15,7 @@ fn hung_test_is_ended_and_named() {
         .status();
     assert!(compiled.expect("rustc starts").success());
     for (threads, expected) in [(1, "first hangs"), (2, "first last hangs")] {
-        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/watchdog"))
+        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/watchdog"))
             .args([
                 "times",
                 "--",

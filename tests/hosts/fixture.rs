@@ -35,7 +35,7 @@ pub(crate) fn in_own_namespaces(body: impl FnOnce()) {
     } else {
         &["--user", "--map-current-user", "--keep-caps"]
     };
-    // `tests/uml/run` keeps temporary files in `/run/tmp`.
+    // `tests/scripts/uml/run` keeps temporary files in `/run/tmp`.
     let script = "mount -t tmpfs tmpfs /run && mkdir /run/sshd /run/tmp && exec \"$@\"";
     let rest = ["--net", "--mount", "--", "sh", "-c", script, "sh"];
     namespaces::run(&[user, &rest].concat(), body);

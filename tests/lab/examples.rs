@@ -109,7 +109,7 @@ fn first_steps(name: &str) -> Page {
 }
 
 /// Collects the `longhaul` commands in the code blocks of `text`, except for the `console` blocks,
-/// which `tests/console` runs.
+/// which `tests/scripts/console` runs.
 fn examples_in(name: &str, text: &str) -> Page {
     let mut language = None;
     let mut examples = Vec::new();

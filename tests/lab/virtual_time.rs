@@ -27,7 +27,7 @@ const MATRIX: &str = "a,b\n0,10\n30,0\n";
 /// access to the kernel cache.
 fn users() -> Vec<User> {
     let kernel = std::env::var_os("LONGHAUL_KERNEL")
-        .expect("set LONGHAUL_KERNEL to what tests/uml/kernel prints");
+        .expect("set LONGHAUL_KERNEL to what tests/scripts/uml/kernel prints");
     let users = User::all();
     for user in &users {
         // Copy in another process: a file that this one has open for writing cannot be executed.

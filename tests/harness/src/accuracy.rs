@@ -1,7 +1,7 @@
 //! Bounds on the error of a delay.
 //!
 //! A busy machine can make any packet late, but never early. In real time the tests therefore check
-//! the minimum of many probes. In virtual time (`tests/uml/run`) computation takes no time, so they
+//! the minimum of many probes. In virtual time (`tests/scripts/uml/run`) computation takes no time, so they
 //! check every probe.
 
 /// Largest one-way error of the fastest of many probes in real time, in milliseconds.

@@ -1,14 +1,14 @@
-//! Compares the `console` blocks of the manual with real output, by means of `tests/console`.
+//! Compares the `console` blocks of the manual with real output, by means of `tests/scripts/console`.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 use crate::programs;
 
-/// The path of `tests/console`, for tests that are shell scripts.
-pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../console");
+/// The path of `tests/scripts/console`, for tests that are shell scripts.
+pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/console");
 
-/// Runs `tests/console` with these arguments and this standard input.
+/// Runs `tests/scripts/console` with these arguments and this standard input.
 pub fn console(arguments: &[&str], input: &str) -> Output {
     let mut child = Command::new(programs::require("/usr/bin/python3"))
         .arg(SCRIPT)
@@ -25,7 +25,7 @@ pub fn console(arguments: &[&str], input: &str) -> Output {
     child.wait_with_output().expect("the script ends")
 }
 
-/// Asserts that `tests/console` finds no fault.
+/// Asserts that `tests/scripts/console` finds no fault.
 #[track_caller]
 pub fn assert_passes(arguments: &[&str], input: &str) {
     let output = console(arguments, input);

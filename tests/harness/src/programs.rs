@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// The packages that tests need, as lines of `TIER PACKAGE FILE...`. `tests/run` installs from the
 /// same list.
-const PACKAGES: &str = include_str!("../../packages.txt");
+const PACKAGES: &str = include_str!("../../scripts/packages.txt");
 
 /// Returns `PATH` with the `sbin` folders, which Debian leaves out for ordinary users.
 pub fn search_path() -> OsString {

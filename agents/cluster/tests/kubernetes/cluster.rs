@@ -1,5 +1,5 @@
 //! A real cluster on this machine (API server, scheduler, controllers and kubelets), started by the
-//! scripts in `tests/kubernetes`.
+//! scripts in `tests/scripts/kubernetes`.
 
 use std::fmt::Display;
 use std::fs;
@@ -97,7 +97,7 @@ struct SkipReason(String);
 /// Returns the directory with the Kubernetes binaries of `release`, or of the latest release if it
 /// is `None`.
 fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
-    let fetched = finish(Command::new(root().join("tests/kubernetes/programs")).args(release));
+    let fetched = finish(Command::new(root().join("tests/scripts/kubernetes/programs")).args(release));
     if fetched.is_success() {
         Ok(PathBuf::from(fetched.stdout.trim()))
     } else {
@@ -174,7 +174,7 @@ impl Cluster {
             succeed(&mut image);
             images.push(file);
         }
-        let mut up = Command::new(root().join("tests/kubernetes/up"));
+        let mut up = Command::new(root().join("tests/scripts/kubernetes/up"));
         up.env("NETWORK", network)
             .arg(&cluster.state)
             .arg(&cluster.programs)
@@ -372,7 +372,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let _ = Command::new(root().join("tests/kubernetes/down"))
+        let _ = Command::new(root().join("tests/scripts/kubernetes/down"))
             .arg(&self.state)
             .status();
     }

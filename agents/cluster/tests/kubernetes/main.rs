@@ -1,4 +1,4 @@
-//! End-to-end tests on real local clusters, which the scripts in `tests/kubernetes` start.
+//! End-to-end tests on real local clusters, which the scripts in `tests/scripts/kubernetes` start.
 #![allow(clippy::unwrap_used)]
 
 mod campaigns;
