@@ -138,7 +138,7 @@ spec:
     metadata:
       annotations:
         # Of the ConfigMap: another configuration starts the scheduler again.
-        longhaul.dev/configuration: "aad0143100315a55"
+        longhaul.dev/configuration: "dc52296f456ba456"
       labels:
         app.kubernetes.io/name: longhaul-scheduler
         app.kubernetes.io/part-of: longhaul
