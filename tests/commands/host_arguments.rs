@@ -40,7 +40,7 @@ fn first_tool(value: &str) -> (String, String) {
 
 #[test]
 fn host_wins_over_a_folder_or_program_of_its_name() {
-    for value in ["db", "db.example.sh", "me@db", "link", "deploy", "server"] {
+    for value in ["db", "me@db", "link", "deploy", "server"] {
         let (tool, errors) = first_tool(value);
         assert_eq!(tool, "ssh", "{value}: {errors}");
         let advice = format!("write --hosts ./{value}\n");
@@ -49,8 +49,17 @@ fn host_wins_over_a_folder_or_program_of_its_name() {
 }
 
 #[test]
+fn name_that_ends_like_a_script_and_a_domain_is_refused() {
+    for value in ["cloud.py", "db.example.sh"] {
+        let (tool, errors) = first_tool(value);
+        assert_eq!(tool, "", "{value}: {errors}");
+        assert!(errors.contains(&format!("--hosts ./{value} ")), "{errors}");
+    }
+}
+
+#[test]
 fn paths_and_static_inventories_reach_ansible() {
-    for value in ["db/", "./db", ".", "./deploy", "cloud.py", "production"] {
+    for value in ["db/", "./db", ".", "./deploy", "./cloud.py", "production"] {
         let (tool, errors) = first_tool(value);
         assert_eq!(tool, "ansible-inventory", "{value}: {errors}");
         assert!(!errors.contains("warning"), "{errors}");

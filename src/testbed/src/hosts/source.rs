@@ -22,6 +22,11 @@ const FILE_EXTENSIONS: [&str; 11] = [
 pub enum HostSourceError {
     #[error("--hosts {0} is neither a file nor a list of hosts: {1}")]
     List(String, NameListError),
+    #[error(
+        "--hosts {0} could be a host, or an inventory that Ansible would run; write --hosts ./{0} \
+         for the inventory, or USER@{0} for the host"
+    )]
+    Ambiguous(String),
     #[error("{0}: {1}")]
     Read(String, TextDecodeError),
     #[error("{0}: {1}")]
@@ -45,7 +50,10 @@ impl Inventory {
     #[doc(hidden)]
     pub fn from_hosts_option(value: &Path) -> Result<Self, HostSourceError> {
         let name = value.display().to_string();
-        if shadows_path(value) || (!value.exists() && !is_file_name(&name)) {
+        if could_run_by_mistake(value) && is_file_name(&name) {
+            return Err(HostSourceError::Ambiguous(name));
+        }
+        if could_run_by_mistake(value) || (!value.exists() && !is_file_name(&name)) {
             return Self::from_ssh_names(&name).map_err(|error| HostSourceError::List(name, error));
         }
         if value.is_dir() {
@@ -74,7 +82,7 @@ impl Inventory {
     /// Returns a warning if `value` means a host although a folder or program has its name.
     #[doc(hidden)]
     pub fn hosts_option_warning(value: &Path) -> Option<String> {
-        if !shadows_path(value) {
+        if !could_run_by_mistake(value) || is_file_name(&value.to_string_lossy()) {
             return None;
         }
 
@@ -87,13 +95,10 @@ impl Inventory {
 }
 
 /// Returns `true` if `value` could be a host name, but is also that of a folder or a program.
-/// Ansible would run the program, or every executable in the folder, so the host must win.
-fn shadows_path(value: &Path) -> bool {
-    let name = value.to_string_lossy();
-    if value.is_dir() {
-        return value.file_name().is_some() && !name.contains('/');
-    }
-    !is_file_name(&name) && is_program(value)
+/// Ansible would run the program, or every executable below the folder.
+fn could_run_by_mistake(value: &Path) -> bool {
+    let is_bare_name = value.file_name() == Some(value.as_os_str());
+    is_bare_name && (value.is_dir() || is_program(value))
 }
 
 /// Judges by the content, as all files are executable on some file systems.
