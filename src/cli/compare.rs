@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::{self, json_instead};
 use super::overwrite_protection::write_picture;
@@ -31,7 +30,7 @@ Trials with the same strategy, topology, swept values and repetition form a pair
 shown with its 95 % confidence interval. A change is a regression if its whole interval is worse
 than --tolerance and it remains significant after correcting for multiple comparisons.
 Exit code: 0 no regression, 1 a regression or missing values (only with --tolerance), 2 the runs
-cannot be compared, or no change could be judged against --tolerance.")]
+cannot be compared, or --tolerance could judge no row, or no row of a --metric.")]
 pub(super) struct CompareArgs {
     /// Directory of the earlier run
     before: PathBuf,
@@ -95,10 +94,14 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
         if args.tolerance.is_some() {
             let rows = comparison.rows.len();
+            let incomparable = match comparison.incomparable() {
+                0 => String::new(),
+                count => format!("; not comparable: {count}"),
+            };
             writeln!(
                 out,
                 "comparisons: {rows}; regressions: {regressions}; with missing values: {missing}; \
-                 needing more repetitions for a verdict: {}",
+                 needing more repetitions for a verdict: {}{incomparable}",
                 comparison.undecided()
             )?;
         }
@@ -110,15 +113,11 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     if args.tolerance.is_none() {
         return Ok(ExitCode::SUCCESS);
     }
-    if !comparison.has_verdict() {
-        let remedy = if comparison.undecided() > 0 {
-            "repeat both runs with more --repetitions, or narrow the intervals with --assume"
-        } else {
-            "these runs are not comparable, so follow the note or record a new baseline"
-        };
-        anyhow::bail!("no change could be judged against --tolerance; {remedy}");
+    if regressions + missing > 0 {
+        return Ok(ExitCode::from(1));
     }
-    Ok(yes_or_no(regressions + missing == 0))
+    comparison.require_verdicts(&args.metric)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn table(comparison: &RunComparison) -> String {

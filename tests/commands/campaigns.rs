@@ -247,12 +247,12 @@ fn compare_finds_regression() {
     assert_has(&read(folder, "c.svg"), "turns, delay 20ms");
     expect_exit(
         folder,
-        "compare before after --metric p50 --tolerance 50%",
+        "compare before after --metric p50 --tolerance 50% --assume deterministic",
         0,
     );
     expect_exit(
         folder,
-        "compare after before --metric p50 --tolerance 0%",
+        "compare after before --metric p50 --tolerance 0% --assume deterministic",
         0,
     );
     assert_has(
@@ -381,7 +381,7 @@ claims:
         .collect();
     assert_eq!(lines, [2, 2]);
     assert_has(&read(folder, "run/figures/p50.svg"), ">work 9ms<");
-    assert!(folder.join("run/figures/lines-p90-1.pdf").exists());
+    assert!(folder.join("run/figures/lines-p90-1.svg").exists());
 
     fs::write(
         folder.join("plan.yaml"),

@@ -321,7 +321,10 @@ fn latency_without_its_unanswered_requests_wins_nothing() {
     // An invalid baseline compares with nothing, but must not hide further losses.
     run.longhaul("merge run --output lossy", 0);
     let compare = "compare lossy run --metric p99 --tolerance 5%";
-    assert_has(&run.longhaul(compare, 2), &["no number of repetitions"]);
+    assert_has(
+        &run.longhaul(compare, 0),
+        &["no number of repetitions", "not comparable: 1"],
+    );
     run.set(0, 0, "failures", &[0.4; 4]);
     assert_has(&run.longhaul(compare, 1), &["MISSING"]);
 

@@ -8,8 +8,8 @@ mod outcome;
 mod plot;
 
 pub use outcome::{
-    ChangeVerdict, ComparisonError, InvalidTolerance, MetricComparison, RegressionTolerance,
-    RunComparison,
+    ChangeVerdict, ComparisonError, InvalidTolerance, MetricComparison, NoVerdict,
+    RegressionTolerance, RunComparison,
 };
 
 use std::collections::{BTreeMap, BTreeSet};

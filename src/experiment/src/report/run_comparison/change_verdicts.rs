@@ -4,11 +4,12 @@
 //! by Student's interval, since a short run must be able to raise an alarm.
 
 use super::outcome::{
-    ChangeVerdict, ComparisonError, ComparisonKey, MetricComparison, RegressionTolerance,
+    ChangeVerdict, ComparisonError, ComparisonKey, MetricComparison, NoVerdict, RegressionTolerance,
 };
 use crate::report::TrialCounts;
 use crate::run::MetricDescription;
 use crate::trial_outcome::{MetricDirection, limits};
+use longhaul_core::sanitize::excerpt;
 use longhaul_report::statistics::{
     ConfidenceInterval, DistributionAssumption, IntervalMethod, TrialValues, cumulative,
 };
@@ -118,23 +119,53 @@ fn judge(
 }
 
 impl super::outcome::RunComparison {
-    /// Returns `true` if any row is known to pass or to fail the tolerance.
+    /// Fails unless some row is known to pass or to fail the tolerance, and likewise some row of
+    /// each of the `named` metrics.
     #[doc(hidden)]
-    pub fn has_verdict(&self) -> bool {
-        let mut changes = self.rows.iter().map(|row| row.change);
-        changes.any(|change| !matches!(change, ChangeVerdict::Worse | ChangeVerdict::Unclear))
+    pub fn require_verdicts(&self, named: &[String]) -> Result<(), NoVerdict> {
+        for name in named {
+            let rows = self.rows.iter().filter(|row| row.metric == *name);
+            require_verdict(format!("change of `{}`", excerpt(name)), rows)?;
+        }
+        require_verdict("change".to_owned(), self.rows.iter())
     }
 
     /// Counts the rows that more repetitions could decide.
     #[doc(hidden)]
     pub fn undecided(&self) -> usize {
-        let rows = self.rows.iter().filter(|row| {
-            matches!(row.change, ChangeVerdict::Worse | ChangeVerdict::Unclear)
-                && row.is_comparable
-                && row.pairs > 0
-                && row.trials[0].invalid == 0
-        });
-        rows.count()
+        self.rows
+            .iter()
+            .filter(|row| row.needs_repetitions())
+            .count()
+    }
+
+    /// Counts the rows that no number of repetitions could decide.
+    #[doc(hidden)]
+    pub fn incomparable(&self) -> usize {
+        self.rows.iter().filter(|row| !row.has_verdict()).count() - self.undecided()
+    }
+}
+
+impl MetricComparison {
+    fn has_verdict(&self) -> bool {
+        !matches!(self.change, ChangeVerdict::Worse | ChangeVerdict::Unclear)
+    }
+
+    fn needs_repetitions(&self) -> bool {
+        !self.has_verdict() && self.is_comparable && self.pairs > 0 && self.trials[0].invalid == 0
+    }
+}
+
+fn require_verdict<'a>(
+    subject: String,
+    mut rows: impl Iterator<Item = &'a MetricComparison> + Clone,
+) -> Result<(), NoVerdict> {
+    if rows.clone().any(MetricComparison::has_verdict) {
+        Ok(())
+    } else if rows.any(MetricComparison::needs_repetitions) {
+        Err(NoVerdict::TooFewRepetitions(subject))
+    } else {
+        Err(NoVerdict::Incomparable(subject))
     }
 }
 

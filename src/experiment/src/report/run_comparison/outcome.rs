@@ -32,6 +32,22 @@ pub enum ComparisonError {
     TooFew(String),
 }
 
+/// The reason why a comparison without a regression does not pass.
+#[doc(hidden)]
+#[derive(Debug, thiserror::Error)]
+pub enum NoVerdict {
+    #[error(
+        "no {0} could be judged against --tolerance; repeat both runs with more --repetitions, or \
+         narrow the intervals with --assume"
+    )]
+    TooFewRepetitions(String),
+    #[error(
+        "no {0} could be judged against --tolerance, as the runs are not comparable; record the \
+         baseline again"
+    )]
+    Incomparable(String),
+}
+
 /// The largest deterioration that does not count as a regression.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RegressionTolerance {
