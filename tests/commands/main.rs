@@ -47,3 +47,4 @@ mod verdicts;
 mod watchdog;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]
 mod workbooks;
+mod yaml_limits;

@@ -79,12 +79,14 @@ pub struct YamlError {
     pub words: String,
 }
 
-/// The errors whose remedy depends on the kind of file.
+/// The errors that callers treat differently from the rest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum YamlErrorKind {
     UnknownField,
     /// A mapping was expected, and no slip in the syntax explains its absence.
     NotAMapping,
+    /// The file is too large or too deeply nested.
+    Limit,
     Other,
 }
 

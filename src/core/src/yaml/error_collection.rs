@@ -9,7 +9,7 @@ use serde_saphyr::options::DuplicateKeyPolicy;
 
 use super::error_messages::{cause, describe_error};
 use super::path_tracking::{ParsePass, Position, ValuePath};
-use super::{YamlError, options};
+use super::{YamlError, YamlErrorKind, options};
 use crate::decode::{self, Seed, with_source};
 
 /// Maximum number of errors reported for a file.
@@ -32,12 +32,17 @@ pub struct ParseOutcome<T> {
 
 /// Deserializes a YAML file and collects all of its errors.
 pub fn check<T: DeserializeOwned>(bytes: &[u8]) -> ParseOutcome<T> {
-    match super::parse(bytes) {
+    match super::parse_with_kind(bytes) {
         Ok(value) => ParseOutcome {
             value: Some(value),
             complaints: Vec::new(),
         },
-        Err(first) => search(bytes, first),
+        // Skipped values count too, so every further pass would reach the same limit.
+        Err((error, YamlErrorKind::Limit)) => ParseOutcome {
+            value: None,
+            complaints: vec![error],
+        },
+        Err((first, _)) => search(bytes, first),
     }
 }
 
@@ -125,9 +130,12 @@ fn run_parser(
 
 #[cfg(test)]
 mod tests {
-    use serde::Deserialize;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use super::super::{FromStrValue, Located, OrderedMap};
+    use serde::de::IgnoredAny;
+    use serde::{Deserialize, Deserializer};
+
+    use super::super::{FromStrValue, Located, MAX_VALUES, OrderedMap};
     use super::*;
     use crate::units::Span;
 
@@ -206,6 +214,23 @@ mod tests {
     fn syntax_error_is_reported_once() {
         assert_eq!(mistakes("name: [\nseed: -1\n").1.len(), 1);
         assert_eq!(mistakes("name: it\nseed: 1\n").1.len(), 0);
+    }
+
+    #[test]
+    fn file_beyond_a_limit_is_parsed_once() {
+        static PASSES: AtomicUsize = AtomicUsize::new(0);
+        struct Counted;
+        impl<'de> Deserialize<'de> for Counted {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                PASSES.fetch_add(1, Ordering::Relaxed);
+                IgnoredAny::deserialize(deserializer).map(|_| Self)
+            }
+        }
+
+        let checked = check::<Counted>("- 1\n".repeat(MAX_VALUES).as_bytes());
+
+        assert!(checked.complaints[0].words.contains("250000 values"));
+        assert_eq!(PASSES.load(Ordering::Relaxed), 1);
     }
 
     #[test]

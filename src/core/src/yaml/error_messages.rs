@@ -42,6 +42,7 @@ fn describe_with_kind(error: &Error, bytes: &[u8]) -> (YamlError, YamlErrorKind)
     let error = cause(error);
     let remedy = remedy(error, bytes);
     let kind = match error {
+        Error::Budget { .. } => YamlErrorKind::Limit,
         Error::SerdeUnknownField { .. } => YamlErrorKind::UnknownField,
         Error::Unexpected {
             expected: "mapping start",
