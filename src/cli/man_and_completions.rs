@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
-use super::{Cli, help, shell_completion};
+use super::{help, shell_completion};
 use longhaul_core::remedy;
 
 /// Print a shell completion script.
@@ -50,7 +50,7 @@ pub(super) fn run_man(args: &ManArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     std::fs::create_dir_all(&args.folder)
         .map_err(remedy::writing)
         .with_context(|| format!("cannot create the folder {}", args.folder.display()))?;
-    let mut command = Cli::command().disable_help_subcommand(true);
+    let mut command = super::help::command().disable_help_subcommand(true);
     command.build();
     write_pages(command, &args.folder)
         .map_err(remedy::writing)

@@ -106,7 +106,7 @@ pub use longhaul_dataplane::workload::service::command::command as service_comma
 /// Emulate network latency from a delay matrix, and measure every path to prove it.
 #[derive(Debug, Parser)]
 #[command(name = "longhaul", version = env!("LONGHAUL_VERSION"), max_term_width = 100)]
-#[command(mut_subcommands(|command| help::with_headings(overwrite_protection::with_force("", command))))]
+#[command(mut_subcommands(|command| overwrite_protection::with_force("", command)))]
 #[command(after_help = "\
 Examples:
   longhaul wrap --rtt 100ms -- curl localhost:8080
@@ -233,14 +233,17 @@ pub fn main() -> ExitCode {
     let is_plain = !arguments
         .iter()
         .any(|arg| arg.to_string_lossy().contains(is_terminal_control));
-    let parsed = json_option::parse::<Cli>(&arguments)
+    let mut parser = Cli::command();
+    let parsed = json_option::parse::<Cli>(&mut parser, &arguments)
         .map_err(|error| help::requested_help(&error, &arguments).unwrap_or(error))
         .map_err(|error| help::with_hint(error, &arguments));
     match parsed {
         Ok((cli, matches)) => finish(|out| {
             verbosity::start(cli.verbose, &matches, &arguments)?;
             overwrite_protection::check(&matches)?;
-            unused_inputs::warn_about_options(&Cli::command(), &matches);
+            unused_inputs::warn_about_options(&parser, &matches);
+            // Servers run for long, and should not hold the help of all commands.
+            drop(parser);
             dispatch(cli.command, out)
         }),
         Err(error) if is_plain || !error.use_stderr() => error.exit(),

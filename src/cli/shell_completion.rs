@@ -3,13 +3,11 @@
 
 use std::path::Path;
 
-use clap::CommandFactory;
 use clap_complete::engine::{
     ArgValueCandidates, ArgValueCompleter, CompletionCandidate, PathCompleter,
 };
 use clap_complete::{CompleteEnv, Shell};
 
-use super::Cli;
 use longhaul_policies::placement;
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab, living};
@@ -19,7 +17,7 @@ const VARIABLE: &str = "LONGHAUL_COMPLETE";
 
 /// Prints completions and exits, if a shell started the program for that purpose.
 pub(super) fn answer_shell() {
-    CompleteEnv::with_factory(Cli::command)
+    CompleteEnv::with_factory(super::help::command)
         .var(VARIABLE)
         .bin("longhaul")
         .completer("longhaul")

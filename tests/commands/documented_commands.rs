@@ -1,12 +1,18 @@
 //! Checks that every `longhaul` command in a code block of the repository's pages parses.
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use clap::CommandFactory;
 use clap::error::ErrorKind;
 use longhaul::cli::Cli;
 use longhaul_console::json_option;
+
+thread_local! {
+    static PARSER: RefCell<clap::Command> = RefCell::new(Cli::command());
+}
 
 /// Splits a line into the words of its simple commands, much as a shell would.
 fn split(line: &str) -> Vec<Vec<String>> {
@@ -56,7 +62,8 @@ pub(crate) fn commands_in(line: &str) -> Vec<Vec<String>> {
 /// Returns the usage error of a command, if it has one.
 pub(crate) fn parse_error(command: &[String]) -> Option<String> {
     let arguments: Vec<OsString> = command.iter().map(Into::into).collect();
-    let error = json_option::parse::<Cli>(&arguments).err()?;
+    let error =
+        PARSER.with_borrow_mut(|parser| json_option::parse::<Cli>(parser, &arguments).err())?;
     let is_fine = [ErrorKind::DisplayHelp, ErrorKind::DisplayVersion].contains(&error.kind());
     (!is_fine).then(|| error.to_string())
 }

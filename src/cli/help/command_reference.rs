@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
-use super::{Cli, GROUPS, lay_out};
+use super::{GROUPS, lay_out};
 
 const PAGE: &str = "docs/reference/commands.md";
 
@@ -202,7 +202,7 @@ fn anchor(heading: &str) -> String {
 }
 
 fn page() -> String {
-    let mut root = lay_out(Cli::command(), false).disable_help_subcommand(true);
+    let mut root = lay_out(super::command(), false).disable_help_subcommand(true);
     root.build();
     let mut sections = Vec::new();
     for (group, common, others) in GROUPS {

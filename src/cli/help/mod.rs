@@ -21,8 +21,13 @@ use layout::{COMMON, GROUPS, HEADINGS, RARE};
 /// Maximum number of examples that `-h` shows.
 const MAX_SHORT_EXAMPLES: usize = 4;
 
+/// Returns all commands, with their options under headings. Parsing needs no headings.
+pub(super) fn command() -> Command {
+    Cli::command().mut_subcommands(with_headings)
+}
+
 /// Assigns help headings to the options of a command and its subcommands.
-pub(super) fn with_headings(command: Command) -> Command {
+fn with_headings(command: Command) -> Command {
     let headings: Vec<_> = HEADINGS
         .iter()
         .filter(|(_, needed, _)| needed.iter().all(|id| has_option(&command, id)))
@@ -59,7 +64,7 @@ pub(super) fn requested_help(error: &clap::Error, arguments: &[OsString]) -> Opt
         args.push("--help".into());
     }
     let is_short = !args.iter().any(|arg| arg == "--help");
-    let command = lay_out(Cli::command(), is_short).help_template(overview(is_short));
+    let command = lay_out(command(), is_short).help_template(overview(is_short));
     command.try_get_matches_from(args).err()
 }
 

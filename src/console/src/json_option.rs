@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, Args, Parser};
+use clap::{ArgMatches, Args, Command, Parser};
 
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage::{self, STDOUT, WriteError};
@@ -134,6 +134,7 @@ fn put(file: &Path, text: &str) -> Result<(), WriteError> {
 
 /// Parses `arguments` after replacing the range from `flag` up to `next` with `--json=VALUE`.
 fn parse_with_json<C: Parser>(
+    command: &mut Command,
     arguments: &[OsString],
     flag: usize,
     value: &OsStr,
@@ -146,15 +147,18 @@ fn parse_with_json<C: Parser>(
         .chain([joined])
         .chain(arguments[next..].iter().cloned())
         .collect();
-    parse_with_matches(&all)
+    parse_with_matches(command, &all)
 }
 
 /// Parses a command line, deciding whether the argument after `--json` is its file.
 ///
 /// The argument is treated as positional if the command line is valid that way, and as the file
 /// otherwise. An argument that ends in `.json` is tried as the file first, since no policy or lab
-/// has such a name.
-pub fn parse<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap::Error> {
+/// has such a name. `command` is that of `C`; callers keep it, as it is slow to build.
+pub fn parse<C: Parser>(
+    command: &mut Command,
+    arguments: &[OsString],
+) -> Result<(C, ArgMatches), clap::Error> {
     let end = arguments
         .iter()
         .position(|argument| argument == "--")
@@ -165,16 +169,16 @@ pub fn parse<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap:
     let Some((flag, argument)) =
         flag.and_then(|flag| Some((flag, arguments[..end].get(flag + 1)?)))
     else {
-        return parse_with_matches(arguments);
+        return parse_with_matches(command, arguments);
     };
     if Path::new(argument)
         .extension()
         .is_some_and(|extension| extension == "json")
-        && let Ok(command) = parse_with_json(arguments, flag, argument, flag + 2)
+        && let Ok(parsed) = parse_with_json(command, arguments, flag, argument, flag + 2)
     {
-        return Ok(command);
+        return Ok(parsed);
     }
-    parse_with_matches(arguments).or_else(|error| {
+    parse_with_matches(command, arguments).or_else(|error| {
         if !matches!(
             error.kind(),
             ErrorKind::UnknownArgument
@@ -183,23 +187,27 @@ pub fn parse<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap:
         ) {
             return Err(error);
         }
-        parse_with_json(arguments, flag, argument, flag + 2)
-            .or_else(|_| parse_with_json(arguments, flag, STDOUT.as_ref(), flag + 1))
+        parse_with_json(command, arguments, flag, argument, flag + 2)
+            .or_else(|_| parse_with_json(command, arguments, flag, STDOUT.as_ref(), flag + 1))
             .map_err(|_| error)
     })
 }
 
 /// Like `try_parse_from`, but also returns the matches.
-fn parse_with_matches<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap::Error> {
-    let mut command = C::command();
+fn parse_with_matches<C: Parser>(
+    command: &mut Command,
+    arguments: &[OsString],
+) -> Result<(C, ArgMatches), clap::Error> {
     let matches = command.try_get_matches_from_mut(arguments)?;
-    let parsed = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    let parsed = C::from_arg_matches(&matches).map_err(|error| error.format(command))?;
     Ok((parsed, matches))
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use clap::CommandFactory;
+
     use super::*;
 
     #[derive(Debug, Parser)]
@@ -242,7 +250,7 @@ mod tests {
             .chain(line.split(' '))
             .map(OsString::from)
             .collect();
-        let (matrix, json) = match parse::<Tool>(&arguments).ok()?.0 {
+        let (matrix, json) = match parse::<Tool>(&mut Tool::command(), &arguments).ok()?.0 {
             Tool::Verify { matrix, json, .. } => (matrix, json.json),
             Tool::Measure { json } => (None, json.json),
             Tool::Check { matrix, json } => (Some(matrix), json.json),
