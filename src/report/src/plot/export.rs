@@ -58,9 +58,10 @@ pub const ENDINGS: [&str; 3] = ["svg", "png", "pdf"];
 pub fn converted(svg: &str, extension: &str, scale: f32) -> Result<Vec<u8>, PlotError> {
     match extension {
         "png" => {
-            let size = tree(svg)?.size();
+            let tree = tree(svg)?;
+            let size = tree.size();
             let max_scale = (MAX_SIDE - 1.0) / size.width().max(size.height());
-            png(svg, scale.min(max_scale))
+            rasterize(&tree, scale.min(max_scale))
         }
         "pdf" => Ok(pdf(&tree(svg)?)),
         _ => Ok(svg.as_bytes().to_vec()),
@@ -70,7 +71,10 @@ pub fn converted(svg: &str, extension: &str, scale: f32) -> Result<Vec<u8>, Plot
 /// Draws `svg` with `scale` pixels per SVG unit (2 for a crisp picture on paper and screens) and
 /// encodes it as PNG.
 pub fn png(svg: &str, scale: f32) -> Result<Vec<u8>, PlotError> {
-    let tree = tree(svg)?;
+    rasterize(&tree(svg)?, scale)
+}
+
+fn rasterize(tree: &Tree, scale: f32) -> Result<Vec<u8>, PlotError> {
     let width = (tree.size().width() * scale).round();
     let height = (tree.size().height() * scale).round();
     let fits = [width, height]
@@ -82,7 +86,7 @@ pub fn png(svg: &str, scale: f32) -> Result<Vec<u8>, PlotError> {
         .flatten();
     let mut canvas = canvas.ok_or(PlotError::Size { width, height })?;
     resvg::render(
-        &tree,
+        tree,
         Transform::from_scale(scale, scale),
         &mut canvas.as_mut(),
     );
