@@ -12,7 +12,7 @@ const MATRIX: &str = ",a,b,c\na,0,10,10\nb,10,0,10\nc,10,10,0\n";
 /// A script that sends datagrams of 1,042 bytes on the wire, or receives them and prints the last
 /// arrival time and the count.
 const DATAGRAMS: &str = "\
-import socket, sys, time
+import random, socket, sys, time
 link = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 if sys.argv[1] == 'sink':
     link.bind(('', 9000))
@@ -28,11 +28,13 @@ if sys.argv[1] == 'sink':
     print(last, count)
 else:
     to, seconds, pause = socket.gethostbyname(sys.argv[1]), float(sys.argv[2]), float(sys.argv[3])
+    random.seed(1)
     due = time.time()
     end = due + seconds
     while time.time() < end:
         link.sendto(bytes(1000), (to, 9000))
-        due += pause
+        # With equal pauses, each ping could find the queue just refilled.
+        due += pause * random.uniform(0.5, 1.5)
         time.sleep(max(0, due - time.time()))
     print(time.time())
 ";

@@ -110,8 +110,13 @@ fn drop_kills_descendants() {
     }
     assert_eq!(process.end(), Ok(()));
     drop(process);
-    // A killed process may remain as a zombie, which has no environment.
-    assert!(fs::read(&status).map_or(true, |text| text.is_empty()));
+
+    // A killed process exits once it is scheduled. It may remain as a zombie, without an environment.
+    let deadline = Instant::now() + REPLY_TIMEOUT;
+    while fs::read(&status).is_ok_and(|text| !text.is_empty()) {
+        assert!(Instant::now() < deadline, "`sleep` was not killed");
+        std::thread::sleep(Duration::from_millis(1));
+    }
 }
 
 fn start_error(word: &str) -> String {
