@@ -172,6 +172,7 @@ fn every_experiment_kind_has_starter_plan() {
         let longhaul = |command: &str| {
             let mut longhaul = Command::new(env!("CARGO_BIN_EXE_longhaul"));
             let output = longhaul
+                .envs(longhaul_harness::ENVIRONMENT)
                 .args(command.split(' '))
                 .current_dir(&folder)
                 .output();

@@ -19,7 +19,6 @@ dpkg-deb() { :; }
 
 /// Returns the file name of the chosen archive, if there is one, and standard error.
 fn fetch(upstream: Option<&str>, backports: &str, stable: &str) -> (Option<String>, String) {
-    programs::require("curl");
     let directory = tempfile::tempdir().unwrap();
     let folder = directory.path();
     fs::write(folder.join("trixie-backports"), backports).unwrap();
@@ -52,6 +51,9 @@ fn fetch(upstream: Option<&str>, backports: &str, stable: &str) -> (Option<Strin
 
 #[test]
 fn takes_the_upstream_archive_only_with_its_checksum() {
+    if programs::find_or_skip("curl").is_none() {
+        return;
+    }
     assert_eq!(fetch(Some("abc"), "7.3", "").0.unwrap(), "linux-7.3.tar.xz");
     let (name, errors) = fetch(Some("abd"), "", "");
     assert_eq!(name, None);
@@ -62,6 +64,9 @@ fn takes_the_upstream_archive_only_with_its_checksum() {
 
 #[test]
 fn falls_back_to_the_closest_version_of_debian() {
+    if programs::find_or_skip("curl").is_none() {
+        return;
+    }
     if programs::find_or_skip("dpkg").is_none() {
         return;
     }

@@ -3,14 +3,25 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs `longhaul` with `args` in `folder`.
-pub(crate) fn longhaul(folder: &Path, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_longhaul"))
+fn command(folder: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
+    command
         .envs(longhaul_harness::ENVIRONMENT)
         .args(args)
-        .current_dir(folder)
-        .output()
-        .unwrap()
+        .current_dir(folder);
+    command
+}
+
+/// Runs `longhaul` with `args` in `folder`.
+pub(crate) fn longhaul(folder: &Path, args: &[&str]) -> Output {
+    command(folder, args).output().unwrap()
+}
+
+/// Like [`longhaul`], but reports also get their PNG and PDF files.
+pub(crate) fn with_all_pictures(folder: &Path, args: &[&str]) -> Output {
+    let mut command = command(folder, args);
+    command.env_remove(longhaul_harness::SVG_ONLY);
+    command.output().unwrap()
 }
 
 /// Runs a command line, checks its exit code, and returns what it printed.

@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use crate::program::longhaul;
+use crate::program::{longhaul, with_all_pictures};
 
 const PLAN: &str = "apiVersion: longhaul/v1\nname: small\nquestion: Is it so?\ntestbed: simulation\nrepetitions: 2\n\
                     topologies: [{random: {nodes: 3, base: 5ms, addition: 20ms}, seed: 1}]\n\
@@ -21,12 +21,12 @@ fn printed(output: &Output) -> String {
 fn report_is_reproducible() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("plan.yaml"), PLAN).unwrap();
-    let output = longhaul(folder.path(), &["run", "plan.yaml", "--output", "kept"]);
+    let output = with_all_pictures(folder.path(), &["run", "plan.yaml", "--output", "kept"]);
     assert!(output.status.success(), "{}", printed(&output));
     let read = |file: &str| std::fs::read(folder.path().join(file)).unwrap();
     let first = read("kept/report.html");
     // A claim that does not hold does not fail the command.
-    let output = longhaul(folder.path(), &["report", "kept", "--output", "elsewhere"]);
+    let output = with_all_pictures(folder.path(), &["report", "kept", "--output", "elsewhere"]);
     assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
     for expected in [
         "✓ held: none is lost",
@@ -47,6 +47,7 @@ fn report_is_reproducible() {
         read("kept/figures/clients.png"),
         read("elsewhere/figures/clients.png")
     );
+    assert!(read("kept/figures/clients.pdf").starts_with(b"%PDF"));
 }
 
 #[test]

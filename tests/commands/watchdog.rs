@@ -15,17 +15,20 @@ fn hung_test_is_ended_and_named() {
         .status();
     assert!(compiled.expect("rustc starts").success());
     for (threads, expected) in [(1, "first hangs"), (2, "first last hangs")] {
-        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/watchdog"))
-            .args([
-                "times",
-                "--",
-                "./suite",
-                &format!("--test-threads={threads}"),
-            ])
-            .env("LONGHAUL_TEST_TIMEOUT", "3")
-            .current_dir(&folder)
-            .output()
-            .expect("the watchdog starts");
+        let output = Command::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/scripts/watchdog"
+        ))
+        .args([
+            "times",
+            "--",
+            "./suite",
+            &format!("--test-threads={threads}"),
+        ])
+        .env("LONGHAUL_TEST_TIMEOUT", "3")
+        .current_dir(&folder)
+        .output()
+        .expect("the watchdog starts");
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         let printed = String::from_utf8_lossy(&output.stdout);
         let hung: Vec<&str> = printed

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::fcntl::{Flock, FlockArg};
 use serde_json::{Value, json};
 
@@ -121,7 +122,7 @@ fn repeat(control: &Path, session: &Session) {
 
 #[test]
 fn current_lab_accepts_requests_from_first_release() {
-    longhaul_harness::namespaces::require();
+    skip_without_namespaces!();
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("near.csv"), "0,10\n10,0\n").unwrap();
     succeed(folder.path(), "lab up near.csv --name left --detach");

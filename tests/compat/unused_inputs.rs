@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{programs, skip_without_namespaces};
 
 use crate::files::fixtures;
 use crate::release_folder::Folder;
@@ -88,7 +88,7 @@ fn unused_options_only_add_a_warning() {
 
 #[test]
 fn unused_options_in_a_lab_only_add_a_warning() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = folder();
     assert_unused(
         &folder,

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use longhaul::inventory;
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{programs, skip_without_namespaces};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -188,7 +188,7 @@ fn policy_queries_keep_released_fields() {
 
 #[test]
 fn measurements_keep_released_fields() {
-    namespaces::require();
+    skip_without_namespaces!();
     assert_eq!(made_by(&stored("verify")), Some(Maker::Verify));
     assert_eq!(made_by(&stored("replay")), Some(Maker::Replay));
     let folder = copies(&["files"]);

@@ -11,7 +11,7 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{programs, skip_without_namespaces};
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use serde_json::{Value, json};
 
@@ -114,7 +114,7 @@ fn verification_in_virtual_time_is_read() {
 
 #[test]
 fn measurements_keep_released_fields() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &["verify-virtual"]);
     // Ignore the verdict, which depends on the machine's load.
     folder.run(

@@ -6,7 +6,7 @@
 use std::os::unix::fs::symlink;
 
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{programs, skip_without_namespaces};
 use serde_json::Value;
 
 use crate::files::fixtures;
@@ -51,7 +51,7 @@ fn interrupted_run_is_resumed_with_its_random_placements() {
 
 #[test]
 fn verification_of_links_keeps_released_fields() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &["files"]);
     let released = folder.stored("verify-links");
     assert_eq!(made_by(&released), Some(Maker::Verify));
@@ -73,7 +73,7 @@ fn verification_of_links_keeps_released_fields() {
 
 #[test]
 fn lab_commands_keep_released_fields() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &["files"]);
     let outputs = [
         ("lab up files/sites.yaml --detach", "lab-up"),

@@ -8,7 +8,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{programs, skip_without_namespaces};
 use serde_json::Value;
 
 use crate::files::fixtures;
@@ -93,7 +93,7 @@ fn networks_keep_released_fields() {
 
 #[test]
 fn recording_is_replayed_drawn_and_extended() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &["files"]);
     folder.run(0, "replay files/day.csv --dry-run");
     let printed = folder.run(0, "matrix plot files/day.csv --output day.svg");
@@ -110,7 +110,7 @@ fn recording_is_replayed_drawn_and_extended() {
 
 #[test]
 fn timed_change_keeps_released_fields() {
-    namespaces::require();
+    skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &[]);
     folder.write("net.csv", MATRIX);
     let _lab = folder.start_lab("net.csv");
@@ -123,7 +123,7 @@ fn timed_change_keeps_released_fields() {
 
 #[test]
 fn job_keeps_released_fields_and_test_cases() {
-    namespaces::require();
+    skip_without_namespaces!();
     programs::require("ping");
     let folder = Folder::with(RELEASE, &[]);
     symlink(env!("CARGO_BIN_EXE_longhaul"), folder.join("longhaul")).unwrap();

@@ -26,7 +26,7 @@ pub(crate) struct Target {
     run: fn(&[u8]),
     /// Dictionary of tokens for mutations.
     words: &'static [&'static str],
-    /// Number of mutations that `cargo test` tries.
+    /// Number of mutations that a full run tries.
     tries: u32,
 }
 
@@ -35,10 +35,12 @@ macro_rules! targets {
         pub(crate) const TARGETS: &[Target] =
             &[$(Target { name: stringify!($name), run: $run, words: $words, tries: $tries }),*];
 
-        $(#[test]
-        fn $name() {
-            play::play(crate::named(stringify!($name)));
-        })*
+        mod seeded {
+            $(#[test]
+            fn $name() {
+                crate::play::play(crate::named(stringify!($name)));
+            })*
+        }
     };
 }
 

@@ -4,6 +4,8 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 
+use longhaul_harness::seeds::scaled;
+
 use crate::mutation::Mutator;
 use crate::{Target, bounds};
 
@@ -61,7 +63,7 @@ pub(crate) fn play(target: &Target) {
         attempt(target, input, &path.display().to_string());
     }
     let seed = number("LONGHAUL_FUZZ_SEED").unwrap_or(SEED);
-    let tries = number("LONGHAUL_FUZZ_TRIES").unwrap_or(u64::from(target.tries));
+    let tries = number("LONGHAUL_FUZZ_TRIES").unwrap_or(u64::from(scaled(target.tries)));
     println!(
         "{}: {} kept inputs, {tries} mutations from seed {seed}",
         target.name,

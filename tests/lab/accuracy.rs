@@ -3,6 +3,7 @@
 use std::fs;
 
 use longhaul_harness::accuracy::{self, MAX_VIRTUAL_LINE_ERROR_MS, MAX_VIRTUAL_NETEM_ERROR_MS};
+use longhaul_harness::skip_without_namespaces;
 use serde_json::Value;
 
 use super::ping::assert_round_trip;
@@ -17,6 +18,7 @@ const PROBES: usize = 200;
 
 #[test]
 fn probe_delays_match_matrix() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         let backend = verify(&user, "auto");
@@ -31,6 +33,7 @@ fn probe_delays_match_matrix() {
 
 #[test]
 fn ping_times_match_matrix() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     for backend in ["auto", "userspace"] {

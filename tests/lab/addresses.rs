@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use longhaul_harness::skip_without_namespaces;
+
 use super::user::User;
 
 const MATRIX: &str = ",a,b,c,d\na,0,100,400,0\nb,1,0,1,1\nc,1,1,0,1\nd,1,1,1,0\n";
@@ -82,6 +84,7 @@ fn assert_delayed(received: &Received, addresses: &[&str], delay_ms: f64) {
 
 #[test]
 fn multicast_is_delayed_per_receiver() {
+    skip_without_namespaces!();
     for user in User::all() {
         up(&user, "auto");
         let [b, c, d] = exchange(&user, &GROUPS);
@@ -113,6 +116,7 @@ fn change_addresses(user: &User, node: &str, verb: &str) {
 
 #[test]
 fn added_and_link_local_addresses_are_delayed() {
+    skip_without_namespaces!();
     for user in User::all() {
         up(&user, "auto");
         shell(
@@ -140,6 +144,7 @@ fn added_and_link_local_addresses_are_delayed() {
 
 #[test]
 fn service_rules_apply_to_multicast() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     up(&user, "userspace");
     let rules = "[{to: b, service: 'udp:9000', delay: 200ms}, {to: c, except: ['udp:9000']}]";
@@ -156,6 +161,7 @@ fn service_rules_apply_to_multicast() {
 
 #[test]
 fn multicast_survives_link_flap() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     up(&user, "auto");
     let wait = "timeout 20 sh -c 'until ip route get 239.1.1.1 && ip route get 255.255.255.255 && ip route get ff05::1:3; do sleep 0.05; done'";
@@ -181,6 +187,7 @@ fn packet_passes(user: &User, bytes: u32) -> bool {
 
 #[test]
 fn mtu_limits_packet_size() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write(
@@ -201,6 +208,7 @@ fn mtu_limits_packet_size() {
 
 #[test]
 fn other_mac_address_is_reported_and_keeps_downlink() {
+    skip_without_namespaces!();
     for user in User::all() {
         up(&user, "auto");
         user.succeed(&["set", "b", "--down", "10mbit"]);

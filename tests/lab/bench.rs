@@ -1,5 +1,6 @@
 //! End-to-end tests of `longhaul bench`. They check that results are reported, not their values.
 
+use longhaul_harness::namespaces::run_on_private_host;
 use serde_json::Value;
 
 use super::host::{Host, assert_no_process};
@@ -7,55 +8,57 @@ use super::user::{User, describe};
 
 #[test]
 fn accuracy_benchmark_writes_table_and_json() {
-    for user in User::all() {
-        let before = Host::look();
-        let printed = user.succeed(&[
-            "bench",
-            "lab",
-            "--quick",
-            "--only",
-            "accuracy",
-            "--json",
-            "bench.json",
-        ]);
-        assert_eq!(Host::look(), before, "as {}", user.name());
-        assert!(
-            printed.contains("userspace: one-way |error| p50") && !printed.contains('≤'),
-            "{printed}"
-        );
-        let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();
-        let result: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(
-            (&result["run"]["repeat"], &result["run"]["quick"]),
-            (&Value::from(1), &Value::from(true))
-        );
-        let rows = result["rows"].as_array().unwrap();
-        let (timers, errors): (Vec<&Value>, Vec<&Value>) = rows
-            .iter()
-            .partition(|row| row["what"].as_str().unwrap().contains("timer"));
-        // Each backend has three percentiles, and three more if CPUs are kept awake.
-        assert!([3, 6].contains(&timers.len()), "{text}");
-        assert_eq!(
-            errors.len(),
-            timers.len() * (1 + usize::from(printed.contains("keeping CPUs awake")))
-        );
-        // The target for the p99 is 100 µs, or more if the machine's timers are late.
-        let p99 = errors
-            .iter()
-            .find(|row| row["what"].as_str().unwrap().contains("|error| p99"));
-        assert!(
-            p99.unwrap()["target"]["value"].as_f64() >= Some(100.0),
-            "{text}"
-        );
-        errors.into_iter().for_each(check_row);
-        assert!(
-            timers
+    run_on_private_host(|| {
+        for user in User::all() {
+            let before = Host::look();
+            let printed = user.succeed(&[
+                "bench",
+                "lab",
+                "--quick",
+                "--only",
+                "accuracy",
+                "--json",
+                "bench.json",
+            ]);
+            before.assert_unchanged(&user);
+            assert!(
+                printed.contains("userspace: one-way |error| p50") && !printed.contains('≤'),
+                "{printed}"
+            );
+            let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();
+            let result: Value = serde_json::from_str(&text).unwrap();
+            assert_eq!(
+                (&result["run"]["repeat"], &result["run"]["quick"]),
+                (&Value::from(1), &Value::from(true))
+            );
+            let rows = result["rows"].as_array().unwrap();
+            let (timers, errors): (Vec<&Value>, Vec<&Value>) = rows
                 .iter()
-                .all(|row| row["longhaul"].is_null() && row["plain"]["median"].is_number()),
-            "{text}"
-        );
-        assert_no_process(user.folder());
-    }
+                .partition(|row| row["what"].as_str().unwrap().contains("timer"));
+            // Each backend has three percentiles, and three more if CPUs are kept awake.
+            assert!([3, 6].contains(&timers.len()), "{text}");
+            assert_eq!(
+                errors.len(),
+                timers.len() * (1 + usize::from(printed.contains("keeping CPUs awake")))
+            );
+            // The target for the p99 is 100 µs, or more if the machine's timers are late.
+            let p99 = errors
+                .iter()
+                .find(|row| row["what"].as_str().unwrap().contains("|error| p99"));
+            assert!(
+                p99.unwrap()["target"]["value"].as_f64() >= Some(100.0),
+                "{text}"
+            );
+            errors.into_iter().for_each(check_row);
+            assert!(
+                timers
+                    .iter()
+                    .all(|row| row["longhaul"].is_null() && row["plain"]["median"].is_number()),
+                "{text}"
+            );
+            assert_no_process(user.folder());
+        }
+    });
 }
 
 fn check_row(row: &Value) {
@@ -131,71 +134,73 @@ fn reports_bad_output_path_and_missing_iperf3() {
 
 #[test]
 fn inject_benchmark_writes_table_and_json() {
-    let user = User::all().pop().unwrap();
-    let before = Host::look();
-    // Without tcconfig, which would take minutes.
-    let mut command = user.command(&[
-        "bench",
-        "inject",
-        "--quick",
-        "--only",
-        "apply",
-        "update",
-        "--json",
-        "bench.json",
-    ]);
-    let output = command
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", describe(&output));
-    assert_eq!(Host::look(), before);
-    let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(
-        printed.contains("BASELINE") && printed.contains("1000 destinations, 1000 delays"),
-        "{printed}"
-    );
-    let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();
-    let result: Value = serde_json::from_str(&text).unwrap();
-    for row in find_rows(&result, "  beside tc -batch of the same") {
-        let [longhaul, plain] =
-            ["longhaul", "plain"].map(|side| row[side]["median"].as_f64().unwrap());
+    run_on_private_host(|| {
+        let user = User::all().pop().unwrap();
+        let before = Host::look();
+        // Without tcconfig, which would take minutes.
+        let mut command = user.command(&[
+            "bench",
+            "inject",
+            "--quick",
+            "--only",
+            "apply",
+            "update",
+            "--json",
+            "bench.json",
+        ]);
+        let output = command
+            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", describe(&output));
+        before.assert_unchanged(&user);
+        let printed = String::from_utf8(output.stdout).unwrap();
         assert!(
-            (row["compared"].as_f64().unwrap() - plain / longhaul).abs() < 1e-6,
-            "{row}"
+            printed.contains("BASELINE") && printed.contains("1000 destinations, 1000 delays"),
+            "{printed}"
         );
-        assert_eq!(
-            (&row["unit"], &row["relation"]),
-            (&"ms".into(), &"speedup".into()),
-            "{row}"
+        let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();
+        let result: Value = serde_json::from_str(&text).unwrap();
+        for row in find_rows(&result, "  beside tc -batch of the same") {
+            let [longhaul, plain] =
+                ["longhaul", "plain"].map(|side| row[side]["median"].as_f64().unwrap());
+            assert!(
+                (row["compared"].as_f64().unwrap() - plain / longhaul).abs() < 1e-6,
+                "{row}"
+            );
+            assert_eq!(
+                (&row["unit"], &row["relation"]),
+                (&"ms".into(), &"speedup".into()),
+                "{row}"
+            );
+        }
+        // On any machine, applying an unchanged configuration writes nothing.
+        assert!(
+            find_rows(&result, "  writes of that")
+                .iter()
+                .all(|row| row["longhaul"]["median"] == 0.0),
+            "{text}"
         );
-    }
-    // On any machine, applying an unchanged configuration writes nothing.
-    assert!(
-        find_rows(&result, "  writes of that")
-            .iter()
-            .all(|row| row["longhaul"]["median"] == 0.0),
-        "{text}"
-    );
-    assert!(
-        find_rows(&result, "  beside tcconfig")
-            .iter()
-            .all(|row| row["verdict"] == "not_measured"),
-        "{text}"
-    );
-    assert!(
-        find_rows(&result, "one change of all delays")[0]["longhaul"]["median"]
-            .as_f64()
-            .unwrap()
-            > 0.0,
-        "{text}"
-    );
-    assert!(
-        find_rows(&result, "lost of 15000 while 1000 delays change")[0]["longhaul"]["median"]
-            .is_number(),
-        "{text}"
-    );
-    assert_no_process(user.folder());
+        assert!(
+            find_rows(&result, "  beside tcconfig")
+                .iter()
+                .all(|row| row["verdict"] == "not_measured"),
+            "{text}"
+        );
+        assert!(
+            find_rows(&result, "one change of all delays")[0]["longhaul"]["median"]
+                .as_f64()
+                .unwrap()
+                > 0.0,
+            "{text}"
+        );
+        assert!(
+            find_rows(&result, "lost of 15000 while 1000 delays change")[0]["longhaul"]["median"]
+                .is_number(),
+            "{text}"
+        );
+        assert_no_process(user.folder());
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use longhaul_harness::skip_without_namespaces;
 use serde_json::{Value, json};
 
 use super::host::assert_no_process;
@@ -37,6 +38,7 @@ fn ci(user: &User, options: &str, script: &str, code: i32) -> Job {
 
 #[test]
 fn job_on_a_node_passes_with_planned_faults() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         let script = "hostname; ./longhaul lab restart db --on b >&2; bash ask b count";
@@ -55,6 +57,7 @@ fn job_on_a_node_passes_with_planned_faults() {
 
 #[test]
 fn gaps_and_crashes_fail_a_passing_test() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let gap = "./longhaul clear; ./longhaul apply net.csv";
@@ -96,6 +99,7 @@ fn gaps_and_crashes_fail_a_passing_test() {
 
 #[test]
 fn failure_and_timeout_keep_their_codes() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     ci(&user, "net.csv", "./longhaul clear; exit 7", 7);
@@ -107,6 +111,7 @@ fn failure_and_timeout_keep_their_codes() {
 
 #[test]
 fn timeline_is_played_and_recorded() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     user.write(
@@ -139,6 +144,7 @@ fn timeline_is_played_and_recorded() {
 
 #[test]
 fn faults_report_their_packets_and_may_require_some() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let script = "./longhaul set a b --delay +1ms --loss 0%; ping -c 2 -i 0.2 b; ./longhaul partition a; ./longhaul heal";
@@ -166,6 +172,7 @@ fn faults_report_their_packets_and_may_require_some() {
 
 #[test]
 fn every_kind_of_fault_reports_its_effect() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     user.write(
@@ -209,6 +216,7 @@ for action in pause kill kill; do ./longhaul lab $action db --on b; done";
 
 #[test]
 fn replaced_fault_meets_no_traffic_and_a_broadcast_counts_once() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         user.write(
@@ -237,6 +245,7 @@ do ./longhaul set a b $change; done; python3 send.py
 
 #[test]
 fn counts_take_the_loss_in_the_file_into_account() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     for (service, changes, code, expected) in [
@@ -265,6 +274,7 @@ fn counts_take_the_loss_in_the_file_into_account() {
 
 #[test]
 fn node_is_recognised_without_the_environment() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         let script = "env -i ./longhaul partition b; env -i ./longhaul lab run net.csv -- true";
@@ -279,6 +289,7 @@ fn node_is_recognised_without_the_environment() {
 
 #[test]
 fn job_is_recognised_without_the_environment() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let script = "env -u LONGHAUL_LAB ./longhaul lab list --json";
@@ -288,6 +299,7 @@ fn job_is_recognised_without_the_environment() {
 
 #[test]
 fn lab_run_names_a_socket_whose_connections_it_may_miss() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     // The server outlasts many scans.

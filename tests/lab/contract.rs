@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
-use longhaul_harness::contract::{self, Subject};
+use longhaul_harness::contract::{self, Part, Subject};
+use longhaul_harness::skip_without_namespaces;
 
 use super::user::User;
 
@@ -62,13 +63,28 @@ impl Drop for Lab {
     }
 }
 
-#[test]
-fn lab_meets_testbed_contract() {
+fn check(parts: &[Part]) {
+    skip_without_namespaces!();
     let mut lab = Lab(User::all().pop().unwrap());
     lab.0.write("net.csv", ",a,b\na,0,0\nb,0,0\n");
     lab.0
         .succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);
-    contract::check(&mut lab);
+    contract::check_parts(&mut lab, parts);
+}
+
+#[test]
+fn holders_meet_the_contract() {
+    check(&[Part::Holding, Part::Membership]);
+}
+
+#[test]
+fn cut_paths_meet_the_contract() {
+    check(&[Part::CutPaths]);
+}
+
+#[test]
+fn plans_meet_the_contract() {
+    check(&[Part::Plans]);
 }
 
 impl Mesh for Lab {
@@ -87,6 +103,7 @@ impl Mesh for Lab {
 
 #[test]
 fn sequences_of_changes_agree_with_the_model() {
+    skip_without_namespaces!();
     let mut lab = Lab(User::all().pop().unwrap());
     lab.0
         .write("net.csv", ",a,b,c\na,0,0,0\nb,0,0,0\nc,0,0,0\n");

@@ -1,6 +1,6 @@
 //! Measurements judge or name everything that a file asks for, and keep the notes of its reader.
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use serde_json::{Value, json};
 
 use super::user::User;
@@ -17,6 +17,7 @@ fn measure(user: &User, command: &[&str], file: &str) -> (String, Value) {
 
 #[test]
 fn valid_links_pass_and_the_rest_is_named() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     for (fields, what, paths, nodes) in [
         (
@@ -64,6 +65,7 @@ fn valid_links_pass_and_the_rest_is_named() {
 
 #[test]
 fn notes_of_a_reader_reach_results_and_reports() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", "from,to,delay,colour\na,b,20,red\nb,a,20,blue\n");
     let checked = String::from_utf8(user.run(&["matrix", "check", "net.csv"]).stderr).unwrap();

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use longhaul_harness::namespaces::run_on_private_host;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -36,47 +37,51 @@ fn start_verification(user: &User) -> Child {
 
 #[test]
 fn killing_cli_leaves_nothing() {
-    for user in User::all() {
-        let before = Host::look();
-        for signal in [Signal::SIGKILL, Signal::SIGINT, Signal::SIGTERM] {
-            for instant in instants() {
-                let mut child = start_verification(&user);
-                std::thread::sleep(instant);
-                send_signal(i32::try_from(child.id()).unwrap(), signal);
-                child.wait().unwrap();
-                let what = format!(
-                    "as {}: no process after {signal} at {instant:?}",
-                    user.name()
-                );
-                eventually(&what, || processes_of(user.folder()).is_empty());
+    run_on_private_host(|| {
+        for user in User::all() {
+            let before = Host::look();
+            for signal in [Signal::SIGKILL, Signal::SIGINT, Signal::SIGTERM] {
+                for instant in instants() {
+                    let mut child = start_verification(&user);
+                    std::thread::sleep(instant);
+                    send_signal(i32::try_from(child.id()).unwrap(), signal);
+                    child.wait().unwrap();
+                    let what = format!(
+                        "as {}: no process after {signal} at {instant:?}",
+                        user.name()
+                    );
+                    eventually(&what, || processes_of(user.folder()).is_empty());
+                }
             }
+            before.assert_unchanged(&user);
+            eventually("no lab folder", || !user.folder().join("run").exists());
         }
-        assert_eq!(Host::look(), before, "as {}", user.name());
-        eventually("no lab folder", || !user.folder().join("run").exists());
-    }
+    });
 }
 
 #[test]
 fn killing_lab_supervisor_ends_lab() {
-    for user in User::all() {
-        user.write("net.csv", MATRIX);
-        let before = Host::look();
-        for _ in 0..3 {
-            user.succeed(&["lab", "up", "net.csv", "--detach"]);
-            let mut sleeper = user
-                .command(&["lab", "exec", "n1", "--", "sleep", "1000"])
-                .spawn()
-                .unwrap();
-            for holder in holders(&user) {
-                send_signal(holder, Signal::SIGKILL);
+    run_on_private_host(|| {
+        for user in User::all() {
+            user.write("net.csv", MATRIX);
+            let before = Host::look();
+            for _ in 0..3 {
+                user.succeed(&["lab", "up", "net.csv", "--detach"]);
+                let mut sleeper = user
+                    .command(&["lab", "exec", "n1", "--", "sleep", "1000"])
+                    .spawn()
+                    .unwrap();
+                for holder in holders(&user) {
+                    send_signal(holder, Signal::SIGKILL);
+                }
+                // All processes in the lab's PID namespace die, so the sleeper's parent exits too.
+                sleeper.wait().unwrap();
+                eventually("no process", || processes_of(user.folder()).is_empty());
+                assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
             }
-            // All processes in the lab's PID namespace die, so the sleeper's parent exits too.
-            sleeper.wait().unwrap();
-            eventually("no process", || processes_of(user.folder()).is_empty());
-            assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
+            before.assert_unchanged(&user);
         }
-        assert_eq!(Host::look(), before);
-    }
+    });
 }
 
 /// Returns the PID of the outermost supervising (holder) process of each of this user's labs.

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use longhaul_harness::wait_until;
+use longhaul_harness::{skip_without_namespaces, wait_until};
 use serde_json::Value;
 
 use super::ping::assert_round_trip;
@@ -20,6 +20,7 @@ fn is_answered(user: &User) -> bool {
 
 #[test]
 fn cloud_regions_and_profiles_need_no_file() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.succeed(&[
             "lab",
@@ -45,6 +46,7 @@ fn cloud_regions_and_profiles_need_no_file() {
 
 #[test]
 fn change_ends_by_itself_and_leaves_others() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -87,6 +89,7 @@ fn icmp_packets(file: &[u8]) -> Vec<(f64, u8)> {
 
 #[test]
 fn stopped_capture_keeps_the_times_of_packets() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     // The pings span more than 32 bits of nanoseconds.
@@ -113,6 +116,7 @@ fn stopped_capture_keeps_the_times_of_packets() {
 
 #[test]
 fn capture_has_each_packet_once() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -169,6 +173,7 @@ fn capture_has_each_packet_once() {
 
 #[test]
 fn watch_reports_delays_and_traffic() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -194,6 +199,7 @@ fn watch_reports_delays_and_traffic() {
 
 #[test]
 fn clear_names_changes_that_remain_in_the_other_direction() {
+    skip_without_namespaces!();
     let user = &User::all()[0];
     user.write("net.csv", "0,1\n1,0\n");
     user.succeed(&["lab", "up", "net.csv", "--detach"]);

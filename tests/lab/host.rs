@@ -4,25 +4,49 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use longhaul_harness::programs;
+use longhaul_harness::{namespaces, programs};
+
+use crate::user::User;
 
 /// The parts of the host's state that a lab could modify.
-#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Host {
-    namespaces: String,
     links: String,
     qdiscs: String,
-    mounts: String,
+    /// Lines of `mountinfo`. They include the namespaces of `ip netns`.
+    mounts: BTreeSet<String>,
 }
 
 impl Host {
     /// Takes a snapshot.
     pub(crate) fn look() -> Self {
+        assert_eq!(
+            namespaces::variant().as_deref(),
+            Some(namespaces::PRIVATE_HOST),
+            "use `run_on_private_host`, as other programs change this machine"
+        );
+
+        let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
         Self {
-            namespaces: output("ip", &["netns", "list"]),
             links: output("ip", &["-o", "link", "show"]),
             qdiscs: output("tc", &["qdisc", "show"]),
-            mounts: std::fs::read_to_string("/proc/self/mountinfo").unwrap(),
+            mounts: mounts.lines().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Asserts that the host is still as in this snapshot.
+    #[track_caller]
+    pub(crate) fn assert_unchanged(&self, user: &User) {
+        let now = Self::look();
+        let user = user.name();
+        assert_eq!(now.links, self.links, "as {user}");
+        assert_eq!(now.qdiscs, self.qdiscs, "as {user}");
+
+        let added: Vec<_> = now.mounts.difference(&self.mounts).collect();
+        assert!(added.is_empty(), "as {user}: new mounts: {added:?}");
+        // A container that ends deletes its mount points, which detaches them in all namespaces.
+        for mount in self.mounts.difference(&now.mounts) {
+            let point = Path::new(mount.split(' ').nth(4).unwrap());
+            assert!(!point.exists(), "as {user}: unmounted: {mount}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! End-to-end tests of applying, reporting and verifying impairments other than delay.
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use serde_json::Value;
 
 use super::user::User;
@@ -36,6 +36,7 @@ fn is_loss_accepted(printed: &str) -> bool {
 
 #[test]
 fn verify_checks_loss_duplicates_and_jitter() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write("net.yaml", FILE);
@@ -88,6 +89,7 @@ fn verify_checks_loss_duplicates_and_jitter() {
 
 #[test]
 fn measure_compares_against_applied_impairments() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write("net.yaml", FILE);
@@ -145,6 +147,7 @@ fn measure_compares_against_applied_impairments() {
 
 #[test]
 fn unobservable_impairments_get_no_verdict() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let unproved = "{from: a, rate: 5mbit}, {from: b, service: \"tcp:443\", delay: 60ms}";
@@ -207,6 +210,7 @@ fn unobservable_impairments_get_no_verdict() {
 /// never covers the whole delay.
 #[test]
 fn path_without_its_delay_fails_verification() {
+    skip_without_namespaces!();
     // Use the unprivileged user, whose lab captures with filters that the test can delete. Root may
     // use a BPF program instead.
     let user = User::all().pop().unwrap();

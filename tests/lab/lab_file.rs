@@ -1,5 +1,6 @@
 //! Tests of the programs that a lab file starts on its nodes.
 
+use longhaul_harness::namespaces::run_on_private_host;
 use serde_json::Value;
 
 use super::host::{Host, eventually};
@@ -36,84 +37,89 @@ fn listed(user: &User) -> Vec<Value> {
 
 #[test]
 fn programs_start_and_stop_with_lab() {
-    for user in User::all() {
-        let host = Host::look();
-        user.write("net.csv", MATRIX);
-        user.write("page.html", "a page\n");
-        user.write("lab.yaml", LAB);
-        let message = user.succeed(&["lab", "up", "lab.yaml", "--detach"]);
-        assert!(
-            message
-                .contains("the lab's programs have started; their logs are in runs/lab-programs-")
-        );
-        assert!(
-            message.contains("may have failed since: client, weak;"),
-            "{message}"
-        );
-        eventually("the client has ended", || listed(&user)[1]["exitCode"] == 0);
-        let programs = listed(&user);
-        assert_eq!(programs[0]["program"], "web");
-        assert_eq!(programs[0]["exitCode"], Value::Null, "{programs:?}");
-        let log = std::fs::read_to_string(programs[1]["log"].as_str().unwrap()).unwrap();
-        let log: Vec<&str> = log.lines().collect();
-        assert_eq!(log[..3], ["b", "known", "a page"], "as {}", user.name());
-        assert!(log[3].parse::<f64>().unwrap() >= 0.04, "{log:?}");
-        let table = user.succeed(&["lab", "programs", "lab"]);
-        assert!(table.contains("exited with code 0"), "{table}");
-        assert!(log[4].starts_with("10."), "IPv4 is not first: {log:?}");
-        let id = user.succeed(&["lab", "exec", "--user", "1234", "a", "--", "id", "-u"]);
-        assert_eq!(id, "1234\n");
-        user.succeed(&["status"]);
-        user.succeed(&[
-            "lab", "exec", "b", "--", "ip", "link", "add", "end", "type", "veth",
-        ]);
-        eventually("status reports the failed program", || {
-            let status = user.run(&["status"]);
-            status.status.code() == Some(1)
-                && String::from_utf8_lossy(&status.stdout)
-                    .contains("`weak` on `b` has ended with exit code 3")
-        });
-        user.succeed(&["lab", "down"]);
-        unchanged(&user, &host);
-    }
+    run_on_private_host(|| {
+        for user in User::all() {
+            let host = Host::look();
+            user.write("net.csv", MATRIX);
+            user.write("page.html", "a page\n");
+            user.write("lab.yaml", LAB);
+            let message = user.succeed(&["lab", "up", "lab.yaml", "--detach"]);
+            assert!(
+                message.contains(
+                    "the lab's programs have started; their logs are in runs/lab-programs-"
+                )
+            );
+            assert!(
+                message.contains("may have failed since: client, weak;"),
+                "{message}"
+            );
+            eventually("the client has ended", || listed(&user)[1]["exitCode"] == 0);
+            let programs = listed(&user);
+            assert_eq!(programs[0]["program"], "web");
+            assert_eq!(programs[0]["exitCode"], Value::Null, "{programs:?}");
+            let log = std::fs::read_to_string(programs[1]["log"].as_str().unwrap()).unwrap();
+            let log: Vec<&str> = log.lines().collect();
+            assert_eq!(log[..3], ["b", "known", "a page"], "as {}", user.name());
+            assert!(log[3].parse::<f64>().unwrap() >= 0.04, "{log:?}");
+            let table = user.succeed(&["lab", "programs", "lab"]);
+            assert!(table.contains("exited with code 0"), "{table}");
+            assert!(log[4].starts_with("10."), "IPv4 is not first: {log:?}");
+            let id = user.succeed(&["lab", "exec", "--user", "1234", "a", "--", "id", "-u"]);
+            assert_eq!(id, "1234\n");
+            user.succeed(&["status"]);
+            user.succeed(&[
+                "lab", "exec", "b", "--", "ip", "link", "add", "end", "type", "veth",
+            ]);
+            eventually("status reports the failed program", || {
+                let status = user.run(&["status"]);
+                status.status.code() == Some(1)
+                    && String::from_utf8_lossy(&status.stdout)
+                        .contains("`weak` on `b` has ended with exit code 3")
+            });
+            user.succeed(&["lab", "down"]);
+            unchanged(&user, &host);
+        }
+    });
 }
 
 #[test]
 fn failing_program_aborts_lab_up() {
-    let user = &User::all()[0];
-    let host = Host::look();
-    user.write("net.csv", MATRIX);
-    let head = "apiVersion: longhaul/v1\nmatrix: net.csv\nprograms:\n";
-    for (programs, expected) in [
-        (
-            "  start: [{name: web, on: a, run: sleep 60, ready: {port: 81, within: 1s}}]\n",
-            "listens on port 81",
-        ),
-        (
-            "  start: [{name: web, on: a, run: 'sh -c \"echo no luck; exit 3\"', ready: {port: 80}}]\n",
-            "web on a has ended with exit code 3",
-        ),
-        (
-            "  start: [{name: web, on: a, run: no-such-server}]\n",
-            "`no-such-server` cannot be started",
-        ),
-        (
-            "  start: [{name: web, on: c, run: 'true'}]\n",
-            "lab.yaml:4:27: there is no node `c` in the lab; known names: a, b",
-        ),
-        (
-            "  start: [{name: web, run: 'sleep {duration}'}]\n",
-            "web: {duration} has no value in a lab",
-        ),
-        (
-            "  start: [{name: web, run: 'true'}]\n  load: []\n",
-            "lab.yaml:5:3: unknown field `load`, expected one of prepare, start",
-        ),
-    ] {
-        user.write("lab.yaml", &format!("{head}{programs}"));
-        let message = user.fail(&["lab", "up", "lab.yaml", "--detach"], 2);
-        assert!(message.contains(expected), "{message}");
-        assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
-    }
-    unchanged(user, &host);
+    run_on_private_host(|| {
+        let user = &User::all()[0];
+        let host = Host::look();
+        user.write("net.csv", MATRIX);
+        let head = "apiVersion: longhaul/v1\nmatrix: net.csv\nprograms:\n";
+        for (programs, expected) in [
+            (
+                "  start: [{name: web, on: a, run: sleep 60, ready: {port: 81, within: 1s}}]\n",
+                "listens on port 81",
+            ),
+            (
+                "  start: [{name: web, on: a, run: 'sh -c \"echo no luck; exit 3\"', ready: {port: 80}}]\n",
+                "web on a has ended with exit code 3",
+            ),
+            (
+                "  start: [{name: web, on: a, run: no-such-server}]\n",
+                "`no-such-server` cannot be started",
+            ),
+            (
+                "  start: [{name: web, on: c, run: 'true'}]\n",
+                "lab.yaml:4:27: there is no node `c` in the lab; known names: a, b",
+            ),
+            (
+                "  start: [{name: web, run: 'sleep {duration}'}]\n",
+                "web: {duration} has no value in a lab",
+            ),
+            (
+                "  start: [{name: web, run: 'true'}]\n  load: []\n",
+                "lab.yaml:5:3: unknown field `load`, expected one of prepare, start",
+            ),
+        ] {
+            user.write("lab.yaml", &format!("{head}{programs}"));
+            let message = user.fail(&["lab", "up", "lab.yaml", "--detach"], 2);
+            assert!(message.contains(expected), "{message}");
+            assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
+        }
+        unchanged(user, &host);
+    });
 }

@@ -5,6 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Output, Stdio};
 
 use longhaul_harness::scheduling::line_policy;
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use serde_json::Value;
@@ -111,6 +112,7 @@ fn lab_up(user: &User, line: &str) -> Child {
 
 #[test]
 fn late_packets_are_reported_until_the_lab_is_down() {
+    skip_without_namespaces!();
     for line in ["per-node", "central"] {
         let user = user();
         let mut lab = lab_up(&user, line);
@@ -126,6 +128,7 @@ fn late_packets_are_reported_until_the_lab_is_down() {
 
 #[test]
 fn attached_lab_reports_late_packets_and_dies_of_its_signal() {
+    skip_without_namespaces!();
     let user = user();
     let lab = lab_up(&user, "per-node");
     overload(&user, "lab exec n1", "n2");
@@ -137,12 +140,14 @@ fn attached_lab_reports_late_packets_and_dies_of_its_signal() {
 
 #[test]
 fn lab_run_reports_late_packets() {
+    skip_without_namespaces!();
     let command = "lab run net.csv --backend userspace -- ./longhaul lab exec n1";
     assert_note(&overload(&user(), command, "n2"));
 }
 
 #[test]
 fn ci_reports_late_packets_of_a_downlink() {
+    skip_without_namespaces!();
     let user = user();
     user.write("net.csv", "0,0\n5,0\n");
     user.write(
@@ -156,6 +161,7 @@ fn ci_reports_late_packets_of_a_downlink() {
 
 #[test]
 fn lab_goes_down_while_its_agents_hang() {
+    skip_without_namespaces!();
     let user = user();
     let mut lab = lab_up(&user, "per-node");
     signal_lines(&user, Signal::SIGSTOP);
@@ -171,6 +177,7 @@ fn lab_goes_down_while_its_agents_hang() {
 
 #[test]
 fn lines_have_their_own_groups_and_programs_keep_their_priority() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", "0,5\n5,0\n");
         let mut lab = lab_up(&user, "per-node");

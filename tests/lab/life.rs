@@ -1,6 +1,7 @@
 //! The life cycle of a lab: up, exec, apply, status, measure, clear, down.
 
-use longhaul_harness::accuracy;
+use longhaul_harness::namespaces::run_on_private_host;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -25,44 +26,42 @@ fn ping(user: &User, from: &str, to: &str, family: &str) -> Vec<f64> {
 
 #[test]
 fn lab_leaves_host_unchanged() {
-    for user in User::all() {
-        let before = Host::look();
-        user.write("net.csv", MATRIX);
-        let printed = user.succeed(&["lab", "up", "net.csv", "--detach"]);
-        assert!(
-            printed.starts_with("lab `net` is up: 3 nodes, backend "),
-            "{printed}"
-        );
-        assert!(user.succeed(&["lab", "list"]).contains("net.csv"));
-        assert_round_trip(&user, ("n1", "n2"), 150.0);
-        assert_round_trip(&user, ("n1", "n3"), 450.0);
-        assert_round_trip(&user, ("n2", "n3"), 150.0);
-        let inside = user.succeed(&["lab", "exec", "n1", "--", "ip", "-o", "link", "show"]);
-        assert!(
-            inside.contains("eth0@") && !inside.contains("docker"),
-            "{inside}"
-        );
-        assert_eq!(
-            user.run(&["lab", "exec", "n1", "--", "sh", "-c", "exit 7"])
-                .status
-                .code(),
-            Some(7)
-        );
-        assert_eq!(
-            Host::look(),
-            before,
-            "as {}: a running lab shows on the host",
-            user.name()
-        );
-        user.succeed(&["lab", "down"]);
-        assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
-        assert_eq!(Host::look(), before, "as {}", user.name());
-        assert_no_process(user.folder());
-    }
+    run_on_private_host(|| {
+        for user in User::all() {
+            let before = Host::look();
+            user.write("net.csv", MATRIX);
+            let printed = user.succeed(&["lab", "up", "net.csv", "--detach"]);
+            assert!(
+                printed.starts_with("lab `net` is up: 3 nodes, backend "),
+                "{printed}"
+            );
+            assert!(user.succeed(&["lab", "list"]).contains("net.csv"));
+            assert_round_trip(&user, ("n1", "n2"), 150.0);
+            assert_round_trip(&user, ("n1", "n3"), 450.0);
+            assert_round_trip(&user, ("n2", "n3"), 150.0);
+            let inside = user.succeed(&["lab", "exec", "n1", "--", "ip", "-o", "link", "show"]);
+            assert!(
+                inside.contains("eth0@") && !inside.contains("docker"),
+                "{inside}"
+            );
+            assert_eq!(
+                user.run(&["lab", "exec", "n1", "--", "sh", "-c", "exit 7"])
+                    .status
+                    .code(),
+                Some(7)
+            );
+            before.assert_unchanged(&user);
+            user.succeed(&["lab", "down"]);
+            assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
+            before.assert_unchanged(&user);
+            assert_no_process(user.folder());
+        }
+    });
 }
 
 #[test]
 fn delays_are_applied_changed_and_cleared() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.write(
@@ -134,6 +133,7 @@ fn differences(user: &User) -> usize {
 
 #[test]
 fn lab_can_be_stopped_after_its_processes_were_paused() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -161,6 +161,7 @@ fn lab_can_be_stopped_after_its_processes_were_paused() {
 
 #[test]
 fn reports_duplicate_and_unknown_names() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -203,6 +204,7 @@ fn root_qdisc(user: &User) -> String {
 
 #[test]
 fn root_qdisc_is_untouched() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);

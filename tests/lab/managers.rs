@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use longhaul_harness::namespaces::run_on_private_host;
+
 use crate::host::Host;
 use crate::results::{lines, unchanged};
 use crate::user::User;
@@ -28,47 +30,49 @@ crossCheck: {cut: 0, lost: 0}
 
 #[test]
 fn migrations_survive_leader_loss() {
-    let (user, host) = (User::all().pop().unwrap(), Host::look());
-    user.write("clouds.csv", include_str!("../../matrices/gcp-dreams.csv"));
-    user.write("ten.yaml", include_str!("../../graphs/dreams-10.yaml"));
-    user.write("plan.yaml", PLAN);
-    let printed = user.succeed(&["run", "plan.yaml", "--output", "out"]);
-    assert!(
-        printed.contains("2 of 2 means agree within their bounds"),
-        "{printed}"
-    );
-    let trial = user.folder().join("out/trials/p0-t0-r0-s0");
-    let cuts: Vec<String> = lines(&trial.join("cut.csv"))
-        .iter()
-        .map(|line| line["cut"].clone())
-        .collect();
-    assert_eq!(cuts, ["630", "450", "395"]);
-    // After its restart, the killed manager replays the migrations that were committed before.
-    let log = lines(&trial.join("log.csv"));
-    let killed = log
-        .iter()
-        .position(|line| line["event"] == "is killed")
-        .unwrap();
-    let manager = &log[killed]["manager"];
-    let again = log[killed..]
-        .iter()
-        .filter(|line| line["manager"] == *manager && line["event"].starts_with("moves "));
-    assert_eq!(again.count(), 2, "{log:?}");
-    // Gossip finds the third manager, whose address was not configured anywhere.
-    let registration: f64 = metric(&trial, "registration");
-    assert!((1.0..1_000.0).contains(&registration), "{registration} ms");
-    // The simulation makes the same decisions until a leader is lost. After that, the election
-    // depends on timing differences of milliseconds.
-    let order = lines(&trial.join("order.csv"));
-    assert!(
-        order
+    run_on_private_host(|| {
+        let (user, host) = (User::all().pop().unwrap(), Host::look());
+        user.write("clouds.csv", include_str!("../../matrices/gcp-dreams.csv"));
+        user.write("ten.yaml", include_str!("../../graphs/dreams-10.yaml"));
+        user.write("plan.yaml", PLAN);
+        let printed = user.succeed(&["run", "plan.yaml", "--output", "out"]);
+        assert!(
+            printed.contains("2 of 2 means agree within their bounds"),
+            "{printed}"
+        );
+        let trial = user.folder().join("out/trials/p0-t0-r0-s0");
+        let cuts: Vec<String> = lines(&trial.join("cut.csv"))
             .iter()
-            .take_while(|line| line["why"].is_empty())
-            .count()
-            >= 5,
-        "{order:?}"
-    );
-    unchanged(&user, &host);
+            .map(|line| line["cut"].clone())
+            .collect();
+        assert_eq!(cuts, ["630", "450", "395"]);
+        // After its restart, the killed manager replays the migrations that were committed before.
+        let log = lines(&trial.join("log.csv"));
+        let killed = log
+            .iter()
+            .position(|line| line["event"] == "is killed")
+            .unwrap();
+        let manager = &log[killed]["manager"];
+        let again = log[killed..]
+            .iter()
+            .filter(|line| line["manager"] == *manager && line["event"].starts_with("moves "));
+        assert_eq!(again.count(), 2, "{log:?}");
+        // Gossip finds the third manager, whose address was not configured anywhere.
+        let registration: f64 = metric(&trial, "registration");
+        assert!((1.0..1_000.0).contains(&registration), "{registration} ms");
+        // The simulation makes the same decisions until a leader is lost. After that, the election
+        // depends on timing differences of milliseconds.
+        let order = lines(&trial.join("order.csv"));
+        assert!(
+            order
+                .iter()
+                .take_while(|line| line["why"].is_empty())
+                .count()
+                >= 5,
+            "{order:?}"
+        );
+        unchanged(&user, &host);
+    });
 }
 
 /// Without limits, these managers empty a domain and reach an affinity of 180.

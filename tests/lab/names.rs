@@ -5,6 +5,8 @@
 
 use std::process::Output;
 
+use longhaul_harness::skip_without_namespaces;
+
 use super::user::{User, describe};
 
 const LAB: &str = "apiVersion: longhaul/v1\nmatrix: net.csv\nprograms:\n  start:
@@ -56,6 +58,7 @@ fn assert_passes_on_node(change: &str, check: &str) {
 
 #[test]
 fn hosts_file_is_read_before_other_sources() {
+    skip_without_namespaces!();
     let change = "echo 'hosts: dns [UNAVAIL=return NOTFOUND=return TRYAGAIN=return] files' \
                   > /etc/nsswitch.conf";
     assert_passes_on_node(change, IPV4_FIRST);
@@ -63,6 +66,7 @@ fn hosts_file_is_read_before_other_sources() {
 
 #[test]
 fn running_programs_keep_names_when_the_hosts_file_is_replaced() {
+    skip_without_namespaces!();
     let user = prepared_user();
     let folder = user.folder().display();
     // The program asks the machine for each replacement, and then waits for the name.
@@ -85,12 +89,14 @@ fn running_programs_keep_names_when_the_hosts_file_is_replaced() {
 
 #[test]
 fn socket_of_nscd_is_hidden() {
+    skip_without_namespaces!();
     let change = "mount -t tmpfs none /var/run; mkdir /var/run/nscd; touch /var/run/nscd/socket";
     assert_passes_on_node(change, "test ! -e /var/run/nscd/socket");
 }
 
 #[test]
 fn ipv4_comes_first_with_and_without_gai_conf() {
+    skip_without_namespaces!();
     let both_families = format!("getent ahosts b | grep '^fd4c:48::2 ' && {IPV4_FIRST}");
     for change in ["rm -f /etc/gai.conf", ": > /etc/gai.conf"] {
         let change = format!(": > /etc/host.conf; {change}");
@@ -100,6 +106,7 @@ fn ipv4_comes_first_with_and_without_gai_conf() {
 
 #[test]
 fn doctor_fails_if_names_do_not_resolve() {
+    skip_without_namespaces!();
     let user = prepared_user();
     let output = on_machine(&user, "rm /etc/hosts", "./longhaul doctor");
     assert_eq!(output.status.code(), Some(1), "{}", describe(&output));
@@ -114,6 +121,7 @@ fn doctor_fails_if_names_do_not_resolve() {
 
 #[test]
 fn nodes_are_exempt_from_an_inherited_proxy() {
+    skip_without_namespaces!();
     // The proxy is an unused port of the node.
     let change = "unset NO_PROXY; export http_proxy=http://127.0.0.1:3128 no_proxy=.corp";
     let check = "echo $no_proxy | grep '^.corp,.*,b,' && echo $NO_PROXY | grep 10.77.0.2";

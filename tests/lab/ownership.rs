@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::net::UnixListener;
 
 use longhaul_harness::namespaces::NOBODY;
-use longhaul_harness::{executable, root_or_skip};
+use longhaul_harness::{executable, root_or_skip, skip_without_namespaces};
 
 use super::user::{User, describe};
 
@@ -32,6 +32,7 @@ fn owner(user: &User, file: &str) -> (u32, u32) {
 
 #[test]
 fn new_files_belong_to_the_requested_user_or_to_an_ordinary_caller() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         let script = "./longhaul lab exec --user nobody a -- touch open/name &&
@@ -53,6 +54,7 @@ fn new_files_belong_to_the_requested_user_or_to_an_ordinary_caller() {
 
 #[test]
 fn other_user_has_none_of_the_rights_of_root() {
+    skip_without_namespaces!();
     if !root_or_skip() {
         return;
     }
@@ -67,6 +69,7 @@ fn other_user_has_none_of_the_rights_of_root() {
 
 #[test]
 fn root_that_cannot_switch_users_runs_nothing() {
+    skip_without_namespaces!();
     if !root_or_skip() {
         return;
     }
@@ -93,6 +96,7 @@ fn root_that_cannot_switch_users_runs_nothing() {
 
 #[test]
 fn failed_user_lookup_is_an_error() {
+    skip_without_namespaces!();
     let user = User::all().remove(0);
     user.write("net.csv", MATRIX);
     executable::write(user.folder().join("getent"), "#!/bin/sh\nexit 1\n");
@@ -104,6 +108,7 @@ fn failed_user_lookup_is_an_error() {
 #[test]
 fn only_the_folders_of_dead_labs_are_deleted() {
     const MARKER: &str = r#"{"format": "longhaul/lab/v1"}"#;
+    skip_without_namespaces!();
     let user = User::all().remove(0);
     user.write("net.csv", MATRIX);
     let run = user.folder().join("run");

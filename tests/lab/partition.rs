@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use longhaul_harness::skip_without_namespaces;
 use serde_json::{Value, json};
 
 use super::user::User;
@@ -52,6 +53,7 @@ impl Drop for Lab {
 
 #[test]
 fn partition_cuts_both_directions() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     lab.run("partition a b");
     lab.send("a", "b");
@@ -65,6 +67,7 @@ fn partition_cuts_both_directions() {
 
 #[test]
 fn one_way_partition_cuts_one_direction_and_is_listed() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     let proof: Value = serde_json::from_str(&lab.run("partition a b --one-way --json")).unwrap();
     assert_eq!(
@@ -89,6 +92,7 @@ fn one_way_partition_cuts_one_direction_and_is_listed() {
 
 #[test]
 fn partition_waits_for_packets_of_an_earlier_delay() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     // After the reset, `a` has no path to `b`, and a short one to `c`.
     for to in ["b", "c"] {
@@ -102,6 +106,7 @@ fn partition_waits_for_packets_of_an_earlier_delay() {
 
 #[test]
 fn partition_fails_if_packets_take_another_link() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     let mut holder = lab
         .0
@@ -137,6 +142,7 @@ fn partition_fails_if_packets_take_another_link() {
 
 #[test]
 fn node_that_cannot_send_proves_nothing() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     lab.run("lab exec a -- ip rule add prohibit");
     let error = lab.0.fail(&["partition", "a", "b", "--one-way"], 2);
@@ -148,6 +154,7 @@ fn node_that_cannot_send_proves_nothing() {
 
 #[test]
 fn commands_name_what_they_replace() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     let notes = |command: &str| {
         let output = lab.0.run(&command.split(' ').collect::<Vec<_>>());
@@ -171,6 +178,7 @@ fn commands_name_what_they_replace() {
 
 #[test]
 fn verdict_does_not_claim_delays_that_were_not_measured() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     lab.run("apply net.csv --loss 100%");
     let text = lab.run("measure");
@@ -182,6 +190,7 @@ fn verdict_does_not_claim_delays_that_were_not_measured() {
 
 #[test]
 fn rules_do_not_count_as_required_delays() {
+    skip_without_namespaces!();
     let lab = Lab::start();
     let has_no_delays = || {
         let output = lab.0.run(&["measure", "--require-delays", "--probes", "3"]);

@@ -4,6 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 
 use longhaul_harness::executable;
+use longhaul_harness::namespaces::run_on_private_host;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -33,31 +34,33 @@ fn processes_with(text: &str) -> usize {
 
 #[test]
 fn starter_plan_measures_delay() {
-    for user in User::all() {
-        let host = Host::look();
-        user.succeed(&["plan", "new", "programs", "--output", "plan.yaml"]);
-        user.succeed(&["run", "plan.yaml", "--output", "out"]);
-        let out = user.folder().join("out");
-        for trial in ["p0-t0-r0-s0", "p0-t0-r2-s1"] {
-            let log = out.join(format!("trials/{trial}/logs/load-1-n2.log"));
-            let output = std::fs::read_to_string(log).unwrap();
-            let output: serde_json::Value = serde_json::from_str(&output).unwrap();
-            // A connection and a request take two round trips of 100 ms.
-            assert!(output["value"].as_f64().unwrap() >= 0.2, "{output}");
+    run_on_private_host(|| {
+        for user in User::all() {
+            let host = Host::look();
+            user.succeed(&["plan", "new", "programs", "--output", "plan.yaml"]);
+            user.succeed(&["run", "plan.yaml", "--output", "out"]);
+            let out = user.folder().join("out");
+            for trial in ["p0-t0-r0-s0", "p0-t0-r2-s1"] {
+                let log = out.join(format!("trials/{trial}/logs/load-1-n2.log"));
+                let output = std::fs::read_to_string(log).unwrap();
+                let output: serde_json::Value = serde_json::from_str(&output).unwrap();
+                // A connection and a request take two round trips of 100 ms.
+                assert!(output["value"].as_f64().unwrap() >= 0.2, "{output}");
+            }
+            let record = std::fs::read_to_string(out.join("run.json")).unwrap();
+            let record: serde_json::Value = serde_json::from_str(&record).unwrap();
+            let curl = &record["programs"]["curl"];
+            assert!(
+                curl["version"].as_str().unwrap().starts_with("curl "),
+                "{curl}"
+            );
+            assert!(
+                curl["digest"].as_str().unwrap().starts_with("sha256:"),
+                "{curl}"
+            );
+            unchanged(&user, &host);
         }
-        let record = std::fs::read_to_string(out.join("run.json")).unwrap();
-        let record: serde_json::Value = serde_json::from_str(&record).unwrap();
-        let curl = &record["programs"]["curl"];
-        assert!(
-            curl["version"].as_str().unwrap().starts_with("curl "),
-            "{curl}"
-        );
-        assert!(
-            curl["digest"].as_str().unwrap().starts_with("sha256:"),
-            "{curl}"
-        );
-        unchanged(&user, &host);
-    }
+    });
 }
 
 #[test]
@@ -242,7 +245,8 @@ timeline: [{at: 0s, do: {partition: a}}]
 /// periods in which it was stopped or killed.
 #[test]
 fn events_stop_and_restart_programs() {
-    const PLAN: &str = r#"strategies: [{name: one}]
+    run_on_private_host(|| {
+        const PLAN: &str = r#"strategies: [{name: one}]
 programs:
   duration: 5s
   start:
@@ -256,40 +260,42 @@ timeline:
   - {at: 4s, do: {run: "echo {node} {address}"}}
   - {at: 4500ms, do: {restart: ticker}}
 "#;
-    const TICK: &str = "#!/bin/sh\n[ -e \"$1\" ] || echo at_s > \"$1\"\necho ticks\n\
+        const TICK: &str = "#!/bin/sh\n[ -e \"$1\" ] || echo at_s > \"$1\"\necho ticks\n\
                         while true; do cut -d ' ' -f 1 /proc/uptime >> \"$1\"; sleep 0.05; done\n";
-    for user in User::all() {
-        let host = Host::look();
-        user.write("net.csv", MATRIX);
-        executable::write(user.folder().join("tick.sh"), TICK);
-        user.write("plan.yaml", &format!("{HEAD}{PLAN}"));
-        user.succeed(&["run", "plan.yaml", "--output", "out"]);
-        let trial = user.folder().join("out/trials/p0-t0-r0-s0");
-        let events = lines(&trial.join("events.csv"));
-        let begun =
-            |event: usize| number(&events[event], "at_s") + number(&events[event], "late_ms") / 1e3;
-        let over = |event: usize| begun(event) + number(&events[event], "took_ms") / 1e3;
-        let ticks = lines(&trial.join("results/b/ticks.csv"));
-        let ticks: Vec<f64> = ticks.iter().map(|line| number(line, "at_s")).collect();
-        let mut gaps: Vec<f64> = ticks.windows(2).map(|pair| pair[1] - pair[0]).collect();
-        gaps.sort_by(f64::total_cmp);
-        let mut apart = [begun(1) - over(0), begun(3) - over(2)];
-        apart.sort_by(f64::total_cmp);
-        let longest = &gaps[gaps.len() - 2..];
-        for (gap, min_gap) in longest.iter().zip(apart) {
-            // `/proc/uptime` has a resolution of 10 ms, and signal delivery takes a moment.
-            assert!(
-                *gap > min_gap - 0.1,
-                "as {}: {longest:?} {apart:?}",
-                user.name()
-            );
+        for user in User::all() {
+            let host = Host::look();
+            user.write("net.csv", MATRIX);
+            executable::write(user.folder().join("tick.sh"), TICK);
+            user.write("plan.yaml", &format!("{HEAD}{PLAN}"));
+            user.succeed(&["run", "plan.yaml", "--output", "out"]);
+            let trial = user.folder().join("out/trials/p0-t0-r0-s0");
+            let events = lines(&trial.join("events.csv"));
+            let begun = |event: usize| {
+                number(&events[event], "at_s") + number(&events[event], "late_ms") / 1e3
+            };
+            let over = |event: usize| begun(event) + number(&events[event], "took_ms") / 1e3;
+            let ticks = lines(&trial.join("results/b/ticks.csv"));
+            let ticks: Vec<f64> = ticks.iter().map(|line| number(line, "at_s")).collect();
+            let mut gaps: Vec<f64> = ticks.windows(2).map(|pair| pair[1] - pair[0]).collect();
+            gaps.sort_by(f64::total_cmp);
+            let mut apart = [begun(1) - over(0), begun(3) - over(2)];
+            apart.sort_by(f64::total_cmp);
+            let longest = &gaps[gaps.len() - 2..];
+            for (gap, min_gap) in longest.iter().zip(apart) {
+                // `/proc/uptime` has a resolution of 10 ms, and signal delivery takes a moment.
+                assert!(
+                    *gap > min_gap - 0.1,
+                    "as {}: {longest:?} {apart:?}",
+                    user.name()
+                );
+            }
+            let printed = std::fs::read_to_string(trial.join("logs/event-5-a.log")).unwrap();
+            assert_eq!(printed, "a 10.77.0.1\n");
+            let faults = std::fs::read_to_string(trial.join("faults.csv")).unwrap();
+            assert_eq!(faults.matches("kill ticker").count(), 2, "{faults}");
+            unchanged(&user, &host);
         }
-        let printed = std::fs::read_to_string(trial.join("logs/event-5-a.log")).unwrap();
-        assert_eq!(printed, "a 10.77.0.1\n");
-        let faults = std::fs::read_to_string(trial.join("faults.csv")).unwrap();
-        assert_eq!(faults.matches("kill ticker").count(), 2, "{faults}");
-        unchanged(&user, &host);
-    }
+    });
 }
 
 const WILD: &str = r#"strategies: [{name: one}]
@@ -312,61 +318,63 @@ programs:
 /// longhaul is killed.
 #[test]
 fn misbehaving_programs_are_cleaned_up() {
-    for (index, user) in User::all().into_iter().enumerate() {
-        let host = Host::look();
-        user.write("net.csv", MATRIX);
-        let mark = format!("98765{index}{}", std::process::id());
-        let plan = |duration| {
-            let plan = WILD.replace("MARK", &mark).replace("DURATION", duration);
-            user.write("plan.yaml", &format!("{HEAD}{plan}"));
-        };
-        plan("1s");
-        user.succeed(&["run", "plan.yaml", "--output", "out"]);
-        assert_eq!(
-            processes_with(&format!("sleep {mark}")),
-            0,
-            "as {}",
-            user.name()
-        );
-        let trial = user.folder().join("out/trials/p0-t0-r0-s0");
-        let record = std::fs::read_to_string(trial.join("trial.json")).unwrap();
-        let record: serde_json::Value = serde_json::from_str(&record).unwrap();
-        assert_eq!(record["metrics"]["uid"], 4711.0, "as {}", user.name());
-        let log = std::fs::metadata(trial.join("logs/wild-a.log")).unwrap();
-        assert!(log.len() < 20_000_000, "{}", log.len());
-        for signal in [Signal::SIGINT, Signal::SIGKILL] {
-            plan("60s");
-            let folder = format!("out-{signal}");
-            let run = user
-                .command(&["run", "plan.yaml", "--output", &folder])
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()
-                .unwrap();
-            let begun = std::time::Instant::now();
-            while processes_with(&format!("sleep {mark}")) < 2 {
-                assert!(begun.elapsed().as_secs() < 60, "it does not begin");
-                pause();
+    run_on_private_host(|| {
+        for (index, user) in User::all().into_iter().enumerate() {
+            let host = Host::look();
+            user.write("net.csv", MATRIX);
+            let mark = format!("98765{index}{}", std::process::id());
+            let plan = |duration| {
+                let plan = WILD.replace("MARK", &mark).replace("DURATION", duration);
+                user.write("plan.yaml", &format!("{HEAD}{plan}"));
+            };
+            plan("1s");
+            user.succeed(&["run", "plan.yaml", "--output", "out"]);
+            assert_eq!(
+                processes_with(&format!("sleep {mark}")),
+                0,
+                "as {}",
+                user.name()
+            );
+            let trial = user.folder().join("out/trials/p0-t0-r0-s0");
+            let record = std::fs::read_to_string(trial.join("trial.json")).unwrap();
+            let record: serde_json::Value = serde_json::from_str(&record).unwrap();
+            assert_eq!(record["metrics"]["uid"], 4711.0, "as {}", user.name());
+            let log = std::fs::metadata(trial.join("logs/wild-a.log")).unwrap();
+            assert!(log.len() < 20_000_000, "{}", log.len());
+            for signal in [Signal::SIGINT, Signal::SIGKILL] {
+                plan("60s");
+                let folder = format!("out-{signal}");
+                let run = user
+                    .command(&["run", "plan.yaml", "--output", &folder])
+                    .stdout(Stdio::piped())
+                    .stderr(Stdio::piped())
+                    .spawn()
+                    .unwrap();
+                let begun = std::time::Instant::now();
+                while processes_with(&format!("sleep {mark}")) < 2 {
+                    assert!(begun.elapsed().as_secs() < 60, "it does not begin");
+                    pause();
+                }
+                kill(Pid::from_raw(i32::try_from(run.id()).unwrap()), signal).unwrap();
+                let ended = run.wait_with_output().unwrap();
+                let printed = describe(&ended);
+                if signal == Signal::SIGINT {
+                    assert_eq!(
+                        ended.status.code(),
+                        Some(1),
+                        "as {}: {printed}",
+                        user.name()
+                    );
+                } else {
+                    assert_eq!(ended.status.signal(), Some(9));
+                }
+                eventually("no process of the program is left", || {
+                    processes_with(&format!("sleep {mark}")) == 0
+                });
+                unchanged(&user, &host);
             }
-            kill(Pid::from_raw(i32::try_from(run.id()).unwrap()), signal).unwrap();
-            let ended = run.wait_with_output().unwrap();
-            let printed = describe(&ended);
-            if signal == Signal::SIGINT {
-                assert_eq!(
-                    ended.status.code(),
-                    Some(1),
-                    "as {}: {printed}",
-                    user.name()
-                );
-            } else {
-                assert_eq!(ended.status.signal(), Some(9));
-            }
-            eventually("no process of the program is left", || {
-                processes_with(&format!("sleep {mark}")) == 0
-            });
-            unchanged(&user, &host);
         }
-    }
+    });
 }
 
 /// In a pod, programs have no PID namespace whose exit would kill them. Instead, a program's

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use serde_json::Value;
 
 use super::user::{User, describe};
@@ -22,6 +22,7 @@ fn recorded(user: &User) -> Vec<f64> {
 
 #[test]
 fn recorded_network_is_replayed_and_drawn() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", ",a,b\na,0,5\nb,5,0\n");
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -65,6 +66,7 @@ fn recorded_network_is_replayed_and_drawn() {
 
 #[test]
 fn overlapping_and_killed_runs_leave_a_valid_trace() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", ",a,b\na,0,5\nb,5,0\n");
     // A replay spans at most a year, so the date cannot be fixed.

@@ -8,6 +8,8 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
+use longhaul_harness::skip_without_namespaces;
+
 use super::user::{User, describe};
 
 const MATRIX: &str = ",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0\n";
@@ -99,6 +101,7 @@ fn restrict_like_ubuntu(user: &User) -> &'static str {
 
 #[test]
 fn all_commands_explain_the_apparmor_restriction() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let ubuntu = restrict_like_ubuntu(&user);
     let script = format!("{ubuntu}; echo 1 > restriction; {LAB_UP}");
@@ -136,6 +139,7 @@ fn all_commands_explain_the_apparmor_restriction() {
 
 #[test]
 fn apparmor_is_suggested_when_sysctl_is_missing() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let script = format!("{}; {LAB_UP}", restrict_like_ubuntu(&user));
     let message = refusal(&shell(&user, &script).output().unwrap());
@@ -151,6 +155,7 @@ fn apparmor_is_suggested_when_sysctl_is_missing() {
 
 #[test]
 fn reports_namespace_limits_and_how_to_raise_them() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     for (kind, limit) in [("user", 0), ("mnt", 0), ("pid", 0), ("net", 0), ("net", 3)] {
         let close = format!("sysctl -w user.max_{kind}_namespaces={limit}");
@@ -170,6 +175,7 @@ fn reports_namespace_limits_and_how_to_raise_them() {
 
 #[test]
 fn reports_namespace_limits_for_programs() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let script = "sysctl -w user.max_ipc_namespaces=0; ./longhaul run plan.yaml";
     let message = refusal(&in_namespaces(&user, script));
@@ -194,6 +200,7 @@ fn reports_namespace_limits_for_programs() {
 
 #[test]
 fn reports_missing_root_capabilities() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     for (dropped, named) in [("-all", "CAP_SYS_ADMIN"), ("-net_admin", "CAP_NET_ADMIN")] {
         let script = format!("setpriv --bounding-set {dropped} {LAB_UP}");
@@ -204,6 +211,7 @@ fn reports_missing_root_capabilities() {
 
 #[test]
 fn reports_chroot_but_works_after_pivot_root() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let folder = user.folder().display();
     let prepare = "mkdir -p jail && mount --rbind / jail";
@@ -219,6 +227,7 @@ fn reports_chroot_but_works_after_pivot_root() {
 
 #[test]
 fn reports_missing_proc() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let script = format!("mount -t tmpfs tmpfs /proc; {LAB_UP}");
     let message = refusal(&in_namespaces(&user, &script));
@@ -279,6 +288,7 @@ fn filtered_if(
 
 #[test]
 fn reports_seccomp_filters() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let denial = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
     for (call, action) in [
@@ -295,6 +305,7 @@ fn reports_seccomp_filters() {
 /// The filter makes `kill` succeed without sending the signal, as AppArmor does for a group.
 #[test]
 fn event_fails_if_its_signal_is_dropped() {
+    skip_without_namespaces!();
     let user = ordinary_user();
     let events = "  start: [{name: idle, on: b, run: sleep 600}]
 timeline: [{at: 100ms, do: {stop: idle}}, {at: 200ms, do: {continue: idle}}]\n";

@@ -3,6 +3,8 @@
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Stdio};
 
+use longhaul_harness::skip_without_namespaces;
+
 use super::user::User;
 
 /// Listens on two ports. The kernel completes the connections.
@@ -73,6 +75,7 @@ fn connect(user: &User, [from, to, port]: [&str; 3], outcome: &str) -> Program {
 #[test]
 fn resets_and_refuses_only_the_selected_connections() {
     const RESET: &[&str] = &["ConnectionResetError"; 2];
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", ",a,b,db\na,0,20,20\nb,20,0,20\ndb,20,20,0\n");
         user.succeed(&["lab", "up", "net.csv", "--detach"]);

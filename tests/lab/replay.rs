@@ -3,7 +3,7 @@
 use std::io::{BufRead, Read};
 use std::process::Stdio;
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 
 use super::host::pause;
 use super::ping::assert_round_trip;
@@ -67,6 +67,7 @@ fn pings(printed: &str) -> Vec<(f64, f64)> {
 
 #[test]
 fn delays_change_at_reported_times() {
+    skip_without_namespaces!();
     for user in User::all() {
         lab(&user);
         let ping = [
@@ -147,6 +148,7 @@ fn delays_change_at_reported_times() {
 
 #[test]
 fn invalid_step_is_rejected_before_replay_starts() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let before = user.succeed(&["status", "--json"]);
@@ -203,6 +205,7 @@ fn current_delay(user: &User) -> f64 {
 
 #[test]
 fn interrupted_replay_keeps_delays_of_last_step() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let mut command = user.command(&[
@@ -269,7 +272,8 @@ fn samples(text: &str) -> Vec<std::collections::BTreeMap<String, String>> {
 
 #[test]
 fn samples_are_tagged_with_replay_step() {
-    let user = User::all().pop().unwrap();
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap().with_all_pictures();
     for (name, text) in MATRICES {
         user.write(name, text);
     }
@@ -347,6 +351,7 @@ fn samples_are_tagged_with_replay_step() {
 /// Configured loss is not a failure, and leaves enough probes to judge the delay.
 #[test]
 fn configured_loss_passes_verification() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", "0,25,25\n25,0,25\n25,25,0\n");
     user.write(
@@ -432,6 +437,7 @@ fn packets_of_n3(user: &User) -> u64 {
 
 #[test]
 fn steps_support_services_exceptions_and_networks() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     // The first step exempts pings and slows TCP port 7. The second delays pings and adds a
@@ -488,6 +494,7 @@ fn steps_support_services_exceptions_and_networks() {
 
 #[test]
 fn interrupted_measurement_saves_results_and_clears() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let arguments = [
@@ -573,6 +580,7 @@ fn interrupted_measurement_saves_results_and_clears() {
 /// path that has just failed.
 #[test]
 fn interruption_keeps_recently_lost_probes() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let arguments = [
@@ -642,6 +650,7 @@ fn interruption_keeps_recently_lost_probes() {
 
 #[test]
 fn dry_run_predicts_number_of_kernel_writes() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let dry = user.succeed(&["apply", "high.csv", "--dry-run", "--json"]);
@@ -706,6 +715,7 @@ fn dry_run_predicts_number_of_kernel_writes() {
 
 #[test]
 fn replay_without_measurement_needs_no_writable_directory() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     lab(&user);
     let matrix = user.folder().join("mid.csv");

@@ -15,7 +15,7 @@ pub(super) fn unchanged(user: &User, before: &Host) {
     eventually("no program of the run is left", || {
         processes_of(&folder).is_empty()
     });
-    assert_eq!(&Host::look(), before, "as {}", user.name());
+    before.assert_unchanged(user);
 }
 
 /// Reads the rows of a CSV file.

@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use longhaul_harness::namespaces::run_on_private_host;
+
 use crate::host::Host;
 use crate::results::{Line, lines, number, unchanged};
 use crate::user::User;
@@ -82,93 +84,95 @@ fn on_time_share(trial: &Path, node: &str) -> f64 {
 /// The values are large enough to show on a busy machine.
 #[test]
 fn jitter_and_loss_match_simulation() {
-    const IMPAIRMENTS: &str = "apiVersion: longhaul/v1\nmatrix: net.csv\npaths:\n  - {from: b, jitter: 200ms}\n\
+    run_on_private_host(|| {
+        const IMPAIRMENTS: &str = "apiVersion: longhaul/v1\nmatrix: net.csv\npaths:\n  - {from: b, jitter: 200ms}\n\
                                \x20 - {to: b, jitter: 200ms}\n  - {from: c, loss: 25%}\n  - {to: c, loss: 25%}\n";
-    for user in User::all() {
-        let host = Host::look();
-        user.write("net.csv", DELAYS);
-        user.write("net.yaml", IMPAIRMENTS);
-        let balancing = "  duration: 12s\n  warmUp: 1s\n  timeout: 2s\n";
-        user.write(
-            "plan.yaml",
-            &plan(
-                "impairments: net.yaml",
-                "{policy: round-robin}",
-                balancing,
-                "",
-            ),
-        );
-        user.succeed(&["run", "plan.yaml", "--output", "out"]);
-        let out = user.folder().join("out");
-        let trial = out.join("trials/p0-t0-r0-s0");
-        let requests = lines(&trial.join("requests.csv"));
-        let between = |node, to| latencies(&requests, (node, to), (1_000.0, f64::INFINITY));
+        for user in User::all() {
+            let host = Host::look();
+            user.write("net.csv", DELAYS);
+            user.write("net.yaml", IMPAIRMENTS);
+            let balancing = "  duration: 12s\n  warmUp: 1s\n  timeout: 2s\n";
+            user.write(
+                "plan.yaml",
+                &plan(
+                    "impairments: net.yaml",
+                    "{policy: round-robin}",
+                    balancing,
+                    "",
+                ),
+            );
+            user.succeed(&["run", "plan.yaml", "--output", "out"]);
+            let out = user.folder().join("out");
+            let trial = out.join("trials/p0-t0-r0-s0");
+            let requests = lines(&trial.join("requests.csv"));
+            let between = |node, to| latencies(&requests, (node, to), (1_000.0, f64::INFINITY));
 
-        assert!(
-            minimum(&between("a", "d")) >= 60.0 + WORK - 0.01,
-            "as {}: {:?}",
-            user.name(),
-            between("a", "d")
-        );
+            assert!(
+                minimum(&between("a", "d")) >= 60.0 + WORK - 0.01,
+                "as {}: {:?}",
+                user.name(),
+                between("a", "d")
+            );
 
-        // Each direction adds uniform jitter of ±200 ms, so nearly half of the requests are faster
-        // than the base delay.
-        for to in ["a", "d"] {
-            let jittered = between("b", to);
-            let base = 400.0 + WORK;
+            // Each direction adds uniform jitter of ±200 ms, so nearly half of the requests are faster
+            // than the base delay.
+            for to in ["a", "d"] {
+                let jittered = between("b", to);
+                let base = 400.0 + WORK;
+                assert!(
+                    minimum(&jittered) >= WORK,
+                    "as {}: b to {to}: {jittered:?}",
+                    user.name()
+                );
+                assert!(
+                    share(&jittered, |ms| ms < base) > 0.1,
+                    "as {}: b to {to}: {jittered:?}",
+                    user.name()
+                );
+                assert!(
+                    share(&jittered, |ms| ms > base) > 0.1,
+                    "as {}: b to {to}: {jittered:?}",
+                    user.name()
+                );
+            }
+
+            // The request or its response is lost with a probability of 44 %, and retransmitted after
+            // at least 200 ms. The lossless paths show how many are slow only because the machine is
+            // busy.
+            let lossy = [between("c", "a"), between("c", "d")].concat();
+            let plain = [
+                between("a", "d"),
+                between("a", "a"),
+                between("d", "a"),
+                between("d", "d"),
+            ]
+            .concat();
             assert!(
-                minimum(&jittered) >= WORK,
-                "as {}: b to {to}: {jittered:?}",
+                minimum(&lossy) >= 24.0 + WORK - 0.01,
+                "as {}: {lossy:?}",
                 user.name()
             );
+            let (slow, slow_anyway) = (
+                share(&lossy, |ms| ms > 200.0),
+                share(&plain, |ms| ms > 200.0),
+            );
+            let retransmitted = (slow - slow_anyway) / (1.0 - slow_anyway);
             assert!(
-                share(&jittered, |ms| ms < base) > 0.1,
-                "as {}: b to {to}: {jittered:?}",
+                (0.15..0.85).contains(&retransmitted),
+                "as {}: {slow}, {slow_anyway} without loss: {lossy:?}",
                 user.name()
             );
+            let simulated = on_time_share(&out.join("simulated/p0-t0-r0-s0"), "c");
+            let seen = on_time_share(&trial, "c") / on_time_share(&trial, "a");
+            assert!((0.4..0.7).contains(&simulated), "{simulated}");
             assert!(
-                share(&jittered, |ms| ms > base) > 0.1,
-                "as {}: b to {to}: {jittered:?}",
+                (seen - simulated).abs() < 0.35,
+                "as {}: {seen} in the lab, {simulated} in simulation",
                 user.name()
             );
+            unchanged(&user, &host);
         }
-
-        // The request or its response is lost with a probability of 44 %, and retransmitted after
-        // at least 200 ms. The lossless paths show how many are slow only because the machine is
-        // busy.
-        let lossy = [between("c", "a"), between("c", "d")].concat();
-        let plain = [
-            between("a", "d"),
-            between("a", "a"),
-            between("d", "a"),
-            between("d", "d"),
-        ]
-        .concat();
-        assert!(
-            minimum(&lossy) >= 24.0 + WORK - 0.01,
-            "as {}: {lossy:?}",
-            user.name()
-        );
-        let (slow, slow_anyway) = (
-            share(&lossy, |ms| ms > 200.0),
-            share(&plain, |ms| ms > 200.0),
-        );
-        let retransmitted = (slow - slow_anyway) / (1.0 - slow_anyway);
-        assert!(
-            (0.15..0.85).contains(&retransmitted),
-            "as {}: {slow}, {slow_anyway} without loss: {lossy:?}",
-            user.name()
-        );
-        let simulated = on_time_share(&out.join("simulated/p0-t0-r0-s0"), "c");
-        let seen = on_time_share(&trial, "c") / on_time_share(&trial, "a");
-        assert!((0.4..0.7).contains(&simulated), "{simulated}");
-        assert!(
-            (seen - simulated).abs() < 0.35,
-            "as {}: {seen} in the lab, {simulated} in simulation",
-            user.name()
-        );
-        unchanged(&user, &host);
-    }
+    });
 }
 
 /// Returns the `packets_dropped` value of a trial, which is empty if unknown.
@@ -180,6 +184,20 @@ fn packets_dropped(trial: &std::path::Path) -> String {
     dropped.unwrap()["value"].clone()
 }
 
+/// In the simulation, only probing delays the change, by half a second.
+fn assert_simulation_follows_the_change(out: &Path) {
+    let simulated = lines(&out.join("simulated/p0-t0-r0-s1/routing.csv"));
+    let [to_a, to_d] = ["i1", "i2"].map(|instance| {
+        simulated
+            .iter()
+            .filter(|line| line["node"] == "b" && line["instance"] == instance)
+            .map(|line| number(line, "requests"))
+            .sum::<f64>()
+    });
+    let simulated = to_d / (to_a + to_d);
+    assert!((0.58..0.67).contains(&simulated), "{simulated}");
+}
+
 /// Round robin uses both instances throughout, so it shows the path delays. `nearest` shows whether
 /// proxies notice the change. The second trial must start with the initial delays again.
 ///
@@ -187,112 +205,106 @@ fn packets_dropped(trial: &std::path::Path) -> String {
 /// machine.
 #[test]
 fn delay_change_affects_packets_and_is_noticed_by_proxies() {
-    const STRATEGIES: &str = "{policy: round-robin}, {name: nearest, policy: proximity, parameters: {alpha: 1, nearest: true, \
+    run_on_private_host(|| {
+        const STRATEGIES: &str = "{policy: round-robin}, {name: nearest, policy: proximity, parameters: {alpha: 1, nearest: true, \
                               weights: followed, interval: 50ms}}";
-    for user in User::all() {
-        let host = Host::look();
-        user.write("net.csv", BEFORE);
-        user.write("other.csv", AFTER);
-        let event = "timeline:\n  - {at: 6s, do: {matrix: other.csv}}\n";
-        let balancing = "  duration: 18s\n  timeout: 8s\n  probeEvery: 500ms\n";
-        user.write(
-            "plan.yaml",
-            &plan("matrix: net.csv", STRATEGIES, balancing, event),
-        );
-        user.succeed(&["run", "plan.yaml", "--output", "out"]);
-        let out = user.folder().join("out");
-        for (strategy, nodes) in [("s0", &["a", "d"][..]), ("s1", &["a"][..])] {
-            let trial = out.join(format!("trials/p0-t0-r0-{strategy}"));
-            let (requests, events) = (
-                lines(&trial.join("requests.csv")),
-                lines(&trial.join("events.csv")),
+        for user in User::all() {
+            let host = Host::look();
+            user.write("net.csv", BEFORE);
+            user.write("other.csv", AFTER);
+            let event = "timeline:\n  - {at: 6s, do: {matrix: other.csv}}\n";
+            let balancing = "  duration: 18s\n  timeout: 8s\n  probeEvery: 500ms\n";
+            user.write(
+                "plan.yaml",
+                &plan("matrix: net.csv", STRATEGIES, balancing, event),
             );
-            let begun = number(&events[0], "at_s") * 1e3 + number(&events[0], "late_ms");
-            let over = begun + number(&events[0], "took_ms");
-            assert!(
-                begun >= 6_000.0 && over < 12_000.0,
-                "as {}: {events:?}",
-                user.name()
-            );
-            let before = (0.0, begun);
-            let after = (over, f64::INFINITY);
-            for (to, then, now) in [("a", 20.0, 1_200.0), ("d", 1_200.0, 10.0)] {
-                if nodes.contains(&to) {
-                    let old = latencies(&requests, ("b", to), before);
-                    assert!(
-                        minimum(&old) >= then + WORK - 0.01,
-                        "as {}, {strategy}: b to {to}: {old:?}",
-                        user.name()
-                    );
-                }
-                if strategy == "s0" {
-                    let new = latencies(&requests, ("b", to), after);
-                    assert!(
-                        new.len() >= 5 && minimum(&new) >= now + WORK - 0.01,
-                        "b to {to} after: {new:?}"
-                    );
-                    // No request could be this fast before the change, however busy the machine is.
-                    let nearer = now < then && minimum(&new) < then + WORK;
-                    assert!(
-                        now > then || nearer,
-                        "as {}: b to {to} after: {new:?}",
-                        user.name()
-                    );
-                }
-            }
-            // A path whose delay does not change.
-            let same = latencies(&requests, ("c", "d"), (0.0, f64::INFINITY));
-            assert!(
-                minimum(&same) >= 24.0 + WORK - 0.01,
-                "as {}: {same:?}",
-                user.name()
-            );
-            // Exclude requests that ended before the change, since a slow start may have lost some.
-            let lost: Vec<_> = requests
-                .iter()
-                .filter(|line| number(line, "intended_ms") + number(line, "latency_ms") >= begun)
-                .filter(|line| line["outcome"] != "ok")
-                .collect();
-            assert!(
-                lost.is_empty(),
-                "as {}, {strategy}: {} of {}: {lost:?}",
-                user.name(),
-                lost.len(),
-                requests.len()
-            );
-            // netem does not count overflows separately from configured loss, so the value may be
-            // empty.
-            let dropped = packets_dropped(&trial);
-            assert!(
-                matches!(dropped.as_str(), "" | "0.000000"),
-                "as {}, {strategy}: {dropped:?}",
-                user.name()
-            );
-            if strategy == "s1" {
-                // The nearest instance changes from `a` to `d` after the next probe. Proxies probe
-                // twice a second, and a probe takes 1.2 s.
-                let (old, new) = (
-                    share_to_d(&requests, (0.0, begun)),
-                    share_to_d(&requests, (over + 3_000.0, f64::INFINITY)),
+            user.succeed(&["run", "plan.yaml", "--output", "out"]);
+            let out = user.folder().join("out");
+            for (strategy, nodes) in [("s0", &["a", "d"][..]), ("s1", &["a"][..])] {
+                let trial = out.join(format!("trials/p0-t0-r0-{strategy}"));
+                let (requests, events) = (
+                    lines(&trial.join("requests.csv")),
+                    lines(&trial.join("events.csv")),
                 );
+                let begun = number(&events[0], "at_s") * 1e3 + number(&events[0], "late_ms");
+                let over = begun + number(&events[0], "took_ms");
                 assert!(
-                    old < 0.1 && new > 0.9,
-                    "as {}: of b to d {old} before {begun} ms, {new} after",
+                    begun >= 6_000.0 && over < 12_000.0,
+                    "as {}: {events:?}",
                     user.name()
                 );
+                let before = (0.0, begun);
+                let after = (over, f64::INFINITY);
+                for (to, then, now) in [("a", 20.0, 1_200.0), ("d", 1_200.0, 10.0)] {
+                    if nodes.contains(&to) {
+                        let old = latencies(&requests, ("b", to), before);
+                        assert!(
+                            minimum(&old) >= then + WORK - 0.01,
+                            "as {}, {strategy}: b to {to}: {old:?}",
+                            user.name()
+                        );
+                    }
+                    if strategy == "s0" {
+                        let new = latencies(&requests, ("b", to), after);
+                        assert!(
+                            new.len() >= 5 && minimum(&new) >= now + WORK - 0.01,
+                            "b to {to} after: {new:?}"
+                        );
+                        // No request could be this fast before the change, however busy the machine is.
+                        let nearer = now < then && minimum(&new) < then + WORK;
+                        assert!(
+                            now > then || nearer,
+                            "as {}: b to {to} after: {new:?}",
+                            user.name()
+                        );
+                    }
+                }
+                // A path whose delay does not change.
+                let same = latencies(&requests, ("c", "d"), (0.0, f64::INFINITY));
+                assert!(
+                    minimum(&same) >= 24.0 + WORK - 0.01,
+                    "as {}: {same:?}",
+                    user.name()
+                );
+                // Exclude requests that ended before the change, since a slow start may have lost some.
+                let lost: Vec<_> = requests
+                    .iter()
+                    .filter(|line| {
+                        number(line, "intended_ms") + number(line, "latency_ms") >= begun
+                    })
+                    .filter(|line| line["outcome"] != "ok")
+                    .collect();
+                assert!(
+                    lost.is_empty(),
+                    "as {}, {strategy}: {} of {}: {lost:?}",
+                    user.name(),
+                    lost.len(),
+                    requests.len()
+                );
+                // netem does not count overflows separately from configured loss, so the value may be
+                // empty.
+                let dropped = packets_dropped(&trial);
+                assert!(
+                    matches!(dropped.as_str(), "" | "0.000000"),
+                    "as {}, {strategy}: {dropped:?}",
+                    user.name()
+                );
+                if strategy == "s1" {
+                    // The nearest instance changes from `a` to `d` after the next probe. Proxies probe
+                    // twice a second, and a probe takes 1.2 s.
+                    let (old, new) = (
+                        share_to_d(&requests, (0.0, begun)),
+                        share_to_d(&requests, (over + 3_000.0, f64::INFINITY)),
+                    );
+                    assert!(
+                        old < 0.1 && new > 0.9,
+                        "as {}: of b to d {old} before {begun} ms, {new} after",
+                        user.name()
+                    );
+                }
             }
+            assert_simulation_follows_the_change(&out);
+            unchanged(&user, &host);
         }
-        // In the simulation, only probing delays the change, by half a second.
-        let simulated = lines(&out.join("simulated/p0-t0-r0-s1/routing.csv"));
-        let [to_a, to_d] = ["i1", "i2"].map(|instance| {
-            simulated
-                .iter()
-                .filter(|line| line["node"] == "b" && line["instance"] == instance)
-                .map(|line| number(line, "requests"))
-                .sum::<f64>()
-        });
-        let simulated = to_d / (to_a + to_d);
-        assert!((0.58..0.67).contains(&simulated), "{simulated}");
-        unchanged(&user, &host);
-    }
+    });
 }

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use serde_json::Value;
 
 use super::ping::assert_round_trip;
@@ -24,6 +24,7 @@ fn delays(user: &User) -> [String; 3] {
 
 #[test]
 fn set_changes_and_restores_paths() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.write(
@@ -82,6 +83,7 @@ fn set_changes_and_restores_paths() {
 
 #[test]
 fn invalid_set_command_changes_nothing() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);
@@ -113,6 +115,7 @@ fn invalid_set_command_changes_nothing() {
 
 #[test]
 fn concurrent_changes_stay_on_top_of_replay() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.write("far.csv", &MATRIX.replace("20", "50"));
@@ -146,6 +149,7 @@ fn concurrent_changes_stay_on_top_of_replay() {
 
 #[test]
 fn apply_and_clear_report_their_changes_as_json() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write(

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use longhaul_harness::accuracy;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use serde_json::Value;
 
 use super::user::{User, describe};
@@ -33,6 +33,7 @@ fn refusal(user: &User, arguments: &[&str]) -> String {
 
 #[test]
 fn nodes_get_every_available_algorithm_and_the_buffers() {
+    skip_without_namespaces!();
     let available =
         fs::read_to_string("/proc/sys/net/ipv4/tcp_available_congestion_control").unwrap();
     for user in User::all() {
@@ -55,6 +56,7 @@ fn nodes_get_every_available_algorithm_and_the_buffers() {
 
 #[test]
 fn settings_that_cannot_be_applied_are_named() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_network(&user, "congestion: nonesuch");
     let error = refusal(&user, &["lab", "run", "net.yaml", "--", "true"]);
@@ -78,6 +80,7 @@ fn settings_that_cannot_be_applied_are_named() {
 
 #[test]
 fn measurements_record_the_settings() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_network(&user, "congestion: reno, sendBuffer: 3MB");
     for command in [
@@ -103,6 +106,7 @@ fn measurements_record_the_settings() {
 
 #[test]
 fn plan_overrides_its_file_and_defaults_to_reno() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_network(&user, "sendBuffer: 1MB, receiveBuffer: 2MB");
     user.write(

@@ -112,7 +112,7 @@ fn tutorial_works_as_written() {
         }
     }
     // The last user is not root. If the test panics, removing that user's folder stops the lab.
-    let mut reader = Reader::new(User::all().pop().unwrap());
+    let mut reader = Reader::new(User::all().pop().unwrap().with_all_pictures());
 
     reader.expect("verify", "PASS");
     reader.succeed("lab up");

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Stdio};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
@@ -134,6 +135,7 @@ impl<'a> Session<'a> {
 
 #[test]
 fn planned_faults_take_effect_and_are_no_findings() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         let lab = Session::start(&user, "lab.yaml");
@@ -192,6 +194,7 @@ fn planned_faults_take_effect_and_are_no_findings() {
 
 #[test]
 fn repaired_gaps_are_findings() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let bystander = Session::start(&user, "net.csv");
@@ -216,6 +219,7 @@ fn repaired_gaps_are_findings() {
 
 #[test]
 fn dead_agent_is_a_finding() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let lab = Session::start(&user, "net.csv");
@@ -230,6 +234,7 @@ fn dead_agent_is_a_finding() {
 
 #[test]
 fn unplanned_ends_are_findings_despite_restart() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let mut lab = Session::start(&user, "lab.yaml");
@@ -249,6 +254,7 @@ fn unplanned_ends_are_findings_despite_restart() {
 
 #[test]
 fn killed_process_group_leaves_nothing() {
+    skip_without_namespaces!();
     for user in User::all() {
         write_lab(&user);
         let mut lab = Session::start(&user, "lab.yaml");

@@ -14,6 +14,7 @@ use tempfile::{TempDir, TempPath};
 /// A user with a temporary folder that contains the `longhaul` binary.
 pub(crate) struct User {
     ordinary: bool,
+    has_all_pictures: bool,
     folder: TempDir,
     /// The shared copy of the binary, deleted when the last `User` is dropped.
     _program: Arc<TempPath>,
@@ -62,9 +63,16 @@ impl User {
         .unwrap();
         Self {
             ordinary,
+            has_all_pictures: false,
             folder,
             _program: program,
         }
+    }
+
+    /// Makes commands write PNG and PDF files too, as they do outside the tests.
+    pub(crate) fn with_all_pictures(mut self) -> Self {
+        self.has_all_pictures = true;
+        self
     }
 
     /// Returns `true` if this user differs from the one that runs the tests.
@@ -109,6 +117,9 @@ impl User {
             .env_remove("XDG_RUNTIME_DIR")
             .env("PATH", programs::search_path())
             .env("HOME", self.folder());
+        if self.has_all_pictures {
+            command.env_remove(longhaul_harness::SVG_ONLY);
+        }
         // Labs of tests that run at the same time must not see each other.
         command.env("LONGHAUL_RUNTIME_DIR", self.folder().join("run"));
         if self.ordinary {

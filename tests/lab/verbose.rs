@@ -1,6 +1,6 @@
 //! Tests what `-v` shows, and what it must not show or change.
 
-use longhaul_harness::wait_until;
+use longhaul_harness::{skip_without_namespaces, wait_until};
 
 use super::user::{User, describe};
 
@@ -28,6 +28,7 @@ fn logged(user: &User, command: &str, expected: &[&str]) -> String {
 
 #[test]
 fn each_command_gets_the_lines_of_agents_at_its_own_level() {
+    skip_without_namespaces!();
     let user = prepared_user();
     logged(
         &user,
@@ -59,6 +60,7 @@ fn each_command_gets_the_lines_of_agents_at_its_own_level() {
 
 #[test]
 fn wrapped_program_keeps_its_own_option_and_variables() {
+    skip_without_namespaces!();
     let user = prepared_user();
     let output = user.run(&["wrap", "--rtt", "1ms", "--", "echo", "-v"]);
     assert_eq!(output.stdout, b"-v\n");
@@ -72,6 +74,7 @@ fn wrapped_program_keeps_its_own_option_and_variables() {
 
 #[test]
 fn children_and_phases_are_logged_without_secrets() {
+    skip_without_namespaces!();
     let user = prepared_user();
     user.write("plan.yaml", PLAN);
     user.write("metric", "{\"metric\": \"any\", \"value\": 1}\n");

@@ -2,7 +2,8 @@
 
 use std::process::Stdio;
 
-use longhaul_harness::accuracy;
+use longhaul_harness::namespaces::run_on_private_host;
+use longhaul_harness::{accuracy, skip_without_namespaces};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -23,49 +24,52 @@ fn read_json(user: &User, name: &str) -> Value {
 
 #[test]
 fn verify_passes_and_writes_results() {
-    for user in User::all() {
-        let before = Host::look();
-        user.write("net.csv", MATRIX);
-        let printed = user.succeed(
-            &[
-                &["verify", "net.csv", "--out", "out", "--json", "result.json"],
-                &tolerance()[..],
-            ]
-            .concat(),
-        );
-        assert!(
-            printed.contains("PASS") && printed.contains("files: out"),
-            "{printed}"
-        );
-        assert!(
-            printed.contains("large packets: delivered from 4 nodes"),
-            "{printed}"
-        );
-        assert_eq!(Host::look(), before, "as {}", user.name());
-        let out = user.folder().join("out");
-        for name in ["intended", "measured", "error", "error-cdf"] {
-            let svg = std::fs::read_to_string(out.join(format!("{name}.svg"))).unwrap();
-            let png = std::fs::read(out.join(format!("{name}.png"))).unwrap();
-            assert!(
-                svg.starts_with("<svg") || svg.starts_with("<?xml"),
-                "{name}.svg: {}",
-                &svg[..40]
+    run_on_private_host(|| {
+        for user in User::all() {
+            let user = user.with_all_pictures();
+            let before = Host::look();
+            user.write("net.csv", MATRIX);
+            let printed = user.succeed(
+                &[
+                    &["verify", "net.csv", "--out", "out", "--json", "result.json"],
+                    &tolerance()[..],
+                ]
+                .concat(),
             );
-            assert!(png.starts_with(b"\x89PNG"), "{name}.png");
+            assert!(
+                printed.contains("PASS") && printed.contains("files: out"),
+                "{printed}"
+            );
+            assert!(
+                printed.contains("large packets: delivered from 4 nodes"),
+                "{printed}"
+            );
+            before.assert_unchanged(&user);
+            let out = user.folder().join("out");
+            for name in ["intended", "measured", "error", "error-cdf"] {
+                let svg = std::fs::read_to_string(out.join(format!("{name}.svg"))).unwrap();
+                let png = std::fs::read(out.join(format!("{name}.png"))).unwrap();
+                assert!(
+                    svg.starts_with("<svg") || svg.starts_with("<?xml"),
+                    "{name}.svg: {}",
+                    &svg[..40]
+                );
+                assert!(png.starts_with(b"\x89PNG"), "{name}.png");
+            }
+            let samples = std::fs::read_to_string(out.join("samples.csv")).unwrap();
+            assert_eq!(samples.lines().count(), 1 + 12 * 10);
+            check_result(&std::fs::read_to_string(user.folder().join("result.json")).unwrap());
+            let record = read_json(&user, "out/run.json");
+            assert_eq!(record["backends"].as_array().unwrap().len(), 4);
+            user.succeed(
+                &[
+                    &["verify", "out/measured.csv", "--out", "again"],
+                    &tolerance()[..],
+                ]
+                .concat(),
+            );
         }
-        let samples = std::fs::read_to_string(out.join("samples.csv")).unwrap();
-        assert_eq!(samples.lines().count(), 1 + 12 * 10);
-        check_result(&std::fs::read_to_string(user.folder().join("result.json")).unwrap());
-        let record = read_json(&user, "out/run.json");
-        assert_eq!(record["backends"].as_array().unwrap().len(), 4);
-        user.succeed(
-            &[
-                &["verify", "out/measured.csv", "--out", "again"],
-                &tolerance()[..],
-            ]
-            .concat(),
-        );
-    }
+    });
 }
 
 fn check_result(text: &str) {
@@ -96,6 +100,7 @@ fn check_result(text: &str) {
 
 #[test]
 fn verifies_ipv6_with_baseline_subtracted() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(
@@ -148,6 +153,7 @@ fn assert_raw(out: &std::path::Path) {
 
 #[test]
 fn unattainable_tolerance_fails_verification() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let output = user.run(&[
@@ -170,6 +176,7 @@ fn unattainable_tolerance_fails_verification() {
 
 #[test]
 fn bad_input_creates_no_files() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write("bad.csv", "0,1\n-2,0\n");
@@ -214,6 +221,7 @@ fn bad_input_creates_no_files() {
 
 #[test]
 fn unavailable_backend_is_explained() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let output = user.run(&[
@@ -236,6 +244,7 @@ fn unavailable_backend_is_explained() {
 
 #[test]
 fn nodes_can_mix_backends() {
+    skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let arguments = [
@@ -276,6 +285,7 @@ fn until_packets(user: &User, lab: &str, count: u64) {
 
 #[test]
 fn interrupted_measurement_keeps_partial_results() {
+    skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--name", "stays", "--detach"]);

@@ -128,7 +128,7 @@ fn spread_gives_each_flow_its_own_delay_and_keeps_its_order() {
 
 #[test]
 fn verify_judges_each_link_or_gives_the_reason() {
-    let user = users().pop().unwrap();
+    let user = users().pop().unwrap().with_all_pictures();
     let network = DUMBBELL
         .replace("0mbit", "mbit")
         .replace(", queue: fq_codel", "");

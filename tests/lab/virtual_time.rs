@@ -85,6 +85,7 @@ fn read(user: &User, file: &str) -> Vec<u8> {
 #[test]
 fn verify_measures_exact_delays() {
     for user in users() {
+        let user = user.with_all_pictures();
         let [json, _] = run(
             &user,
             &[
@@ -123,14 +124,21 @@ fn compare_with_model(backend: &str, seeds: impl Iterator<Item = u64>) -> Statis
 
 #[test]
 fn line_agrees_with_the_model() {
+    const MIN_COMPARED: u64 = 8_000;
     let seeds = longhaul_model::seeds(0..10);
-    let total = compare_with_model("userspace", seeds.clone());
+    let mut total = compare_with_model("userspace", seeds.clone());
+
+    // A packet that meets a switch leaves the rest of its run undetermined. That depends on the
+    // microsecond in which the traffic starts, and so on the build. More networks make up for it.
+    if seeds == (0..10) {
+        for seed in 10..20 {
+            if total.compared < MIN_COMPARED {
+                total.merge(&compare_with_model("userspace", seed..=seed));
+            }
+        }
+        assert!(total.compared >= MIN_COMPARED, "{total}");
+    }
     assert_eq!(total.through_netem, 0);
-    // A switch takes time in a lab, which leaves about half of these packets undetermined.
-    assert!(
-        seeds.count() < 10 || total.compared_share() > 0.4,
-        "{total}"
-    );
 }
 
 #[test]

@@ -5,7 +5,7 @@ logs=$(realpath -m "${CARGO_TARGET_DIR:-target}")/test-logs
 mkdir -p "$logs" || exit 2
 # Steps in the background are other processes, so results are collected in files.
 state=$(mktemp -d) || exit 2
-touch "$state"/{counts,durations,failed,inconclusive,skips}
+touch "$state"/{counts,durations,failed,inconclusive,reused,skips}
 background=()
 trap 'kill "${background[@]}" 2> /dev/null; remove_service_policy; rm -rf "$state"' EXIT
 trap 'exit 130' INT
@@ -14,7 +14,7 @@ trap 'exit 143' TERM
 is_root() { [ "$(id -u)" = 0 ]; }
 has() { if [[ $1 = /* ]]; then [ -e "$1" ]; else command -v "$1" > /dev/null; fi; }
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
-skip() { echo "$*" >> "$state/skips"; }
+skip() { echo "$*" >> "$state/skips"; echo 0 0 1 >> "$state/counts"; }
 
 # Prints the packages of these groups of tests/scripts/packages.txt that are not installed.
 missing_packages() { # GROUP...
@@ -62,52 +62,111 @@ install_packages() { # GROUP...
 
 apt_install() { LONGHAUL_TESTS_INSTALL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@"; }
 
-# Exits before the long build if no lab could start.
+# Prints how to allow user namespaces here.
+namespace_cure() {
+  if [ -e /.dockerenv ] || [ -e /run/.containerenv ]; then
+    echo "start the container with --privileged"
+  elif [ "$(cat /proc/sys/kernel/apparmor_restrict_unprivileged_userns 2> /dev/null)" = 1 ]; then
+    echo "run \`sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\`"
+  else
+    echo "follow the advice of \`cargo run -- doctor\`, run without root"
+  fi
+}
+
+# Exits before the long build if no lab could start. Only the default tier can do without.
 require_namespaces() {
   local error
-  if error=$(unshare --user --map-root-user --net ip link set lo up 2>&1); then
-    unshare --user --map-root-user test -x "$logs" && return
-    echo "tests/run: inside a user namespace, root cannot enter another user's folder above $logs; allow it with \`chmod o+x\`, or run without sudo" >&2
-    exit 2
-  fi
-  echo "tests/run: cannot set up a network in a user namespace: $error" >&2
-  if [ "$(cat /proc/sys/kernel/apparmor_restrict_unprivileged_userns 2> /dev/null)" = 1 ]; then
-    echo "AppArmor restricts them; run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0" >&2
-  elif has ip && has unshare; then
-    echo "\`cargo run -- doctor\` names the cause and the command that cures it" >&2
-  fi
+  error=$(unshare --user --map-root-user --net ip link set lo up 2>&1) && return
+  echo "tests/run: these tests need user namespaces ($error); $(namespace_cure)" >&2
   exit 2
 }
 
-# Runs a command with its output in a log, and collects the skips that it reports.
+# Exits if a test could not reach its own program from inside a user namespace.
+require_reachable_folder() {
+  unshare --user --map-root-user true 2> /dev/null || return 0
+  unshare --user --map-root-user test -x "$logs" && return
+  echo "tests/run: inside a user namespace, root cannot enter another user's folder above $logs; allow it with \`chmod o+x\`, or run without sudo" >&2
+  exit 2
+}
+
+# Prints the commit, or fails if the tree differs from it.
+clean_commit() {
+  local changes
+  changes=$(git status --porcelain --untracked-files=normal 2> /dev/null) && [ -z "$changes" ] && git rev-parse HEAD
+}
+
+# Keeps the log of each step that passes, and reuses those of an earlier run with the same commit,
+# user, compiler and settings.
+enable_resuming() {
+  local settings
+  if ! commit=$(clean_commit); then
+    echo "this run neither reuses nor records steps, as the tree is not a clean checkout"
+    return
+  fi
+  settings=$({ id -u; rustc --version; env | grep -E '^(LONGHAUL_|PROPTEST_|CARGO_PROFILE_|RUSTFLAGS)' | sort; } | sha256sum)
+  passed_logs=${logs%/*}/test-passed/${commit:0:12}-${settings:0:8}
+  mkdir -p "$passed_logs" || exit 2
+}
+commit='' passed_logs=''
+
+# Prints where the log of a passed step is kept. Fails if this run cannot resume, or the tree has
+# changed since its start.
+passed_log() { # NAME
+  [ -n "$passed_logs" ] && [ "$(clean_commit)" = "$commit" ] && echo "$passed_logs/${tier:-}-$1.log"
+}
+
+# Runs a command with its output in a log, unless it has passed before. Collects the skips that it
+# reports. Sets `kept` and `verdict` for `record`.
 logged() { # NAME COMMAND...
-  local log=$logs/$1.log code
+  local name=$1 log=$logs/$1.log code=0
   shift
-  # A script's background jobs ignore Ctrl-C, and so would the programs that tests interrupt.
-  env --default-signal=INT,QUIT "$@" > "$log" 2>&1 < /dev/null
-  code=$?
-  sed -n 's/^SKIP: //p' "$log" | sort -u >> "$state/skips"
+  if kept=$(passed_log "$name") && cp "$kept" "$log" 2> /dev/null; then
+    verdict=reused
+    echo "$name" >> "$state/reused"
+  else
+    # A script's background jobs ignore Ctrl-C, and so would the programs that tests interrupt.
+    env --default-signal=INT,QUIT "$@" > "$log" 2>&1 < /dev/null || code=$?
+  fi
+  skips_in "$name" >> "$state/skips"
   sed -n 's/^INCONCLUSIVE: //p' "$log" >> "$state/inconclusive"
   return $code
 }
 
-record() { # NAME STARTED PASSED FAILED
-  local verdict=ok
-  echo "$3 $4" >> "$state/counts"
-  [ "$4" = 0 ] || { verdict=FAILED; echo "$1" >> "$state/failed"; }
-  printf '%-6s  %-24s %5d passed  %6s\n' $verdict "$1" "$3" "$(minutes $((SECONDS - $2)))"
+# Prints the skips of a step as lines of `TEST: REASON`.
+skips_in() { sed -n 's/^SKIP: //p' "$logs/$1.log" | sort -u; }
+
+# Succeeds if one of the skips on standard input has another reason than the lack of root.
+has_avoidable_skip() { grep -v ': needs root$' > /dev/null; }
+
+record() { # NAME STARTED PASSED FAILED [SKIPPED]
+  local verdict=${verdict:-ok} skipped=${5:-0} remark=''
+  echo "$3 $4 $skipped" >> "$state/counts"
+  if [ "$4" != 0 ]; then
+    verdict=FAILED
+    echo "$1" >> "$state/failed"
+  elif [ -n "${kept:-}" ] && passed_log "$1" > /dev/null && ! skips_in "$1" | has_avoidable_skip; then
+    cp "$logs/$1.log" "$kept.new" && mv "$kept.new" "$kept"
+  fi
+  [ "$verdict $3" != 'ok 0' ] || verdict=skipped
+  [ "$skipped" = 0 ] || remark="  $skipped skipped"
+  printf '%-7s %-24s %5d passed  %6s%s\n' "$verdict" "$1" "$3" "$(minutes $((SECONDS - $2)))" "$remark"
   [ "$4" = 0 ]
 }
 
 # Runs a command that passes or fails as a whole.
 step() { # NAME COMMAND...
-  local started=$SECONDS
-  if logged "$@"; then record "$1" $started 1 0; else record "$1" $started 0 1; fi
+  local started=$SECONDS kept verdict failed=0 skipped
+  logged "$@" || failed=1
+  skipped=$(skips_in "$1" | wc -l)
+  record "$1" $started $((failed + skipped == 0)) $failed "$skipped"
 }
+
+# Runs a step whose files later steps need, so a resumed run repeats it.
+prepare() { passed_logs='' step "$@"; }
 
 # Runs tests of Rust's test runner, and counts them by its closing lines.
 tests() { # NAME COMMAND...
-  local started=$SECONDS code=0 passed failed ignored
+  local started=$SECONDS kept verdict code=0 passed failed ignored skipped
   rm -f "$logs/$1.times"
   logged "$@" || code=$?
   read -r passed failed ignored < <(awk '/^test result:/ {p += $4; f += $6; i += $8} END {print p + 0, f + 0, i + 0}' "$logs/$1.log")
@@ -115,7 +174,10 @@ tests() { # NAME COMMAND...
   if [ "$failed" = 0 ] && { [ $code != 0 ] || [ "$passed" = 0 ]; }; then failed=1; fi
   [ "$ignored" = 0 ] || skip "$1: $ignored ignored tests"
   [ ! -e "$logs/$1.times" ] || sed "s/ / $1 /" "$logs/$1.times" >> "$state/durations"
-  record "$1" $started "$passed" "$failed"
+
+  # The test runner counts a test that has skipped its checks as passed.
+  skipped=$(skips_in "$1" | sed 's/: .*//' | sort -u | wc -l)
+  record "$1" $started $((passed > skipped ? passed - skipped : 0)) "$failed" "$skipped"
 }
 
 # Lists all suites as lines of name, package and kind, without building them.
@@ -132,7 +194,7 @@ for package in json.load(sys.stdin)["packages"]:
 # name, folder and executable. `label` names the step.
 build() { # ARGUMENT...
   local started=$SECONDS name=${label:-build} examples
-  require_namespaces
+  require_reachable_folder
   echo "building the tests"
   if ! cargo test --locked --no-run --message-format=json-render-diagnostics "$@" > "$state/$name"; then
     echo "see the compiler's errors above" > "$logs/$name.log"
@@ -158,13 +220,10 @@ suite() { # SUITE ARGUMENT...
     "$PWD/tests/scripts/watchdog" "$logs/${label:-$1}.times" -- "$(executable "$1")" "${@:2}"
 }
 
-# Runs a function twice at once. Both calls share their work with `claim`.
-twice() { # FUNCTION ARGUMENT...
+# Starts a function beside the caller. They can share their work with `claim`.
+alongside() { # FUNCTION ARGUMENT...
   "$@" &
   background+=($!)
-  "$@"
-  wait "${background[-1]}"
-  unset 'background[-1]'
 }
 
 # Starts a function on the processor time that nothing else wants. It leaves one processor out, as
@@ -199,10 +258,24 @@ join() {
   background=()
 }
 
+# Prints a line for each reason of skips, the most frequent last.
+summarise_skips() {
+  local count reason
+  sort "$state/skips" > "$logs/skipped.txt"
+  [ -s "$state/skips" ] || return 0
+  echo
+  awk '{print substr($0, index($0, ": ") + 2)}' "$state/skips" | sort | uniq -c | sort -n |
+    while read -r count reason; do
+      echo "SKIPPED $count: $reason"
+      [[ $reason != 'needs user namespaces'* ]] || echo "  labs and real delays were NOT tested; to run these tests, $(namespace_cure)"
+    done
+  echo "their names are in $logs/skipped.txt"
+}
+
 # Prints the slowest tests, the failures, the skips, the tiers that did not run, and the counts. Sets
 # the exit code.
 summarise() { # LEFT_OUT...
-  local name passed failed others
+  local name passed failed skipped others
   LC_ALL=C sort -r -n "$state/durations" |
     awk 'NR == 1 {print "\nslowest tests:"} NR <= 10 {time = $1; $1 = ""; printf "%7s s %s\n", time, $0}'
   while read -r name; do
@@ -215,16 +288,20 @@ summarise() { # LEFT_OUT...
   done < "$state/failed"
   echo
   sed 's/^/inconclusive: /' "$state/inconclusive"
-  sed 's/^/skipped: /' "$state/skips"
+  if [ -s "$state/reused" ]; then
+    echo "reused from an earlier run of this commit: $(xargs < "$state/reused")" | fold --spaces --width=100
+    echo "to repeat these steps, delete $passed_logs"
+  fi
   if [ $# != 0 ]; then
     others=$(printf '%s, ' "$@")
     echo "tiers left out: ${others%, }; \`tests/run TIER\` runs one, \`tests/run all\` every one"
   fi
-  read -r passed failed < <(awk '{p += $1; f += $2} END {print p + 0, f + 0}' "$state/counts")
-  if [ -n "${CI:-}" ] && grep -q -v ': needs root$' "$state/skips"; then
-    echo "a skip fails in CI"
+  summarise_skips
+  read -r passed failed skipped < <(awk '{p += $1; f += $2; s += $3} END {print p + 0, f + 0, s + 0}' "$state/counts")
+  if [ -n "${CI:-}" ] && has_avoidable_skip < "$state/skips"; then
+    echo "with CI set, a skip is a failure unless it only needs root"
     failed=$((failed + 1))
   fi
-  echo "$passed passed, $failed failed, $(wc -l < "$state/skips") skipped"
+  echo "$passed passed, $failed failed, $skipped skipped"
   [ "$failed" = 0 ]
 }

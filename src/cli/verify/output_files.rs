@@ -71,7 +71,7 @@ impl VerifyOutput<'_> {
         storage::write(&folder.join("samples.csv"), samples_csv(names, samples))?;
         storage::write(&folder.join("result.json"), self.result_json())?;
         for (name, svg) in self.plots() {
-            for ending in plot::ENDINGS {
+            for ending in output_directory::picture_extensions() {
                 let picture = plot::converted(&svg, ending, PNG_SCALE)?;
                 storage::write(&folder.join(format!("{name}.{ending}")), picture)?;
             }

@@ -88,7 +88,8 @@ fn show(
                 Some(MeasurementEvent::Nodes(names)) => view.replace_nodes(names),
                 Some(MeasurementEvent::Finished) => {
                     let last = view.round.as_ref();
-                    let verdict = last.map_or(Verdict::NotMeasured, |round| round.comparison.verdict);
+                    let verdict =
+                        last.map_or(Verdict::NotMeasured, |round| round.comparison.verdict);
                     return Ok(exit_code(verdict));
                 }
             }

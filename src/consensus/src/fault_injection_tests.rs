@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_harness::seeds;
 use rand_chacha::ChaCha8Rng;
 
 use crate::raft::{LogEntry, RaftMemberId, RaftNode, RaftOutput, RaftPacket, StateRecord};
@@ -425,11 +426,12 @@ fn scaled(at: Moment, factor: f64) -> Moment {
 
 /// Returns the number of schedules to run. `LONGHAUL_SCHEDULES` overrides the default.
 fn schedules() -> u64 {
-    std::env::var("LONGHAUL_SCHEDULES").map_or(300, |text| text.parse().expect("a number"))
+    std::env::var("LONGHAUL_SCHEDULES")
+        .map_or(seeds::scaled(300), |text| text.parse().expect("a number"))
 }
 
 #[test]
-fn members_agree_under_faults() {
+fn members_agree_under_seeded_faults() {
     let mut restored = 0;
     for seed in 0..schedules() {
         let members = 3 + usize::try_from(seed % 3).unwrap_or(0) * 2;

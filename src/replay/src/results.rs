@@ -17,7 +17,7 @@ use longhaul_core::{host_info, program, storage};
 use longhaul_measure::{MissingNodes, ProbeReport, Tolerance, Verdict};
 use longhaul_network::timeline::{Timeline, write_moment};
 use longhaul_report::path_tables::missing_lines;
-use longhaul_report::plot::{DelayTimeSeries, ENDINGS, PathSeries, ProbePoint, converted, course};
+use longhaul_report::plot::{DelayTimeSeries, PathSeries, ProbePoint, converted, course};
 use longhaul_report::replay::{
     LabelledProbe, MeasurementConditions, StepResult, exclude_queued, judge, label, results_json,
     results_lines, results_table, samples_csv,
@@ -199,7 +199,7 @@ impl MeasuredReplay<'_> {
         );
         storage::write(&folder.join("replay.json"), replay)?;
         let svg = course(&self.series(judged));
-        for ending in ENDINGS {
+        for ending in output_directory::picture_extensions() {
             storage::write(
                 &folder.join(format!("delays.{ending}")),
                 converted(&svg, ending, PNG_SCALE)?,

@@ -165,9 +165,24 @@ struct Suite<'a> {
     commands: usize,
 }
 
-/// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays. It has one
-/// more node afterwards, unless its nodes are fixed.
+/// A part of the contract that can be checked on a testbed of its own.
+#[derive(Debug, Clone, Copy)]
+pub enum Part {
+    Holding,
+    CutPaths,
+    Plans,
+    /// Leaves the testbed with one more node, unless its nodes are fixed.
+    Membership,
+}
+
+/// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays.
 pub fn check(subject: &mut dyn Subject) {
+    let all = [Part::Holding, Part::CutPaths, Part::Plans, Part::Membership];
+    check_parts(subject, &all);
+}
+
+/// Like [`check`], for some parts.
+pub fn check_parts(subject: &mut dyn Subject, parts: &[Part]) {
     let folder = subject.folder();
     write_files(&folder, subject.entries());
     let mut suite = Suite {
@@ -175,12 +190,19 @@ pub fn check(subject: &mut dyn Subject) {
         folder,
         commands: 0,
     };
-    suite.one_holder();
-    suite.success_covers_the_whole_time();
-    suite.removal_is_final();
-    suite.cut_path_is_measured();
-    suite.plans();
-    suite.membership_is_looked_up();
+
+    for part in parts {
+        match part {
+            Part::Holding => {
+                suite.one_holder();
+                suite.success_covers_the_whole_time();
+                suite.removal_is_final();
+            }
+            Part::CutPaths => suite.cut_path_is_measured(),
+            Part::Plans => suite.plans(),
+            Part::Membership => suite.membership_is_looked_up(),
+        }
+    }
 }
 
 /// Returns a CSV matrix with the same `delay` between all `entries`.

@@ -14,7 +14,10 @@ pub mod manual;
 pub mod messages;
 pub mod namespaces;
 pub mod programs;
+#[cfg(test)]
+mod runner_tests;
 pub mod scheduling;
+pub mod seeds;
 mod skip;
 mod wait;
 
@@ -22,9 +25,12 @@ pub use holder::Holder;
 pub use skip::{root_or_skip, skip};
 pub use wait::{uninterrupted, wait_until, wait_within};
 
-/// Variables for every command that measures. Keeping the CPUs awake would keep all of them busy,
+/// Turns off the PNG and PDF copies of pictures. A test that checks them removes this variable.
+pub const SVG_ONLY: &str = "LONGHAUL_SVG_ONLY";
+
+/// Variables for every command. Keeping the CPUs awake would keep all of them busy,
 /// and some hypervisors then pause the guest.
-pub const ENVIRONMENT: [(&str, &str); 1] = [("LONGHAUL_KEEP_AWAKE", "no")];
+pub const ENVIRONMENT: [(&str, &str); 2] = [("LONGHAUL_KEEP_AWAKE", "no"), (SVG_ONLY, "1")];
 
 /// Runs `body` of the calling test with [`ENVIRONMENT`], in a new process if this one lacks it.
 pub fn with_environment(body: impl FnOnce()) {

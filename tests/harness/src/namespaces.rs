@@ -1,7 +1,8 @@
 //! Runs tests in new namespaces.
 //!
 //! A process with several threads cannot enter a user namespace. So a test starts its executable
-//! again under `unshare`, and that copy runs the test's body.
+//! again under `unshare`, and that copy runs the test's body. Without user namespaces, the test is
+//! skipped.
 
 use std::env;
 use std::fs::File;
@@ -31,22 +32,50 @@ pub fn variant() -> Option<String> {
     env::var(INSIDE).ok()
 }
 
-/// Panics with advice unless an ordinary user can create and configure network namespaces.
+/// Reports a skip and returns from the calling test, unless it can create namespaces.
+#[macro_export]
+macro_rules! skip_without_namespaces {
+    () => {
+        if !$crate::namespaces::available_or_skip() {
+            return;
+        }
+    };
+}
+
+/// Returns `true` if an ordinary user can create and configure network namespaces, and otherwise
+/// reports a skip.
+#[must_use]
+pub fn available_or_skip() -> bool {
+    let Some(reason) = obstacle() else {
+        return true;
+    };
+    skip(reason);
+    false
+}
+
+/// Panics unless namespaces are available. This is for fixtures, which cannot end their test.
 pub fn require() {
-    static FAILURE: OnceLock<Option<String>> = OnceLock::new();
+    if let Some(reason) = obstacle() {
+        panic!("{reason}; a test of the default tier must begin with `skip_without_namespaces!()`");
+    }
+}
+
+fn obstacle() -> Option<&'static str> {
+    static OBSTACLE: OnceLock<Option<String>> = OnceLock::new();
     if is_inside() {
-        return;
+        return None;
     }
-    for program in ["unshare", "nsenter", "setpriv", "ip", "tc", "ping"] {
-        programs::require(program);
-    }
-    if let Some(failure) = FAILURE.get_or_init(probe) {
-        panic!(
-            "this test needs user namespaces, which are closed here ({failure}); on Ubuntu 24.04 \
-             run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`, elsewhere \
-             `cargo run -- doctor` names the cause and the cure"
-        );
-    }
+
+    let obstacle = OBSTACLE.get_or_init(|| {
+        for program in ["unshare", "nsenter", "setpriv", "ip", "tc", "ping"] {
+            if programs::find(program).is_none() {
+                return Some(programs::missing(program));
+            }
+        }
+        // `tests/run` recognises this reason, and adds the cure.
+        probe().map(|error| format!("needs user namespaces ({error})"))
+    });
+    obstacle.as_deref()
 }
 
 /// Tries to create and configure a network namespace, and returns the error message if that fails.
@@ -73,13 +102,33 @@ pub fn run(arguments: &[&str], body: impl FnOnce()) {
     }
 }
 
+/// The variant of a test under [`run_on_private_host`].
+pub const PRIVATE_HOST: &str = "private host";
+
+/// Runs `body` of the calling test with its usual user and rights, but with links and mounts to
+/// which no other program can add.
+pub fn run_on_private_host(body: impl FnOnce()) {
+    // As under systemd, the mounts are shared with those of later namespaces, so a leak shows.
+    const SETUP: &str = r#"ip link set lo up && mount --make-rshared / && exec "$@""#;
+    if is_inside() {
+        return body();
+    }
+
+    let mut arguments = vec!["--net", "--mount", "sh", "-c", SETUP, "sh"];
+    if !is_root() {
+        arguments.splice(..0, ["--user", "--map-current-user", "--keep-caps"]);
+        arguments.extend(["setpriv", "--inh-caps=-all", "--ambient-caps=-all"]);
+    }
+    rerun(&arguments, &crate::test_name(), PRIVATE_HOST);
+}
+
 /// Runs `body` of the calling test in an unprivileged network namespace, as `nobody` if the test
 /// was started by root.
 pub fn run_as_ordinary_user(body: impl FnOnce()) {
     if is_inside() || !is_root() {
         return run(UNPRIVILEGED, body);
     }
-    require();
+    skip_without_namespaces!();
     // The executable is passed as an open file, because `nobody` may not be able to reach its path.
     let executable = File::open(env::current_exe().expect("a path")).expect("a readable file");
     let mut command = programs::command("unshare");
@@ -92,7 +141,7 @@ pub fn run_as_ordinary_user(body: impl FnOnce()) {
 /// Runs the test called `test` again under `unshare` with these arguments, and asserts that it
 /// passes. The child process can read `variant` with [`variant`].
 pub fn rerun(arguments: &[&str], test: &str, variant: &str) {
-    require();
+    skip_without_namespaces!();
     rerun_under(programs::command("unshare").args(arguments), test, variant);
 }
 

@@ -46,7 +46,7 @@ pub fn command(name: &str) -> Command {
     command
 }
 
-fn missing(name: &str) -> String {
+pub(crate) fn missing(name: &str) -> String {
     let package = PACKAGES
         .lines()
         .filter(|line| !line.starts_with('#'))

@@ -40,7 +40,7 @@ pub struct Statistics {
     /// Packets that were offered to a path or downlink.
     pub(crate) packets: u64,
     /// Packets among them whose fate the model determined.
-    pub(crate) compared: u64,
+    pub compared: u64,
     /// Compared packets that netem has delayed.
     pub through_netem: u64,
     events: BTreeMap<&'static str, Tally>,

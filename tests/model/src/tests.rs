@@ -1,7 +1,9 @@
-//! Checks the generated networks of the default tier, their coverage, and the model itself.
+//! Checks the generated networks, their coverage, and the model itself.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+
+use longhaul_harness::seeds::scaled;
 
 use crate::scenario::{Hop, Link, Path, Queue, Scenario};
 use crate::traffic::Run;
@@ -22,8 +24,8 @@ const EXCLUSIVE: [&[&str]; 7] = [
 ];
 
 #[test]
-fn generated_networks_agree_with_the_model() {
-    let seeds = seeds(DEFAULT_SEEDS);
+fn seeded_networks_agree_with_the_model() {
+    let seeds = seeds(0..scaled(DEFAULT_SEEDS.end));
     let mut total = Statistics::default();
     for seed in seeds.clone() {
         total.merge(&check_offline(seed).unwrap_or_else(|report| panic!("{report}")));
@@ -34,8 +36,8 @@ fn generated_networks_agree_with_the_model() {
 }
 
 #[test]
-fn networks_with_shared_links_agree_with_the_model() {
-    let seeds = seeds(DEFAULT_SEEDS);
+fn seeded_shared_links_agree_with_the_model() {
+    let seeds = seeds(0..scaled(DEFAULT_SEEDS.end));
     let mut total = Statistics::default();
     for seed in seeds.clone() {
         total.merge(&check_links_offline(seed).unwrap_or_else(|report| panic!("{report}")));

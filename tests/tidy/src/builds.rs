@@ -47,3 +47,24 @@ fn tests_link_no_crate_that_only_macros_use() {
 fn tests_use_the_profile_of_cargo_run() {
     assert!(!include_str!("../../../Cargo.toml").contains("[profile.test"));
 }
+
+/// An override for a package makes Cargo forget the profile's `strip`. Cargo's plan shows that
+/// without an optimised build.
+#[test]
+fn release_build_of_the_program_is_stripped() {
+    let output = Command::new(env!("CARGO"))
+        .args(["build", "--locked", "--release", "--bin=longhaul"])
+        .args(["-Zunstable-options", "--unit-graph"])
+        .env("RUSTC_BOOTSTRAP", "1")
+        .current_dir(crate::ROOT)
+        .output()
+        .expect("Cargo starts");
+    assert!(output.status.success(), "{output:?}");
+
+    let plan = String::from_utf8_lossy(&output.stdout);
+    let mut units = plan.split(r#""pkg_id""#);
+    let program = units
+        .find(|unit| unit.contains(r#""kind":["bin"]"#))
+        .expect("a program");
+    assert!(program.contains(r#""symbols""#), "{program}");
+}

@@ -2,12 +2,11 @@
 //! scripts in `tests/scripts/kubernetes`.
 
 use std::fmt::Display;
-use std::fs;
+use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -29,9 +28,11 @@ pub(crate) fn program(name: &str) -> PathBuf {
     program
 }
 
-/// Keeps measurements from overlapping with cluster start-ups, which use all CPUs. It is
-/// read-locked while a cluster starts, and write-locked while delays are measured.
-static QUIET: RwLock<()> = RwLock::new(());
+/// Opens the file whose lock keeps measurements from overlapping with cluster start-ups, which use
+/// all CPUs. The lock is shared while a cluster starts, and exclusive while delays are measured.
+fn open_quiet_lock() -> File {
+    File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/quiet-clusters")).unwrap()
+}
 
 /// Maximum number of times to run `longhaul verify` if the machine is too busy for a verdict.
 const MAX_VERIFY_ATTEMPTS: usize = 5;
@@ -97,7 +98,8 @@ struct SkipReason(String);
 /// Returns the directory with the Kubernetes binaries of `release`, or of the latest release if it
 /// is `None`.
 fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
-    let fetched = finish(Command::new(root().join("tests/scripts/kubernetes/programs")).args(release));
+    let fetched =
+        finish(Command::new(root().join("tests/scripts/kubernetes/programs")).args(release));
     if fetched.is_success() {
         Ok(PathBuf::from(fetched.stdout.trim()))
     } else {
@@ -146,7 +148,8 @@ impl Cluster {
             return Err(SkipReason("needs root".to_owned()));
         }
         let programs = programs(release)?;
-        let _noise = QUIET.read().unwrap_or_else(PoisonError::into_inner);
+        let quiet = open_quiet_lock();
+        quiet.lock_shared().unwrap();
         let folder = tempfile::tempdir().unwrap();
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let state = folder
@@ -246,7 +249,8 @@ impl Cluster {
         let folder = tempfile::tempdir().unwrap();
         let mut round = 1;
         loop {
-            let _quiet = QUIET.write().unwrap_or_else(PoisonError::into_inner);
+            let quiet = open_quiet_lock();
+            quiet.lock().unwrap();
             let verified = self.longhaul(&format!(
                 "verify --kube {options} {} --output {}",
                 matrix.display(),

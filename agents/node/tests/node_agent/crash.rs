@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -49,6 +50,7 @@ impl Rng {
 
 #[test]
 fn random_kills_leave_consistent_state() {
+    skip_without_namespaces!();
     let seed = std::env::var("LONGHAUL_CRASH_SEED").map_or(SEED, |text| text.parse().unwrap());
     println!("seed {seed}");
     let longest = std::thread::scope(|scope| {

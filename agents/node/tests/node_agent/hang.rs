@@ -1,5 +1,6 @@
 //! Tests of hung processes, simulated with SIGSTOP, and of signalling all processes at once.
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -8,6 +9,7 @@ use super::session::{Session, lease, paths, send};
 
 #[test]
 fn hung_worker_is_replaced() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let mut session = Session::delaying(&node, lease(1000), 3);
     let worker = node.process("lh-worker");
@@ -41,6 +43,7 @@ fn hung_worker_is_replaced() {
 
 #[test]
 fn guardian_kills_hung_keeper() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
     let mut session = Session::delaying(&node, lease(1000), 3);
     send(node.process("lh-keeper"), Signal::SIGSTOP);
@@ -54,6 +57,7 @@ fn guardian_kills_hung_keeper() {
 
 #[test]
 fn hung_watchdog_is_replaced() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(1000), 3);
     let watchdog = node.process("lh-guardian");
@@ -74,6 +78,7 @@ fn hung_watchdog_is_replaced() {
 /// expire.
 #[test]
 fn shutdown_kills_hung_worker() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let session = Session::delaying(&node, std::time::Duration::from_secs(3600), 3);
     let pids = ROLES.map(|role| node.process(role));
@@ -90,6 +95,7 @@ fn shutdown_kills_hung_worker() {
 /// signals processes by name.
 #[test]
 fn signalling_all_processes_cleans_up() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(false);
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
         let session = Session::delaying(&node, lease(10000), 3);

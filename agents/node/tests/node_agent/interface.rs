@@ -1,5 +1,6 @@
 //! Tests of changes to an impaired interface: down and up, a new address, renaming and deletion.
 
+use longhaul_harness::skip_without_namespaces;
 use serde_json::json;
 
 use super::node::{INTERFACE, Node, eventually};
@@ -12,6 +13,7 @@ fn delayed(node: &Node) -> bool {
 
 #[test]
 fn delays_survive_link_flap() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     let others = node.foreign_state();
@@ -27,6 +29,7 @@ fn delays_survive_link_flap() {
 
 #[test]
 fn delays_survive_address_change() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     let worker = node.process("lh-worker");
@@ -40,6 +43,7 @@ fn delays_survive_address_change() {
 
 #[test]
 fn recreated_interface_regains_delays() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let mut session = Session::delaying(&node, lease(10000), 2);
     node.run("ip link del eth0");
@@ -76,6 +80,7 @@ fn recreated_interface_regains_delays() {
 
 #[test]
 fn delays_are_removed_from_renamed_interface() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let session = Session::delaying(&node, lease(10000), 2);
     node.run("ip link set eth0 down && ip link set eth0 name wan0 && ip link set wan0 up");
@@ -93,6 +98,7 @@ fn delays_are_removed_from_renamed_interface() {
 /// If an administrator deletes longhaul's device by hand, packets must not be silently dropped.
 #[test]
 fn deleted_device_is_restored() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     node.run("ip link del lh0");

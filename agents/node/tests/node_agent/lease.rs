@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -13,6 +14,7 @@ const ALIVE: &str = r#"{"alive":true}"#;
 
 #[test]
 fn delays_persist_while_lease_is_renewed() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(false);
     let others = node.foreign_state();
     let mut session = Session::start(&node, lease(1000));
@@ -36,6 +38,7 @@ fn delays_persist_while_lease_is_renewed() {
 
 #[test]
 fn lease_expires_when_front_process_hangs() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(500));
     session.apply(40, 3);
@@ -47,6 +50,7 @@ fn lease_expires_when_front_process_hangs() {
 
 #[test]
 fn detached_delays_expire_on_time() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let mut session = Session::delaying(&node, lease(10000), 2);
     let time = lease(2000);
@@ -64,6 +68,7 @@ fn detached_delays_expire_on_time() {
 
 #[test]
 fn later_session_clears_detached_delays() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     session.ask(&json!({ "detach": { "seconds": 3600 } }));
@@ -77,6 +82,7 @@ fn later_session_clears_detached_delays() {
 
 #[test]
 fn session_of_other_testbed_is_rejected() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let mut holder = Session::start(&node, lease(10000));
     holder.apply(30, 1);
@@ -112,6 +118,7 @@ fn session_of_other_testbed_is_rejected() {
 
 #[test]
 fn closing_last_session_clears_delays() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
     let mut sessions = [
         Session::start(&node, lease(10000)),
@@ -152,6 +159,7 @@ fn closing_last_session_clears_delays() {
 
 #[test]
 fn keeper_holds_no_files_or_pipes() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     // The keeper must work with a full or a read-only run directory.
     for folder in [

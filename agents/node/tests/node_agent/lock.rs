@@ -1,6 +1,7 @@
 //! Tests of the lock that gives one session the exclusive right to change a node, until the session
 //! releases it or ends.
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -19,6 +20,7 @@ fn taken_by(session: &mut Session, by: &str) -> Option<String> {
 
 #[test]
 fn lock_blocks_changes_until_released() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut holder = Session::start(&node, lease(10000));
     let mut other = Session::delaying(&node, lease(10000), 1);
@@ -55,6 +57,7 @@ fn lock_blocks_changes_until_released() {
 
 #[test]
 fn lock_is_released_when_session_ends() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut other = Session::start(&node, lease(10000));
     let mut ended = Session::start(&node, lease(10000));

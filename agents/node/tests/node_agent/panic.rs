@@ -1,6 +1,7 @@
 //! Tests that `longhaul-agent panic` removes all longhaul state, even if it is incomplete or its
 //! processes hang.
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -17,6 +18,7 @@ fn panic(node: &Node, args: &[&str], code: i32) -> String {
 
 #[test]
 fn stops_keeper_and_removes_state() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
     assert_eq!(panic(&node, &[], 0), NOTHING);
     let session = Session::delaying(&node, lease(10000), 3);
@@ -42,6 +44,7 @@ fn stops_keeper_and_removes_state() {
 
 #[test]
 fn kills_unresponsive_processes() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let session = Session::delaying(&node, std::time::Duration::from_secs(3600), 3);
     let pids = ROLES.map(|role| node.process(role));
@@ -61,6 +64,7 @@ fn kills_unresponsive_processes() {
 
 #[test]
 fn removes_partial_state_but_keeps_foreign_state() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let before = node.snapshot();
     let list = "tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress protocol ip pref 19528 handle 120: u32 divisor 256";
@@ -96,6 +100,7 @@ fn removes_partial_state_but_keeps_foreign_state() {
 
 #[test]
 fn keeps_foreign_filter_at_same_preference() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let session = Session::delaying(&node, lease(10000), 40);
     node.run("tc filter add dev eth0 egress protocol ip pref 19528 u32 match ip dst 10.88.0.1 flowid 1:1");
@@ -116,6 +121,7 @@ fn keeps_foreign_filter_at_same_preference() {
 
 #[test]
 fn reports_missing_privileges() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 1);
     session.ask(&json!({ "detach": { "seconds": 3600 } }));

@@ -2,6 +2,7 @@
 //! keeps only minimal privileges.
 
 use longhaul_harness::scheduling::assert_line_class;
+use longhaul_harness::skip_without_namespaces;
 use serde_json::json;
 
 use super::node::{Node, ROLES};
@@ -19,6 +20,7 @@ fn refusal(node: &Node, interface: &str) -> String {
 
 #[test]
 fn refuses_unsuitable_interfaces() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     for (set, unset, interface, message) in [
         (
@@ -80,6 +82,7 @@ fn refuses_unsuitable_interfaces() {
 
 #[test]
 fn impairs_bridge_ports() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     node.run("ip link add br0 type bridge && ip link set br0 up && ip link set eth0 master br0");
     let session = Session::delaying(&node, lease(10000), 1);
@@ -101,6 +104,7 @@ fn capabilities(status: &str, name: &str) -> u64 {
 
 #[test]
 fn drops_unneeded_capabilities() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let session = Session::delaying(&node, lease(10000), 1);
     // CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_NICE, CAP_PERFMON, CAP_BPF.
@@ -126,6 +130,7 @@ fn drops_unneeded_capabilities() {
 
 #[test]
 fn line_runs_in_real_time_where_permitted() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let mut session = Session::start(&node, lease(10000));
     let mut request = row(30, 1);
@@ -138,6 +143,7 @@ fn line_runs_in_real_time_where_permitted() {
 
 #[test]
 fn missing_capability_suggests_setcap() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let agent = env!("CARGO_BIN_EXE_longhaul-agent");
     for (dropped, name) in [
@@ -162,6 +168,7 @@ fn missing_capability_suggests_setcap() {
 
 #[test]
 fn session_survives_malformed_requests() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     for (line, id, message) in [
@@ -185,6 +192,7 @@ fn session_survives_malformed_requests() {
 
 #[test]
 fn limits_request_size() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(10000));
     let compare = json!({ "compare": row(5, 10_000)["apply"] });

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -76,6 +77,7 @@ fn kill_worker(node: &Node) {
 
 #[test]
 fn new_worker_resumes_replay() {
+    skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
     let mut session = Session::start(&node, lease(10000));
     let far = lease(5000);
@@ -132,6 +134,7 @@ fn new_worker_resumes_replay() {
 
 #[test]
 fn missed_switches_are_recorded() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(500));
     let step = lease(100);
@@ -189,6 +192,7 @@ fn missed_switches_are_recorded() {
 
 #[test]
 fn new_worker_does_not_resume_stopped_replay() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(10000));
     let steps = [(Duration::ZERO, NEAR), (lease(1000), FAR)];

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use longhaul_harness::skip_without_namespaces;
 use serde_json::json;
 
 use super::node::Node;
@@ -11,6 +12,7 @@ use super::session::{Session, lease, paths};
 
 #[test]
 fn first_release_sessions_still_work() {
+    skip_without_namespaces!();
     let node = Node::new(true);
     for recorded in sessions(include_str!("../../../../tests/compat/recorded/host.txt")) {
         let mut session = Session::start(&node, lease(10000));
@@ -28,6 +30,7 @@ fn first_release_sessions_still_work() {
 
 #[test]
 fn replacing_keeper_preserves_delays() {
+    skip_without_namespaces!();
     let node = Node::new(false);
     let renewing = || Session::with_options(&node, &["--lease", "10s", "--renew"]);
     let mut first = Session::start(&node, lease(10000));

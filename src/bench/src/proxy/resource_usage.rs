@@ -8,9 +8,7 @@ use super::proxy_testbed::{ProxyMeasurement, ProxyMeasurements, UsageSample};
 use crate::results::{BaselineComparison, ResultRow, ResultUnit, median, sorted};
 use longhaul_core::storage;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
-use longhaul_report::plot::{
-    Axis, ENDINGS, Line, LineChart, LinePoint, ThresholdLine, converted, lines,
-};
+use longhaul_report::plot::{Axis, Line, LineChart, LinePoint, ThresholdLine, converted, lines};
 
 /// Requests per second in the QEdgeProxy paper: four clients with ten each.
 pub(super) const RATE: u32 = 40;
@@ -92,7 +90,7 @@ pub(super) fn write(
         ("footprint-memory", memory_picture(measurements, policy)),
     ] {
         let svg = lines(&picture);
-        for ending in ENDINGS {
+        for ending in output_directory::picture_extensions() {
             let file = folder.join(format!("{name}.{ending}"));
             storage::write(&file, converted(&svg, ending, 2.0)?)?;
         }

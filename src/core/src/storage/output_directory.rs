@@ -173,6 +173,19 @@ pub fn make(folder: &Path) -> Result<(), OutputDirectoryError> {
     fs::create_dir_all(folder).map_err(|error| unwritable(folder, error))
 }
 
+/// Returns the formats in which an output directory gets each picture.
+///
+/// Tests that look at no picture set `LONGHAUL_SVG_ONLY`, since an unoptimised build spends most of
+/// its time on the other formats.
+#[doc(hidden)]
+pub fn picture_extensions() -> &'static [&'static str] {
+    if std::env::var_os("LONGHAUL_SVG_ONLY").is_some() {
+        &["svg"]
+    } else {
+        &["svg", "png", "pdf"]
+    }
+}
+
 /// Prepares `folder` for new results. If it holds earlier results, moves them aside and returns
 /// their new path.
 pub fn begin(

@@ -81,11 +81,12 @@ use super::run::{
 use crate::kind_traits::{TrialRecord, TrialTables};
 use crate::plan::TrialId;
 use longhaul_core::formats::{VERDICTS, WithFormat};
+use longhaul_core::storage::output_directory;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
 use longhaul_report::page::{Page, PageTable, SectionFigure, html_with};
 use longhaul_report::plot::{
-    ENDINGS, LineChart, LinkMap, PageFormat, PlotError, converted, link_map, panels,
+    LineChart, LinkMap, PageFormat, PlotError, converted, link_map, panels,
 };
 
 /// Pixels per unit in PNGs, enough for print.
@@ -319,7 +320,7 @@ impl Report {
                 .iter()
                 .map(|(name, charts)| (name, panels(charts, format))),
         ) {
-            for extension in ENDINGS {
+            for extension in output_directory::picture_extensions() {
                 let picture =
                     converted(&svg, extension, PNG_SCALE).map_err(|error| ReportError::Plot {
                         name: name.clone(),

@@ -395,19 +395,33 @@ fn judging_each_topology_keeps_wrong_verdicts_within_five_percent() {
     }
 }
 
-/// `LONGHAUL_CALIBRATION_SAMPLES` prints a more precise table, which is not recorded.
 #[test]
-fn wrong_verdicts_stay_within_five_percent_as_the_manual_says() {
+fn wrong_verdicts_on_means_stay_within_five_percent() {
+    check_rows(&ROWS[..6]);
+}
+
+#[test]
+fn wrong_verdicts_on_sweeps_stay_within_five_percent() {
+    check_rows(&ROWS[6..9]);
+}
+
+#[test]
+fn wrong_verdicts_of_gates_stay_within_five_percent() {
+    check_rows(&ROWS[9..]);
+}
+
+/// Checks these rows of the recorded table. `LONGHAUL_CALIBRATION_SAMPLES` prints more precise
+/// rows, which are not recorded.
+fn check_rows(rows: &[(&str, CalibrationCase, &[u32])]) {
     let samples = std::env::var("LONGHAUL_CALIBRATION_SAMPLES")
         .map_or(SAMPLES, |text| text.parse().expect("a number"));
+    let recorded = include_str!("verdict_calibration.txt");
     let names = DISTRIBUTIONS.map(|distribution| distribution.name);
-    let mut table = format!(
-        "| claim | n | {} |\n|---|--:|{}\n",
-        names.join(" | "),
-        "--:|".repeat(names.len())
-    );
+    assert!(recorded.contains(&names.join(" | ")), "{names:?}");
+
+    let mut table = String::new();
     let mut worst = 0.0_f64;
-    for (label, case, sizes) in ROWS {
+    for &(label, case, sizes) in rows {
         for size in sizes {
             let _ = write!(table, "| {label} | {size} |");
             for distribution in &DISTRIBUTIONS {
@@ -429,7 +443,7 @@ fn wrong_verdicts_stay_within_five_percent_as_the_manual_says() {
     println!("{table}");
     assert!(worst <= 5.0, "{worst} % of the verdicts are wrong");
     assert!(
-        samples != SAMPLES || include_str!("verdict_calibration.txt").contains(&table),
-        "copy the table to verdict_calibration.txt"
+        samples != SAMPLES || recorded.contains(&table),
+        "copy the rows to verdict_calibration.txt"
     );
 }

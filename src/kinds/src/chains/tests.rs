@@ -66,6 +66,10 @@ fn central_scheduler_matches_md1_queue() {
             "{rate}/s: {found}, not {expected} ms"
         );
     }
+}
+
+#[test]
+fn load_that_overwhelms_a_central_scheduler_spares_sidecars() {
     let over = run_at_rate("central", 600);
     assert!(
         over.metrics["makespan"].is_nan() && over.metrics["unfinished"] > 0.1,

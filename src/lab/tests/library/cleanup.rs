@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 use std::{env, fs, io, thread};
 
+use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
@@ -117,6 +118,7 @@ impl Owner {
 
 #[test]
 fn dropping_lab_leaves_nothing_behind() {
+    skip_without_namespaces!();
     if let Some(mut owner) = Owner::start() {
         assert!(owner.finish("drop"));
         owner.assert_nothing_is_left();
@@ -125,6 +127,7 @@ fn dropping_lab_leaves_nothing_behind() {
 
 #[test]
 fn panic_in_owner_leaves_nothing_behind() {
+    skip_without_namespaces!();
     if let Some(mut owner) = Owner::start() {
         assert!(!owner.finish("panic"));
         owner.assert_nothing_is_left();
@@ -133,6 +136,7 @@ fn panic_in_owner_leaves_nothing_behind() {
 
 #[test]
 fn sigkill_of_owner_leaves_nothing_behind() {
+    skip_without_namespaces!();
     if let Some(mut owner) = Owner::start() {
         // Kill the whole process group, as nextest does after a timeout.
         killpg(

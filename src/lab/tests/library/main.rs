@@ -14,6 +14,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use longhaul_harness::namespaces::{self, NOBODY};
+use longhaul_harness::skip_without_namespaces;
 use longhaul_lab::{Builder, Lab};
 
 /// Timeout for events that are expected to happen.
@@ -39,6 +40,7 @@ fn two_nodes(delay: Duration) -> Lab {
 
 #[test]
 fn all_tests_pass_without_root() {
+    skip_without_namespaces!();
     if !longhaul_harness::root_or_skip() {
         return;
     }

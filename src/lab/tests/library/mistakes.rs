@@ -1,8 +1,10 @@
 //! Tests that invalid input is rejected and changes nothing.
 
 use std::io::ErrorKind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use longhaul_harness::skip_without_namespaces;
 use longhaul_lab::{Builder, Error, Impairment};
 
 use crate::{builder, ms, two_nodes};
@@ -21,6 +23,7 @@ fn pair() -> Builder {
 
 #[test]
 fn start_rejects_invalid_configuration() {
+    skip_without_namespaces!();
     let file = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 1ms}}\n";
     let misspelt = format!("{file}defaults: {{dely: 1ms}}");
     let programs = format!("{file}programs: {{start: [{{name: x, on: a, run: 'sleep 1'}}]}}");
@@ -44,6 +47,7 @@ fn start_rejects_invalid_configuration() {
 
 #[test]
 fn invalid_changes_leave_network_unchanged() {
+    skip_without_namespaces!();
     longhaul_harness::with_environment(|| {
         let lab = two_nodes(ms(20));
         let slow = Impairment::new().delay(ms(90));
@@ -78,7 +82,13 @@ fn invalid_changes_leave_network_unchanged() {
 }
 
 #[test]
-#[should_panic(expected = "the lab has no node `oslo`; its nodes are paris, tokyo")]
 fn panic_for_unknown_node_lists_known_names() {
-    two_nodes(ms(1)).node("oslo");
+    skip_without_namespaces!();
+    let lab = two_nodes(ms(1));
+
+    let panic = catch_unwind(AssertUnwindSafe(|| lab.node("oslo").ipv4())).unwrap_err();
+
+    let message = panic.downcast_ref::<String>().unwrap();
+    let expected = "the lab has no node `oslo`; its nodes are paris, tokyo";
+    assert!(message.contains(expected), "{message}");
 }

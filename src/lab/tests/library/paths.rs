@@ -4,8 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::panic::catch_unwind;
 
-use longhaul_harness::uninterrupted;
 use longhaul_harness::{accuracy, programs};
+use longhaul_harness::{skip_without_namespaces, uninterrupted};
 use longhaul_lab::{Impairment, Lab, Verdict};
 
 use crate::{TIMEOUT, builder, ms, two_nodes};
@@ -38,6 +38,7 @@ fn reaches(lab: &Lab, from: &str, to: &str, is_expected: bool) -> bool {
 
 #[test]
 fn matrix_file_sets_each_direction() {
+    skip_without_namespaces!();
     longhaul_harness::with_environment(|| {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("net.csv");
@@ -69,6 +70,7 @@ fn matrix_file_sets_each_direction() {
 
 #[test]
 fn heal_keeps_impairments_and_reset_removes_them() {
+    skip_without_namespaces!();
     longhaul_harness::with_environment(|| {
         let lab = builder()
             .nodes(["a", "b", "c"])
@@ -93,6 +95,7 @@ fn heal_keeps_impairments_and_reset_removes_them() {
 
 #[test]
 fn partition_overrides_per_port_rules_and_uplinks() {
+    skip_without_namespaces!();
     let file = "
 apiVersion: longhaul/v1
 regions: {all: [a, b, c]}
@@ -112,6 +115,7 @@ paths:
 
 #[test]
 fn one_way_impairment_leaves_reverse_path_unchanged() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(5));
     let [paris, tokyo] = ["paris", "tokyo"].map(|name| {
         let socket = lab
@@ -143,6 +147,7 @@ fn one_way_impairment_leaves_reverse_path_unchanged() {
 
 #[test]
 fn all_impairment_setters_are_accepted() {
+    skip_without_namespaces!();
     let all = Impairment::new()
         .delay(ms(10))
         .jitter(ms(1))
@@ -169,6 +174,7 @@ fn all_impairment_setters_are_accepted() {
 
 #[test]
 fn verify_detects_broken_path() {
+    skip_without_namespaces!();
     longhaul_harness::with_environment(|| {
         let lab = two_nodes(ms(30));
         let tokyo = lab.node("tokyo").ipv4().to_string();

@@ -4,10 +4,13 @@ use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
 
+use longhaul_harness::skip_without_namespaces;
+
 use crate::{ms, two_nodes};
 
 #[test]
 fn program_sees_node_host_name_and_callers_files() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(1));
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("input"), "text\n").unwrap();
@@ -28,6 +31,7 @@ fn program_sees_node_host_name_and_callers_files() {
 
 #[test]
 fn kill_terminates_program() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(1));
     let mut child = lab
         .node("paris")
@@ -41,6 +45,7 @@ fn kill_terminates_program() {
 
 #[test]
 fn spawn_fails_if_program_is_missing_or_lab_has_ended() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(1));
     let missing = lab.node("paris").command("./missing").status().unwrap_err();
     assert_eq!(missing.kind(), ErrorKind::NotFound);

@@ -5,12 +5,14 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::thread;
 use std::time::Instant;
 
+use longhaul_harness::skip_without_namespaces;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::{TIMEOUT, ms, two_nodes};
 
 #[test]
 fn tcp_is_delayed_in_both_directions() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(60));
     let listener = lab.node("tokyo").tcp_listener(80).unwrap();
     let start = Instant::now();
@@ -31,6 +33,7 @@ fn tcp_is_delayed_in_both_directions() {
 
 #[test]
 fn ipv6_is_delayed_like_ipv4() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(40));
     let address = lab.node("tokyo").ipv6();
     let _listener = lab.node("tokyo").tcp_listener_at((address, 80)).unwrap();
@@ -45,6 +48,7 @@ fn ipv6_is_delayed_like_ipv4() {
 
 #[test]
 fn ports_are_isolated_per_node() {
+    skip_without_namespaces!();
     let outside = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = outside.local_addr().unwrap().port();
     let labs = [two_nodes(ms(1)), two_nodes(ms(1))];
@@ -64,6 +68,7 @@ fn ports_are_isolated_per_node() {
 
 #[test]
 fn concurrent_threads_get_correct_node_sockets() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(1));
     thread::scope(|scope| {
         for node in lab.nodes().chain(lab.nodes()) {
@@ -78,6 +83,7 @@ fn concurrent_threads_get_correct_node_sockets() {
 
 #[tokio::test]
 async fn tokio_sockets_are_delayed() {
+    skip_without_namespaces!();
     let lab = two_nodes(ms(30));
     let listener = lab.node("tokyo").tokio_tcp_listener(80).unwrap();
     let start = Instant::now();

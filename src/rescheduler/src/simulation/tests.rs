@@ -11,7 +11,7 @@ use super::scenario::{API, Data, Defect, Disturbance, HUB, ProbePath, Scenario, 
 const VARIABLE: &str = "LONGHAUL_RESCHEDULER_SEEDS";
 const SEEDS: Range<u64> = 0..2_000;
 
-/// The number of default seeds that must show each fact, and each disturbance at each stage.
+/// The number of seeds of a full run that must show each fact, and each disturbance at each stage.
 const MIN_COVERAGE: usize = 3;
 const FACTS: &[&str] = &[
     "conflict",
@@ -67,7 +67,7 @@ const DISTURBANCES: &[&str] = &[
 
 fn seeds() -> Range<u64> {
     let Ok(text) = std::env::var(VARIABLE) else {
-        return SEEDS;
+        return SEEDS.start..longhaul_harness::seeds::scaled(SEEDS.end);
     };
     let parse =
         |number: &str| -> u64 { number.parse().expect("a seed, or a range such as 0..9000") };

@@ -194,7 +194,7 @@ mod tests {
     /// Tests that need a kernel with netem and loadable drivers; the filter `tests::netem::`
     /// selects them.
     mod netem {
-        use longhaul_harness::{namespaces, programs};
+        use longhaul_harness::{programs, skip_without_namespaces};
 
         use super::*;
 
@@ -227,7 +227,7 @@ mod tests {
         /// The probed abilities match what `ip` and `tc` can do in a fresh namespace.
         #[test]
         fn probed_abilities_match_iproute2() {
-            namespaces::require();
+            skip_without_namespaces!();
             let abilities = probe();
             for (command, ability) in [
                 ("ip link add x type ifb", &abilities.ifb),

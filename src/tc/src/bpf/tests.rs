@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use longhaul_harness::{root_or_skip, skip};
+use longhaul_harness::{namespaces, root_or_skip, skip};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
@@ -28,6 +28,10 @@ fn capture() -> Option<CaptureProgram> {
     match abilities::probe().tcx {
         CapabilityStatus::Present => Some(CaptureProgram::new().unwrap()),
         CapabilityStatus::Missing { why, .. } => {
+            // The probe runs in a namespace.
+            if !namespaces::available_or_skip() {
+                return None;
+            }
             assert!(
                 !nix::unistd::geteuid().is_root() || !why.contains("not permitted"),
                 "root may not load programs: {why}"

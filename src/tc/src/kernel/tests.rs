@@ -47,6 +47,9 @@ fn inside(kinds: &[CaptureMethod]) -> bool {
     if namespaces::is_inside() {
         return true;
     }
+    if !namespaces::available_or_skip() {
+        return false;
+    }
     let test = std::thread::current().name().unwrap().to_owned();
     // Run in parallel: the tests mostly wait for packets, each in its own namespaces.
     std::thread::scope(|scope| {

@@ -4,6 +4,7 @@
 use std::fmt::Write;
 
 use longhaul_core::random::{ChaCha8Rng, RandomStreams, below};
+use longhaul_harness::seeds::scaled;
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -309,8 +310,8 @@ fn verdicts_agree_with_an_exhaustive_search() {
 }
 
 #[test]
-fn long_histories_with_timeouts_are_decided() {
-    for (count, values) in [(5_000, usize::MAX), (400, 5)] {
+fn long_seeded_histories_with_timeouts_are_decided() {
+    for (count, values) in [(5_000, usize::MAX), (scaled(400), 5)] {
         let mut history = correct_history(
             &mut RandomStreams::new(2).stream("history", 0),
             count,
@@ -346,10 +347,10 @@ fn too_many_overlapping_writes_do_not_pass() {
 }
 
 #[test]
-fn unique_values_and_clients_agree_with_an_exhaustive_search() {
+fn seeded_values_and_clients_agree_with_an_exhaustive_search() {
     let rng = &mut RandomStreams::new(3).stream("histories", 0);
     let mut verdicts = [0; 2];
-    for round in 0..30_000 {
+    for round in 0..scaled(30_000) {
         let is_unique = round % 3 > 0;
         let mut text = String::new();
         let mut clocks = [0; 3];
@@ -384,7 +385,10 @@ fn unique_values_and_clients_agree_with_an_exhaustive_search() {
         );
         verdicts[usize::from(expected)] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > 5_000), "{verdicts:?}");
+    assert!(
+        verdicts.iter().all(|count| *count > scaled(5_000)),
+        "{verdicts:?}"
+    );
 }
 
 #[test]

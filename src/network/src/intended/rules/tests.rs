@@ -12,6 +12,7 @@ use crate::intended::{LinkChange, LookupNode, PathChanges, RULE_FIELDS, RuleFiel
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
+use longhaul_harness::seeds::scaled;
 use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, ProtocolPorts};
 
 /// The name, service and region of every member.
@@ -111,7 +112,7 @@ fn record(rules: &mut Rules, change: &RuleChange) -> Result<Vec<NodePair>, RuleE
 }
 
 #[test]
-fn long_sequences_stay_small_and_match_stepwise_edits() {
+fn long_seeded_sequences_stay_small_and_match_stepwise_edits() {
     let fields: Vec<&str> = "|delay=40ms|delay=+2ms|delay=-1ms|jitter=0ms|jitter=2ms|jitter=3ms|\
         distribution=normal|loss=0%|loss=1%|loss=2%;delay=+1ms|loss_correlation=20%|reorder=0%|\
         reorder=5%|reorder=9%|gap=3|keep_order=true|keep_order=false|rate=none|rate=1mbit|\
@@ -124,9 +125,10 @@ fn long_sequences_stay_small_and_match_stepwise_edits() {
     let mut rng = Rng(1);
     let mut rules = Rules::default();
     let mut edited = base.clone();
-    for step in 0..4000 {
+    let steps: u32 = scaled(4_000);
+    for step in 0..steps {
         // The second half has no resets, which would shorten the list.
-        let fields = rng.pick(&fields[usize::from(step >= 2000)..]);
+        let fields = rng.pick(&fields[usize::from(step >= steps / 2)..]);
         let mut ends = rng.pick(&[["db", "cache"], ["db", "*"], ["*", "cache"]]);
         if fields.starts_with("up") || fields.starts_with("down") {
             ends[1] = "*";

@@ -7,6 +7,7 @@ mod users;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use longhaul_harness::seeds::scaled;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -303,9 +304,9 @@ impl World {
 }
 
 #[test]
-fn moves_satisfy_constraints_in_random_clusters() {
+fn moves_satisfy_constraints_in_seeded_clusters() {
     let mut checked = 0;
-    for seed in 0..10_000 {
+    for seed in 0..scaled(10_000) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut world = World::generate(&mut rng);
         let mut edges = String::new();
@@ -339,5 +340,5 @@ fn moves_satisfy_constraints_in_random_clusters() {
             checked += 1;
         }
     }
-    assert!(checked > 2_000, "only {checked} moves");
+    assert!(checked > scaled(2_000), "only {checked} moves");
 }

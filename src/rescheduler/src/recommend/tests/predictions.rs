@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use longhaul_harness::seeds::scaled;
+
 use super::*;
 use crate::test_fixtures::object;
 use crate::traffic::{TrafficEdge, TrafficEndpoint};
@@ -236,10 +238,10 @@ fn contains(estimate: RangeEstimate, value: f64) -> bool {
 }
 
 #[test]
-fn true_gain_is_within_the_range_and_never_a_loss() {
+fn seeded_gains_are_within_their_range_and_never_a_loss() {
     let mut recommended = 0;
     let mut exact = 0;
-    for seed in 0..4_000 {
+    for seed in 0..scaled(4_000) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let application = Application::generate(&mut rng);
         let policy = ["netmarks", "pga", "random"][rng.random_range(0..3)];
@@ -268,7 +270,10 @@ fn true_gain_is_within_the_range_and_never_a_loss() {
         }
     }
     // Recommending nothing, or stating only wide ranges, must not pass.
-    assert!(recommended > 1_200 && exact > 200, "{recommended}, {exact}");
+    assert!(
+        recommended > scaled(1_200) && exact > scaled(200),
+        "{recommended}, {exact}"
+    );
 }
 
 /// Returns an application on three nodes with round trips of 20 ms (n1, n2), 40 ms (n1, n3) and

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_harness::seeds::scaled;
+
 use super::*;
 
 #[test]
 fn seeded_lists_and_absences_agree_with_model() {
     let whole = scope(&ALL);
-    for seed in 0..40 {
+    for seed in 0..scaled(40) {
         let mut rng = Rng(seed);
         let mut copies = vec![Rules::default(); ALL.len()];
         let mut delays: BTreeMap<NodePair, u64> = BTreeMap::new();

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::*;
 use crate::intended::{LinkState, NetworkChanges, NetworkState};
 use longhaul_formats::ReadOptions;
+use longhaul_harness::seeds::scaled;
 
 /// The first three ends are nodes, and the last is a router.
 const ENDS: [&str; 4] = ["a", "b", "c", "r"];
@@ -154,7 +155,7 @@ fn network() -> (NameScope, Vec<Row>) {
 fn seeded_sequences_change_only_what_they_name() {
     let (scope, base) = network();
     let mut reported = BTreeSet::new();
-    for seed in 0..30 {
+    for seed in 0..scaled(30) {
         let mut rng = Rng(seed);
         let mut rules = Rules::default();
         let mut rows = base.clone();

@@ -1,5 +1,7 @@
 //! Checks seeded sequences of changes against a model that replays them for every path.
 
+use longhaul_harness::seeds::scaled;
+
 use super::*;
 
 /// Profiles without loss, with their one-way delays in milliseconds.
@@ -131,7 +133,7 @@ impl Model {
 
 #[test]
 fn seeded_sequences_agree_with_model() {
-    for seed in 0..40 {
+    for seed in 0..scaled(40) {
         let mut rng = Rng(seed);
         let (mut rules, mut model) = (Rules::default(), Model::default());
         if seed % 2 == 1 {
