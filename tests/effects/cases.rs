@@ -52,6 +52,9 @@ pub(crate) struct Subject {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Form {
+    /// Set if the form starts a lab.
+    #[serde(default, rename = "namespaces")]
+    pub(crate) needs_namespaces: bool,
     /// A script that runs once. It may start labs, and write files that each run gets.
     pub(crate) setup: Option<String>,
     /// The [`Settings`] of every run.

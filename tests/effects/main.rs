@@ -4,8 +4,7 @@
 //! input and each form of its command or file, two runs that differ only in this input must give
 //! different results, or the second must be refused. It may instead warn that the input has no
 //! effect, and the results must then be equal. The forms and sample values are in `cases/`, whose
-//! format [`cases`] describes. `LONGHAUL_EFFECTS=NAME` tests only the subjects that start with
-//! `NAME`.
+//! format [`cases`] describes. A crash is never an effect or a refusal.
 #![allow(clippy::unwrap_used)]
 
 mod cases;
@@ -13,17 +12,13 @@ mod sandbox;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::thread;
 
 use clap::CommandFactory;
+use longhaul_harness::namespaces;
 
 use cases::{Form, Subject};
 use sandbox::{Observation, Sandbox};
 use settings::{Settings, Syntax};
-
-/// Forms that run at once. Many wait for packets.
-const THREADS: usize = 4;
 
 /// An input, with its sample if it needs no value.
 struct Input {
@@ -99,6 +94,7 @@ fn fields(subject: &Subject) -> Vec<Input> {
 struct Findings {
     /// The inputs that have an effect.
     covered: BTreeSet<String>,
+    /// The inputs that are exempt, or whose form cannot run on this machine.
     exempt: BTreeSet<String>,
     /// The message for each input that is refused or gets a warning.
     refusals: BTreeMap<String, String>,
@@ -107,10 +103,16 @@ struct Findings {
 
 fn try_form(subject: &Subject, name: &str, inputs: &[Input]) -> Findings {
     let form: &Form = &subject.forms[name];
+    let mut findings = Findings::default();
+    if form.needs_namespaces && !namespaces::available_or_skip() {
+        let names = inputs.iter().map(|input| input.name.clone());
+        findings.exempt = names.filter(|name| form.tries(name)).collect();
+        return findings;
+    }
+
     let sandbox = Sandbox::new(form);
     let observe = |settings: &Settings| sandbox.observe(subject, form, settings);
     let base = Settings::parse(&form.settings);
-    let mut findings = Findings::default();
     let mut problem = |text: String| {
         let problem = format!("{} ({name}): {text}", subject.name);
         findings.problems.push(problem);
@@ -167,105 +169,143 @@ fn try_form(subject: &Subject, name: &str, inputs: &[Input]) -> Findings {
     findings
 }
 
-/// Tries all forms of the subjects, and fails with a list of all problems.
-fn try_subjects(subjects: &[Subject], inputs_of: impl Fn(&Subject) -> Vec<Input>) {
-    let filter = std::env::var("LONGHAUL_EFFECTS").unwrap_or_default();
-    let is_selected = |subject: &&Subject| {
-        filter
-            .split(',')
-            .any(|start| subject.name.starts_with(start))
-    };
-    let subjects: Vec<(&Subject, Vec<Input>)> = (subjects.iter().filter(is_selected))
-        .map(|subject| (subject, inputs_of(subject)))
-        .collect();
-    let forms = subjects.iter().flat_map(|(subject, inputs)| {
-        subject
-            .forms
-            .keys()
-            .map(move |name| (*subject, name, inputs))
+/// Tries all forms of a subject, and returns their problems.
+fn try_subject(subject: &Subject, inputs: &[Input]) -> Vec<String> {
+    let mut all = Findings::default();
+    for name in subject.forms.keys() {
+        let findings = try_form(subject, name, inputs);
+        all.covered.extend(findings.covered);
+        all.exempt.extend(findings.exempt);
+        all.refusals.extend(findings.refusals);
+        all.problems.extend(findings.problems);
+    }
+
+    // A sample that is always refused may simply be wrong.
+    let settled = &all.covered | &all.exempt;
+    for input in inputs.iter().filter(|input| !settled.contains(&input.name)) {
+        let input = &input.name;
+        let message = all.refusals.get(input).map_or("", |message| message.trim());
+        let error = match subject.excuse(input) {
+            Some(reason) => cases::check_reason(input, reason).err(),
+            None => Some(format!("{input} has an effect in no form; {message}")),
+        };
+        all.problems
+            .extend(error.map(|error| format!("{}: {error}", subject.name)));
+    }
+    all.problems
+}
+
+/// Tries the subjects in `file` whose first match among `prefixes` is `own`. The empty prefix gets
+/// those without a match.
+fn try_group(file: &str, own: &str, prefixes: &[&str]) {
+    let mut subjects = cases::load(file);
+    subjects.retain(|subject| {
+        let first = prefixes
+            .iter()
+            .find(|prefix| subject.name.starts_with(**prefix));
+        first.copied().unwrap_or_default() == own
     });
-    let pending = Mutex::new(forms);
-    let results: Mutex<BTreeMap<&str, Findings>> = Mutex::default();
-    let next = || pending.lock().unwrap().next();
-    thread::scope(|scope| {
-        for _ in 0..THREADS {
-            scope.spawn(|| {
-                while let Some((subject, name, inputs)) = next() {
-                    let started = std::time::Instant::now();
-                    let findings = try_form(subject, name, inputs);
-                    println!("{:6.1?} {} ({name})", started.elapsed(), subject.name);
-                    let mut results = results.lock().unwrap();
-                    let all = results.entry(&subject.name).or_default();
-                    all.covered.extend(findings.covered);
-                    all.exempt.extend(findings.exempt);
-                    all.refusals.extend(findings.refusals);
-                    all.problems.extend(findings.problems);
-                }
-            });
-        }
-    });
-    let mut results = results.into_inner().unwrap();
+    assert!(!subjects.is_empty(), "no subject starts with `{own}`");
+
+    let commands = commands();
     let mut problems = Vec::new();
-    for (subject, inputs) in &subjects {
-        let mut findings = results.remove(subject.name.as_str()).unwrap_or_default();
-        problems.append(&mut findings.problems);
-        // A sample that is always refused may simply be wrong.
-        let settled = &findings.covered | &findings.exempt;
-        for input in inputs.iter().filter(|input| !settled.contains(&input.name)) {
-            let (name, input) = (&subject.name, &input.name);
-            let message = findings.refusals.get(input).map_or("", String::as_str);
-            let error = match subject.excuse(input) {
-                Some(reason) => cases::check_reason(input, reason).err(),
-                None => Some(format!(
-                    "{input} has an effect in no form; {}",
-                    message.trim()
-                )),
-            };
-            problems.extend(error.map(|error| format!("{name}: {error}")));
-        }
-        let shown = findings.covered.len();
-        println!(
-            "{}: {shown} of {} inputs have an effect",
-            subject.name,
-            inputs.len()
-        );
+    for subject in &subjects {
+        problems.extend(match subject.syntax {
+            Syntax::Options => try_subject(subject, &commands[&subject.name]),
+            Syntax::Yaml | Syntax::Csv => try_subject(subject, &fields(subject)),
+        });
     }
     assert!(problems.is_empty(), "\n{}", problems.join("\n"));
 }
 
+/// Defines a test for each prefix of the subjects in a file of `cases/`, and one for all others.
+macro_rules! groups {
+    ($file:ident { $($test:ident: $prefix:literal,)* }) => {
+        mod $file {
+            const PREFIXES: &[&str] = &[$($prefix),*];
+
+            $(#[test]
+            fn $test() {
+                super::try_group(stringify!($file), $prefix, PREFIXES);
+            })*
+
+            #[test]
+            fn others() {
+                super::try_group(stringify!($file), "", PREFIXES);
+            }
+        }
+    };
+}
+
+groups!(options {
+    apply: "apply",
+    ci: "ci",
+    heal: "heal",
+    lab_up: "lab up",
+    lab_run: "lab run",
+    lab: "lab",
+    manifests: "manifests",
+    matrix: "matrix",
+    measure: "measure",
+    partition: "partition",
+    place: "place",
+    replay: "replay",
+    run: "run",
+    set: "set",
+    verify: "verify",
+    watch: "watch",
+    wrap: "wrap",
+});
+
+groups!(fields {
+    impairment_files: "impairment file",
+    rescheduling_plans: "plan, rescheduling",
+    plans: "plan",
+});
+
 #[test]
-fn every_option_has_an_effect_or_is_refused() {
-    let subjects = cases::load("options");
-    let commands = Mutex::new(commands());
-    let named: BTreeSet<String> = subjects
-        .iter()
-        .map(|subject| subject.name.clone())
-        .collect();
-    let known: BTreeSet<String> = commands.lock().unwrap().keys().cloned().collect();
-    let odd: Vec<_> = named.symmetric_difference(&known).collect();
+fn every_command_has_a_case() {
+    let subjects = cases::load("options").into_iter();
+    let named: BTreeSet<String> = subjects.map(|subject| subject.name).collect();
+    let known: BTreeSet<String> = commands().into_keys().collect();
+
+    let odd = &named ^ &known;
     assert!(odd.is_empty(), "only a command, or only a case: {odd:?}");
-    try_subjects(&subjects, |subject| {
-        assert_eq!(subject.syntax, Syntax::Options);
-        commands.lock().unwrap().remove(&subject.name).unwrap()
+}
+
+/// Tries `--flag`, and `--value` without a sample, on a form with this script.
+fn try_script(run: &str) -> Findings {
+    let text = format!("{{name: x, forms: {{plain: {{run: '{run}'}}}}}}");
+    let subject: Subject = longhaul_core::yaml::parse(text.as_bytes()).unwrap();
+    let inputs = [("--flag", true), ("--value", false)].map(|(name, is_flag)| Input {
+        name: name.to_owned(),
+        default_sample: is_flag.then(|| name.to_owned()),
     });
+    try_form(&subject, "plain", &inputs)
 }
 
 #[test]
-fn every_field_has_an_effect_or_is_refused() {
-    try_subjects(&cases::load("fields"), fields);
+fn crash_or_late_error_is_no_effect() {
+    let with_flag =
+        |action: &str| try_script(&format!(r#"set -- @; test -z "$3" || {{ {action}; }}"#));
+    assert!(with_flag("exit 1").covered.contains("--flag"));
+    assert!(
+        with_flag("touch out; echo error: no; exit 2")
+            .covered
+            .is_empty()
+    );
+
+    for crash in ["exit 101", "kill -KILL $$", "echo thread panicked at a.rs"] {
+        let panic = std::panic::catch_unwind(|| with_flag(crash))
+            .err()
+            .expect(crash);
+        assert!(panic.downcast_ref::<String>().unwrap().contains("crashed"));
+    }
 }
 
 #[test]
 fn ignored_inputs_and_noise_are_found() {
-    let problems = |run: &str| {
-        let text = format!("{{name: x, forms: {{plain: {{run: '{run}'}}}}}}");
-        let subject: Subject = longhaul_core::yaml::parse(text.as_bytes()).unwrap();
-        let inputs = [("--flag", true), ("--value", false)].map(|(name, is_flag)| Input {
-            name: name.to_owned(),
-            default_sample: is_flag.then(|| name.to_owned()),
-        });
-        try_form(&subject, "plain", &inputs).problems.join("\n")
-    };
+    let problems = |run: &str| try_script(run).problems.join("\n");
     assert_eq!(problems("echo @"), "x (plain): --value has no sample");
     assert!(problems("true @").contains("--flag is ignored"));
     let warn = r#"set -- @; test -z "$3" || echo "warning: $3 has no effect" >&2"#;

@@ -16,7 +16,7 @@ type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 pub(crate) struct Observation {
     pub(crate) printed: String,
-    /// The run ended with an error before it wrote a file or called a tool.
+    /// The run ended with an error before it called a tool.
     pub(crate) is_refusal: bool,
     /// The inputs that a warning names as having no effect.
     pub(crate) unused: Vec<String>,
@@ -37,6 +37,7 @@ impl Observation {
 pub(crate) struct Sandbox {
     root: TempDir,
     inputs: Files,
+    keep: Option<Regex>,
 }
 
 impl Sandbox {
@@ -44,6 +45,10 @@ impl Sandbox {
         let mut sandbox = Self {
             root: tempfile::tempdir().unwrap(),
             inputs: read_files(&cases::folder().join("files")),
+            keep: form
+                .keep
+                .as_ref()
+                .map(|pattern| Regex::new(&format!("(?m){pattern}")).unwrap()),
         };
         sandbox.restore_inputs();
         let setup = form.setup.as_deref().unwrap_or_default();
@@ -102,7 +107,6 @@ impl Sandbox {
         form: &Form,
         settings: &Settings,
     ) -> Observation {
-        self.restore_inputs();
         let written = settings.write(subject.syntax);
         let script = form.run.as_deref().unwrap_or("@");
         let case = match subject.syntax {
@@ -119,10 +123,24 @@ impl Sandbox {
         };
         let printed = [&output.stdout[..], &output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed).into_owned();
+        // A script may hide the exit code, and a thread may panic without ending its process.
+        assert!(
+            matches!(output.status.code(), Some(0..=2)) && !printed.contains("panicked at"),
+            "{} crashed with {written}: {}\n{printed}",
+            subject.name,
+            output.status
+        );
+
         let mut files = read_files(&self.work());
-        files.retain(|name, content| {
-            self.inputs.get(name) != Some(content) && name.to_str() != case
-        });
+        if let Some(case) = case {
+            // The next run replaces it.
+            files.remove(Path::new(case));
+        }
+        if files != self.inputs {
+            self.restore_inputs();
+        }
+        files.retain(|name, content| self.inputs.get(name) != Some(content));
+
         let mut results = String::new();
         let mut unused = Vec::new();
         for line in printed.split_inclusive('\n') {
@@ -135,9 +153,9 @@ impl Sandbox {
             let content = String::from_utf8_lossy(content);
             results.extend(["\nfile ", &name.to_string_lossy(), "\n", &content]);
         }
-        let has_failed = output.status.code() == Some(2) && printed.contains("error");
-        if let Some(pattern) = &form.keep {
-            let pattern = Regex::new(&format!("(?m){pattern}")).unwrap();
+        let has_failed = output.status.code() == Some(2)
+            && printed.lines().any(|line| line.starts_with("error"));
+        if let Some(pattern) = &self.keep {
             let matches: Vec<&str> = pattern.find_iter(&results).map(|it| it.as_str()).collect();
             let calls = files
                 .get(Path::new("calls"))
@@ -148,7 +166,7 @@ impl Sandbox {
         }
         Observation {
             printed,
-            is_refusal: has_failed && files.is_empty(),
+            is_refusal: has_failed && !files.contains_key(Path::new("calls")),
             unused,
             results,
         }

@@ -67,6 +67,7 @@ subjects:
         run: *show
         exempt: {seed mtu tcp: only a lab shows it}
       running:
+        namespaces: true
         file: '{@}'
         settings: apiVersion=longhaul/v1 matrix=abc.csv
         only: seed mtu tcp
@@ -98,7 +99,7 @@ subjects:
       both: {file: &node '{apiVersion: longhaul/v1, matrix: abc.csv, nodes: {a: {@}}}', settings: up=1mbit down=1mbit, run: *show, only: &access profile up down queue upQueue downQueue}
       up: {file: *node, settings: up=1mbit, run: *show, only: *access}
       down: {file: *node, settings: down=1mbit, run: *show, only: *access}
-      lab: {file: *node, settings: up=1mbit, run: *lab, only: networks, keep: '192\.0\.2\.0/24'}
+      lab: {namespaces: true, file: *node, settings: up=1mbit, run: *lab, only: networks, keep: '192\.0\.2\.0/24'}
   - name: impairment file, bursts
     syntax: yaml
     samples: [toBad=2%, toGood=40%, badLoss=80%, goodLoss=1%]

@@ -183,6 +183,7 @@ subjects:
       --ipv6: changes only the probes; see tests/lab/verify.rs
     forms:
       lab:
+        namespaces: true
         # Without an interval, a busy machine would choose a longer one.
         settings: MATRIX=ab.csv --probes=2 --interval=50ms --output=out
         samples: [MATRIX=abc.csv, --output=other]
@@ -201,6 +202,7 @@ subjects:
     samples: [MATRIX=links.yaml --unshared]
     forms:
       detached:
+        namespaces: true
         settings: MATRIX=abc.csv --name=one --detach
         run: '@; code=$?; longhaul status --json; longhaul lab exec a -- ip link; longhaul lab down --all; exit $code'
         keep: '^file .*|"(does|shared|lab)": .*|mtu \d+'
@@ -210,16 +212,17 @@ subjects:
     samples: [MATRIX=links.yaml --unshared, COMMAND=false, --timeout=1ms, --output=other]
     forms:
       plain:
+        namespaces: true
         settings: >-
           MATRIX=abc.csv --output=out -- COMMAND=sh -c
-          SCRIPT='longhaul status --json | tee $LONGHAUL_RESULTS/status; longhaul lab exec a -- ip link'
+          SCRIPT='longhaul status --json | tee $LONGHAUL_RESULTS/status; longhaul lab exec n1 -- ip link'
         keep: '^file .*status|"(does|shared)": .*|mtu \d+'
         exempt: {--timeout: takes time; see tests/lab}
   - name: lab exec
     exempt: {--user: needs root; see tests/lab}
     elsewhere: &lab-name {NAME --name: "selects a lab, and is refused if there is none of that name"}
     forms:
-      plain: {setup: *abc-lab, settings: NODE=a -- COMMAND=hostname, samples: [NODE=b, COMMAND=true]}
+      plain: {namespaces: true, setup: *abc-lab, settings: NODE=a -- COMMAND=hostname, samples: [NODE=b, COMMAND=true]}
   - name: lab forward
     exempt: {"*": "runs until it is stopped, and is tested with connections in tests/lab/forward.rs"}
   - name: lab capture
@@ -227,11 +230,11 @@ subjects:
     samples: [NODE=b, --output=other.pcap, --output=net.csv --force]
     exempt: {--count --for: decide when the capture ends; see tests/lab/everyday.rs}
     forms:
-      plain: {setup: *abc-lab, settings: NODE=a --output=a.pcap --for=1s, keep: '^file .*|capturing on \w+'}
+      plain: {namespaces: true, setup: *abc-lab, settings: NODE=a --output=a.pcap --for=1s, keep: '^file .*|capturing on \w+'}
   - name: reject
     exempt: {"*": "changes only connections, with which tests/lab/reject.rs tests it"}
   - name: lab programs
-    forms: {plain: {setup: *abc-lab, samples: [NAME=other]}}
+    forms: {plain: {namespaces: true, setup: *abc-lab, samples: [NAME=other]}}
     elsewhere: *lab-name
   - {name: lab kill, exempt: &signals {"*": "changes only processes, with which tests/lab/programs.rs tests it"}}
   - {name: lab stop, exempt: *signals}
@@ -241,12 +244,14 @@ subjects:
   - name: lab list
     forms:
       plain:
+        namespaces: true
         setup: for name in one other; do longhaul lab up ab.csv --name $name --detach; done
         samples: [NAME=other]
         keep: '^file .*|one|other'
   - name: lab down
     forms:
       plain:
+        namespaces: true
         run: 'for name in one other; do longhaul lab up ab.csv --name $name --detach > /dev/null; done; @; code=$?; longhaul lab down --all > /dev/null; exit $code'
         settings: NAME=one
         samples: [NAME=other, "!NAME --name=other", "!NAME --all"]
@@ -273,6 +278,7 @@ subjects:
       - COMMAND=false
     forms:
       lab:
+        namespaces: true
         setup: printf 'time,from,to,delay\n0,a,b,9\n0,b,a,9\n' > ab-trace.csv
         settings: --lab=ab.csv --probes=2 --output=out -- COMMAND=sh -c SCRIPT='echo "on $(hostname)"; longhaul status --json'
         keep: '^file .*ci\.json|^on .*|"(does|shared|text|timeline)": .*|"sent": \d+'
@@ -286,6 +292,7 @@ subjects:
     samples: [MATRIX=links.yaml --unshared]
     forms:
       lab:
+        namespaces: true
         setup: *abc-lab
         settings: MATRIX=abc-rtt.csv --split-rtt=halves
         samples: ["!--split-rtt MATRIX=abc-slow.csv", "!--split-rtt MATRIX=links.yaml --unshared", "!--split-rtt MATRIX=abc.csv --rows=receivers", "!--split-rtt --split-rtt=halves"]
@@ -336,13 +343,15 @@ subjects:
       - "!--delay --repair"
     forms:
       path:
+        namespaces: true
         setup: *links-lab
         settings: FROM=a TO=b --delay=5ms
         run: &set longhaul apply links.yaml > /dev/null 2>&1; @ && longhaul status --json
         keep: *network
-      node: {setup: *links-lab, settings: FROM=a --up=9mbit, run: *set, keep: *network, samples: ["!--up --fail"]}
-      link: {setup: *links-lab, settings: --link=ab --delay=5ms, run: *set, keep: *network, samples: [FROM=a]}
+      node: {namespaces: true, setup: *links-lab, settings: FROM=a --up=9mbit, run: *set, keep: *network, samples: ["!--up --fail"]}
+      link: {namespaces: true, setup: *links-lab, settings: --link=ab --delay=5ms, run: *set, keep: *network, samples: [FROM=a]}
       changed:
+        namespaces: true
         setup: *links-lab
         settings: --link=ab
         only: --clear --repair
@@ -359,6 +368,7 @@ subjects:
     samples: *path-options
     forms:
       plain:
+        namespaces: true
         setup: printf 'time,rtt,loss\n0,20,3%%\n' > rtt.csv; printf 'time,from,to,delay,loss\n0,a,b,9,1%%\n0,b,a,9,2%%\n' > both.csv
         settings: --delay=5ms -- COMMAND=longhaul STATUS=status JSON=--json
         keep: '"(does|downlink)": .*|^    "(from|node|link|between) .*'
@@ -367,6 +377,7 @@ subjects:
     elsewhere: *lab-name
     forms:
       lab:
+        namespaces: true
         setup: *abc-lab
         settings: A=a B=b
         samples: [A=c, B=c]
@@ -379,6 +390,7 @@ subjects:
     elsewhere: *lab-name
     forms:
       lab:
+        namespaces: true
         setup: *abc-lab
         settings: A=a B=b
         samples: [A=c, B=c]
@@ -390,7 +402,7 @@ subjects:
   - name: clear
     elsewhere: *lab-name
     forms:
-      lab: {setup: *abc-lab, run: '@ && longhaul status --json', keep: *network}
+      lab: {namespaces: true, setup: *abc-lab, run: '@ && longhaul status --json', keep: *network}
       hosts: *hosts
       containers: *containers
       compose: *compose
@@ -444,7 +456,7 @@ subjects:
   - name: status
     elsewhere: *lab-name
     forms:
-      lab: {setup: *abc-lab, keep: '^file .*'}
+      lab: {namespaces: true, setup: *abc-lab, keep: '^file .*'}
       hosts: *hosts
       containers: *containers
       compose: *compose
@@ -453,6 +465,7 @@ subjects:
     elsewhere: *lab-name
     forms:
       lab:
+        namespaces: true
         setup: longhaul lab up ab.csv --name one --detach
         settings: --probes=2 --json
         samples: [--csv=out.csv]
@@ -461,6 +474,7 @@ subjects:
           --require-delays: changes nothing while there are delays
           --interval --seed --ipv6: changes only the probes, as for `verify`
       cleared lab:
+        namespaces: true
         setup: longhaul lab up ab.csv --name one --detach; longhaul clear
         settings: --probes=2
         only: --require-delays
@@ -472,6 +486,7 @@ subjects:
     elsewhere: *lab-name
     forms:
       lab:
+        namespaces: true
         setup: longhaul lab up ab.csv --name one --detach
         settings: --rounds=1 --every=100ms --json
         samples: [--rounds=2]
