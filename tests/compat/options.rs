@@ -38,6 +38,7 @@ fn released_options_are_still_accepted() {
         ("279beea7", 804),
         ("a64db269", 898),
         ("043886de", 979),
+        ("b461295b", 1149),
     ] {
         let list = fs::read_to_string(fixtures().join(release).join("commands.txt")).unwrap();
         assert_eq!(list.lines().count(), count);

@@ -15,7 +15,7 @@ from types import ModuleType
 
 COMPAT = Path(__file__).resolve().parent
 PACKAGE = "pytest_longhaul"
-RELEASES = ("a64db269", "043886de")
+RELEASES = ("a64db269", "043886de", "b461295b")
 PROTOCOLS = ("__init__", "__enter__", "__exit__")
 Parameter = inspect.Parameter
 
@@ -77,7 +77,8 @@ def breaks(old: ModuleType, new: ModuleType) -> Iterator[str]:
         if name not in new.__all__:
             yield f"{name} is missing"
         else:
-            found = class_breaks(getattr(old, name), getattr(new, name))
+            before, after = getattr(old, name), getattr(new, name)
+            found = class_breaks(before, after) if inspect.isclass(before) else signature_breaks(before, after)
             yield from (f"{name}: {each}" for each in found)
     if type(getattr(new.plugin, "lab", None)) is not type(old.plugin.lab):
         yield "the fixture `lab` is missing"

@@ -16,7 +16,11 @@ mod missing;
 mod names;
 mod networks;
 mod programs;
+#[allow(dead_code)] // `compat` uses the rest.
+#[path = "../compat/recorded.rs"]
+mod recorded;
 mod recording;
+mod released_files;
 mod replay;
 mod run;
 mod site;

@@ -272,3 +272,28 @@ pub(crate) fn list(names: &BTreeSet<NodeName>, statuses: &[&NodeStatus]) -> Stri
         .collect();
     entries.join(",")
 }
+
+#[cfg(test)]
+mod tests {
+    use longhaul_agent::protocol::{Response, ResponseMessage};
+
+    use super::*;
+
+    #[test]
+    fn reads_the_members_that_release_0_6_stored() {
+        let replies =
+            include_str!("../../../../tests/compat/fixtures/b461295b/agent/4-status.replies.jsonl");
+        let last = replies.lines().last().unwrap();
+        let reply: ResponseMessage<Response> = longhaul_core::json::from_str(last).unwrap();
+        let Response::Status(status) = reply.response else {
+            panic!("expected a status: {last}");
+        };
+
+        let membership = Membership::read(&status).unwrap();
+
+        let members = membership.members.iter();
+        let names: Vec<&str> = members.map(|member| member.node.name.as_str()).collect();
+        assert_eq!(names, ["paris", "oslo", "tokyo"]);
+        assert_eq!(membership.own, 0);
+    }
+}
