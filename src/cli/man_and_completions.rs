@@ -50,7 +50,7 @@ pub(super) fn run_man(args: &ManArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     std::fs::create_dir_all(&args.folder)
         .map_err(remedy::writing)
         .with_context(|| format!("cannot create the folder {}", args.folder.display()))?;
-    let mut command = super::help::command().disable_help_subcommand(true);
+    let mut command = help::command().disable_help_subcommand(true);
     command.build();
     write_pages(command, &args.folder)
         .map_err(remedy::writing)

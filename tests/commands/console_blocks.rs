@@ -1,4 +1,5 @@
-//! Checks that some test covers each `console` block, and that `tests/scripts/console` finds wrong ones.
+//! Checks that some test covers each `console` block, and that `tests/scripts/console` finds wrong
+//! ones.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! Tests `tests/scripts/watchdog` with a real suite, as it relies on the order of Rust's test runner.
+//! Tests `tests/scripts/watchdog` with a real suite, as it relies on the order of Rust's test
+//! runner.
 
 use std::fs;
 use std::process::Command;

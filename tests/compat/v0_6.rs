@@ -1,8 +1,8 @@
 //! Tests with files that release 0.6.0 (commit b461295b) wrote or read. `fixtures/b461295b` holds
 //! them unchanged, without images, HTML pages and LaTeX tables.
 //!
-//! `pytest_api.py` compares the pytest plugin with the copy there, and `tests/hosts/released_files.rs`
-//! uses the files that need hosts.
+//! `pytest_api.py` compares the pytest plugin with the copy there, and
+//! `tests/hosts/released_files.rs` uses the files that need hosts.
 
 use longhaul_agent::hold_request::HoldRequest;
 use longhaul_agent::protocol::{Request, RequestMessage, Response, ResponseMessage};

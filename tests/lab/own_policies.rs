@@ -45,7 +45,8 @@ fn external_policy_sees_plan_time_despite_time_scaling() {
             user.succeed(&["run", "plan.yaml", "--output", "out"]);
             let requests = lines(&user.folder().join("out/trials/p0-t0-r0-s0/requests.csv"));
             assert_eq!(requests.len(), 80, "as {}", user.name());
-            // On a busy machine some replies are late, and those requests go to the nearest instance.
+            // On a busy machine some replies are late, and those requests go to the nearest
+            // instance.
             let from_a = requests.iter().filter(|line| line["node"] == "a");
             let far = from_a.filter(|line| line["instance"] == "i2").count();
             assert!(far > 20, "as {}: {far}", user.name());

@@ -114,8 +114,8 @@ fn jitter_and_loss_match_simulation() {
                 between("a", "d")
             );
 
-            // Each direction adds uniform jitter of ±200 ms, so nearly half of the requests are faster
-            // than the base delay.
+            // Each direction adds uniform jitter of ±200 ms, so nearly half of the requests are
+            // faster than the base delay.
             for to in ["a", "d"] {
                 let jittered = between("b", to);
                 let base = 400.0 + WORK;
@@ -136,9 +136,9 @@ fn jitter_and_loss_match_simulation() {
                 );
             }
 
-            // The request or its response is lost with a probability of 44 %, and retransmitted after
-            // at least 200 ms. The lossless paths show how many are slow only because the machine is
-            // busy.
+            // The request or its response is lost with a probability of 44 %, and retransmitted
+            // after at least 200 ms. The lossless paths show how many are slow only because the
+            // machine is busy.
             let lossy = [between("c", "a"), between("c", "d")].concat();
             let plain = [
                 between("a", "d"),
@@ -250,7 +250,8 @@ fn delay_change_affects_packets_and_is_noticed_by_proxies() {
                             new.len() >= 5 && minimum(&new) >= now + WORK - 0.01,
                             "b to {to} after: {new:?}"
                         );
-                        // No request could be this fast before the change, however busy the machine is.
+                        // No request could be this fast before the change, however busy the machine
+                        // is.
                         let nearer = now < then && minimum(&new) < then + WORK;
                         assert!(
                             now > then || nearer,
@@ -266,7 +267,8 @@ fn delay_change_affects_packets_and_is_noticed_by_proxies() {
                     "as {}: {same:?}",
                     user.name()
                 );
-                // Exclude requests that ended before the change, since a slow start may have lost some.
+                // Exclude requests that ended before the change, since a slow start may have lost
+                // some.
                 let lost: Vec<_> = requests
                     .iter()
                     .filter(|line| {
@@ -281,8 +283,8 @@ fn delay_change_affects_packets_and_is_noticed_by_proxies() {
                     lost.len(),
                     requests.len()
                 );
-                // netem does not count overflows separately from configured loss, so the value may be
-                // empty.
+                // netem does not count overflows separately from configured loss, so the value may
+                // be empty.
                 let dropped = packets_dropped(&trial);
                 assert!(
                     matches!(dropped.as_str(), "" | "0.000000"),
@@ -290,8 +292,8 @@ fn delay_change_affects_packets_and_is_noticed_by_proxies() {
                     user.name()
                 );
                 if strategy == "s1" {
-                    // The nearest instance changes from `a` to `d` after the next probe. Proxies probe
-                    // twice a second, and a probe takes 1.2 s.
+                    // The nearest instance changes from `a` to `d` after the next probe. Proxies
+                    // probe twice a second, and a probe takes 1.2 s.
                     let (old, new) = (
                         share_to_d(&requests, (0.0, begun)),
                         share_to_d(&requests, (over + 3_000.0, f64::INFINITY)),

@@ -1,8 +1,8 @@
 //! Bounds on the error of a delay.
 //!
 //! A busy machine can make any packet late, but never early. In real time the tests therefore check
-//! the minimum of many probes. In virtual time (`tests/scripts/uml/run`) computation takes no time, so they
-//! check every probe.
+//! the minimum of many probes. In virtual time (`tests/scripts/uml/run`) computation takes no time,
+//! so they check every probe.
 
 /// Largest one-way error of the fastest of many probes in real time, in milliseconds.
 const MAX_REAL_ERROR_MS: f64 = 0.5;

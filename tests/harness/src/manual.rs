@@ -1,4 +1,5 @@
-//! Compares the `console` blocks of the manual with real output, by means of `tests/scripts/console`.
+//! Compares the `console` blocks of the manual with real output, by means of
+//! `tests/scripts/console`.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};

@@ -1,7 +1,7 @@
 //! The number of cases that a seeded test generates.
 //!
-//! The default tier tries the first tenth. `tests/run seeded` sets `LONGHAUL_ALL_SEEDS`, and runs the
-//! tests that have `seeded` in their names.
+//! The default tier tries the first tenth. `tests/run seeded` sets `LONGHAUL_ALL_SEEDS`, and runs
+//! the tests that have `seeded` in their names.
 
 use std::ops::Div;
 

@@ -111,7 +111,8 @@ fn drop_kills_descendants() {
     assert_eq!(process.end(), Ok(()));
     drop(process);
 
-    // A killed process exits once it is scheduled. It may remain as a zombie, without an environment.
+    // A killed process exits once it is scheduled. It may remain as a zombie, without an
+    // environment.
     let deadline = Instant::now() + REPLY_TIMEOUT;
     while fs::read(&status).is_ok_and(|text| !text.is_empty()) {
         assert!(Instant::now() < deadline, "`sleep` was not killed");

@@ -275,6 +275,7 @@ pub(crate) fn list(names: &BTreeSet<NodeName>, statuses: &[&NodeStatus]) -> Stri
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use longhaul_agent::protocol::{Response, ResponseMessage};
 
     use super::*;
