@@ -1,5 +1,7 @@
 //! A real cluster on this machine (API server, scheduler, controllers and kubelets), started by the
 //! scripts in `tests/scripts/kubernetes`.
+//!
+//! Each test has its own cluster, as a start takes only about ten seconds.
 
 use std::fmt::Display;
 use std::fs::{self, File};
