@@ -40,6 +40,9 @@ fn signal_stops_descendants_of_policy_program() {
         let pid = i32::try_from(longhaul.id()).unwrap();
         kill(Pid::from_raw(pid), Signal::SIGTERM).unwrap();
         assert_eq!(longhaul.wait().unwrap().code(), Some(143), "{command:?}");
-        wait_until("it is gone", || !started.exists());
+        // It stays a zombie in a container whose first process reaps no orphans.
+        wait_until("it has exited", || {
+            fs::read_to_string(started.join("stat")).map_or(true, |stat| stat.contains(") Z "))
+        });
     }
 }
