@@ -6,8 +6,8 @@ mkdir -p "$logs" || exit 2
 # Steps in the background are other processes, so results are collected in files.
 state=$(mktemp -d) || exit 2
 touch "$state"/{counts,durations,failed,inconclusive,reused,skips}
-background=()
-trap 'kill "${background[@]}" 2> /dev/null; remove_service_policy; rm -rf "$state"' EXIT
+background=() scratch=''
+trap 'kill "${background[@]}" 2> /dev/null; remove_service_policy; rm -rf "$state" ${scratch:+"$scratch"}' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
