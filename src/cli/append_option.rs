@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 
-use super::hold::print_notes;
+use longhaul_console::output;
 use longhaul_replay::{PathSample, TraceRecorder};
 
 #[derive(Debug, Clone, Args)]
@@ -41,7 +41,7 @@ impl Recorder {
         if !hosts.is_empty()
             && let Err(unwritten) = self.record(SystemTime::now(), || PathSample::gaps(hosts))
         {
-            print_notes([format!("warning: {unwritten}")]);
+            output::eprint_events([format!("warning: {unwritten}")]);
         }
         error
     }
@@ -52,7 +52,7 @@ impl Recorder {
         samples: impl FnOnce() -> Vec<PathSample>,
     ) -> anyhow::Result<()> {
         if let Some(recorder) = &self.0 {
-            print_notes(recorder.append(at, &samples())?);
+            output::eprint_events(recorder.append(at, &samples())?);
         }
         Ok(())
     }

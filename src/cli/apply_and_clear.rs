@@ -13,9 +13,11 @@ use super::json_option::{JsonOutputArgs, JsonReportArgs};
 use super::kube::KubeMatrixArgs;
 use super::output_formatting::to_json;
 use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
-use super::terminal;
 use super::testbed_selection::TestbedSelectionArgs;
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
+use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{IntendedNetwork, NetworkChanges};
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::judgement::queue_note;
@@ -114,7 +116,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     };
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects {
-            note_ignored(&delays.table, None, false)?;
+            note_ignored(&delays.table, None, false);
             return print_objects(args, &*selection, &delays, stay, out);
         }
         let is_cluster = args.target.kube().is_given();
@@ -122,9 +124,9 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
             .then(|| changes_by(&*selection, Some(&delays)))
             .flatten();
         if let Some(report) = selection.declare(&delays, stay)? {
-            hold::print_notes(changes.iter().flat_map(|changes| changes.notes(false)));
+            output::eprint(changes.iter().flat_map(|changes| changes.notes(false)));
             json.write(|| to_json(formats::APPLY, json!({ "changes": changes })))?;
-            note_ignored(&delays.table, None, false)?;
+            note_ignored(&delays.table, None, false);
             return Ok(yes_or_no(hold::print(&report, out)?));
         }
     }
@@ -142,21 +144,35 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let changes = testbed.changes_to(&intended.to_rows(testbed.nodes()))?;
     let outcome = apply_intended(testbed.testbed(), &intended, &choices)?;
     hold::print_events(note);
-    hold::print_notes(changes.notes(false));
+    output::eprint(changes.notes(false));
     let operations = outcome.iter().map(|applied| applied.operations).sum();
     json.write(|| {
         let document = json!({ testbed.identity.kind: testbed.identity.name, "operations": operations, "changes": changes });
         to_json(formats::APPLY, document)
     })?;
-    let operations = writes(operations);
-    let backends = backends_in_words(&outcome);
-    writeln!(out, "applied to {testbed}: {operations}, {backends}")?;
-    print_notes(&testbed, &intended, out)?;
     note_ignored(
         &delays.table,
         Some(&testbed),
         keeps_delays && args.stay.time().is_some(),
-    )?;
+    );
+    let mut messages = notes(&testbed, &intended);
+    messages.push(Message::detail(format!(
+        "{}, {}",
+        writes(operations),
+        backends_in_words(&outcome)
+    )));
+    let unchanged = if operations == 0 {
+        "; nothing had to change"
+    } else {
+        ""
+    };
+    messages.push(Message::verdict(format!(
+        "applied to {testbed}: {}, {}{unchanged}",
+        delays.place,
+        delay_range(intended.matrix())
+    )));
+    output::summarize(out, true, messages)?;
+
     if keeps_delays {
         return Ok(ExitCode::SUCCESS);
     }
@@ -214,26 +230,32 @@ pub(super) fn claim(
     }))
 }
 
-/// Prints notes on impairments other than delay, and on exempted traffic.
-fn print_notes(
-    testbed: &ConnectedTestbed,
-    intended: &IntendedNetwork,
-    out: &mut dyn Write,
-) -> anyhow::Result<()> {
-    let beyond = intended
-        .beyond_delay()
-        .map(|beyond| format!("other impairments: {beyond}"));
-    let notes = intended.notes().into_iter().chain(queue_note(intended));
-    for line in beyond.into_iter().chain(notes) {
-        writeln!(out, "{line}")?;
-    }
-    for line in testbed.notes(&intended.to_rows(testbed.nodes())) {
-        writeln!(out, "{line}")?;
-    }
-    if let Some(line) = testbed.left_alone() {
-        writeln!(out, "{line}")?;
-    }
-    Ok(())
+/// Describes a matrix as in `12 paths, 30–170 ms`.
+fn delay_range(matrix: &DelayMatrix) -> String {
+    let delays: Vec<_> = matrix
+        .paths()
+        .map(|(from, to)| matrix.delay(from, to))
+        .collect();
+    let [min, max] = [delays.iter().min(), delays.iter().max()]
+        .map(|delay| delay.copied().unwrap_or_default().as_millis_f64());
+    let mut range = vec![min.to_string(), max.to_string()];
+    range.dedup();
+    format!("{} paths, {} ms", delays.len(), range.join("–"))
+}
+
+/// Returns notes on impairments other than delay, and on exempted traffic.
+fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> Vec<Message> {
+    let mut lines = Vec::from_iter(
+        intended
+            .beyond_delay()
+            .map(|beyond| format!("other impairments: {beyond}")),
+    );
+    lines.extend(intended.notes());
+    lines.extend(queue_note(intended));
+    lines.extend(testbed.notes(&intended.to_rows(testbed.nodes())));
+    labelled(lines)
+        .chain(testbed.left_alone().map(Message::detail))
+        .collect()
 }
 
 /// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
@@ -242,42 +264,34 @@ pub(super) fn note_ignored(
     table: &IntendedNetwork,
     testbed: Option<&ConnectedTestbed>,
     has_time_limit: bool,
-) -> anyhow::Result<()> {
-    let mut errors = terminal::errors();
+) {
     if table.mtu().is_some() {
-        writeln!(
-            errors,
-            "note: `mtu:` only applies when a lab starts, so no interface was changed"
-        )?;
+        output::eprint([Message::note(
+            "`mtu:` only applies when a lab starts, so no interface was changed",
+        )]);
     }
-    if let Some(note) = testbed
-        .is_none()
-        .then(|| table.clone().unshared().unshared_note())
-        .flatten()
-    {
-        writeln!(errors, "{note}")?;
-    }
-    if let Some(note) = unapplied_tcp_note(
+    output::eprint(
+        testbed
+            .is_none()
+            .then(|| table.clone().unshared().unshared_note())
+            .flatten(),
+    );
+    output::eprint(unapplied_tcp_note(
         table.tcp(),
         testbed.and_then(ConnectedTestbed::tcp).as_ref(),
-    ) {
-        writeln!(errors, "{note}")?;
-    }
+    ));
     if table.has_programs() {
-        writeln!(
-            errors,
-            "note: `programs:` only applies to `longhaul lab up` and `verify`, so no program was \
-             started or stopped"
-        )?;
+        output::eprint([Message::note(
+            "`programs:` only applies to `longhaul lab up` and `verify`, so no program was \
+             started or stopped",
+        )]);
     }
     if has_time_limit {
-        writeln!(
-            errors,
-            "note: --for does not apply to labs; a lab keeps its delays until \
-             `longhaul clear`"
-        )?;
+        output::eprint([Message::note(
+            "--for does not apply to labs; a lab keeps its delays until \
+             `longhaul clear`",
+        )]);
     }
-    Ok(())
 }
 
 /// Prints the Kubernetes objects that make a cluster maintain the delays.
@@ -301,11 +315,10 @@ fn print_objects(
         .iter()
         .any(|item| item.to_string().len() >= MAX_ANNOTATION)
     {
-        writeln!(
-            terminal::errors(),
-            "note: these objects are too large for a client-side `kubectl apply`; use `kubectl \
-             apply --server-side -f -`"
-        )?;
+        output::eprint([Message::note(
+            "these objects are too large for a client-side `kubectl apply`; use `kubectl \
+             apply --server-side -f -`",
+        )]);
     }
     writeln!(out, "{objects:#}")?;
     Ok(ExitCode::SUCCESS)

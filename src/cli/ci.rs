@@ -1,8 +1,8 @@
 //! `longhaul ci`: runs a test command against a Compose project or a lab with emulated delays.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
@@ -11,12 +11,16 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use super::hold::{self, parse_stay};
-use super::lab_setup::{LabSetupArgs, bring_up};
+use super::lab_setup::{LabSetupArgs, bring_up, print_remarks};
 use super::matrix::{MatrixSource, SplitRtt};
+use super::measure;
+use super::measurement_output::MeasurementOutput;
 use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
-use super::{measure, terminal};
+use longhaul_console::output;
+use longhaul_console::tool_output::ToolOutput;
 use longhaul_core::child::unblocked;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
@@ -24,8 +28,8 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::ci::{
-    ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LabUnderTest,
-    assign_regions, check_program, lost_environment, remove_earlier,
+    ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LAB_LOGS,
+    LabUnderTest, assign_regions, check_program, lost_environment, remove_earlier,
 };
 use longhaul_testbed::containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_testbed::lab::temporary_name;
@@ -54,7 +58,7 @@ const COMPOSE_OPTIONS: [&str; 12] = [
 #[command(after_help = "\
 Examples:
   longhaul ci --matrix regions.csv -- docker compose run --rm tests
-  longhaul ci --matrix regions.csv --host-region eu -- make test
+  longhaul ci --matrix regions.csv --host-region eu-west -- make test
   longhaul ci --lab lab.yaml --on paris -- ping -c 1 tokyo
   longhaul ci --compose compose.yaml --matrix regions.csv --keep -- sh
 
@@ -151,9 +155,28 @@ pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
         .out
         .as_deref()
         .map_or(Ok(()), |folder| results.write(folder));
+
+    let has_passed = matches!(outcome, Ok(0));
+    if written.is_ok() {
+        output::esummarize(has_passed, args.out.as_deref().map(files_line));
+    }
     let code = outcome?;
     written?;
+    output::esummarize(has_passed, [Message::verdict(results.verdict())]);
     Ok(ExitCode::from(code))
+}
+
+fn files_line(folder: &Path) -> Message {
+    let logs = folder.join(LAB_LOGS);
+    Message::pointer(if logs.exists() {
+        format!(
+            "files: {}; the programs' logs are in {}",
+            folder.display(),
+            logs.display()
+        )
+    } else {
+        format!("files: {}", folder.display())
+    })
 }
 
 /// Sets up, runs and cleans up the job, and returns the exit code.
@@ -167,7 +190,7 @@ fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
         remedy::missing_file_suffix(file)
     );
     if let Some(warning) = lost_environment() {
-        writeln!(terminal::errors(), "warning: {warning}")?;
+        output::eprint([Message::warning(&warning)]);
         results.warnings.push(warning);
     }
     check_program(Path::new(&args.command[0]))?;
@@ -202,11 +225,18 @@ fn run_in_lab(
         true,
     )?;
     let console = CiConsole::new(args)?;
-    for note in notes {
-        console.print(&note);
-    }
+    print_remarks(notes);
     let mut subject = LabUnderTest::new(lab, args.on.clone(), args.out.clone())?;
-    Ok(Job::new(&config, &mut subject, &console, results).run()?)
+    let outcome = Job::new(&config, &mut subject, &console, results).run();
+    if !matches!(outcome, Ok(0)) && args.out.is_none() && config.delays.table.has_programs() {
+        output::esummarize(
+            false,
+            [Message::pointer(
+                "to keep the programs' logs, add --output DIR",
+            )],
+        );
+    }
+    Ok(outcome?)
 }
 
 fn run_in_project(
@@ -224,10 +254,9 @@ fn run_in_project(
     let has_no_file =
         args.no_compose || (files.are_absent() && args.profile.is_empty() && !args.build);
     let mut compose = if has_no_file {
-        writeln!(
-            terminal::errors(),
-            "note: without a Compose file, only the containers that the test starts are delayed"
-        )?;
+        output::eprint([Message::note(
+            "without a Compose file, only the containers that the test starts are delayed",
+        )]);
         ComposeCli::without_files(args.project.clone().unwrap_or_else(temporary_name))
     } else {
         ComposeCli::find(&files)?
@@ -243,15 +272,13 @@ fn run_in_project(
     let table = input.table_for(with_regions)?.unshared();
     hold::print_events(table.unshared_note().map(MonitorEvent::Note));
     let config = read_config(args, input, table, with_regions)?;
-    super::apply_and_clear::note_ignored(&config.delays.table, None, false)?;
+    super::apply_and_clear::note_ignored(&config.delays.table, None, false);
     let console = CiConsole::new(args)?;
     let mut region_notes = BTreeSet::new();
     for delays in config.all_delays() {
         region_notes.extend(compose.check_regions(&nodes, &delays)?);
     }
-    for note in region_notes {
-        console.print(&note);
-    }
+    output::eprint(region_notes);
     let options = ComposeOptions {
         host_region: args.host_region.clone(),
         default_region: args.default_region.clone(),
@@ -300,6 +327,7 @@ fn read_config(
 struct CiConsole<'a> {
     signals: SignalQueue,
     probes: &'a ProbeArgs,
+    tool: Cell<Option<ToolOutput>>,
 }
 
 impl<'a> CiConsole<'a> {
@@ -308,22 +336,29 @@ impl<'a> CiConsole<'a> {
         Ok(Self {
             signals: SignalQueue::take()?,
             probes: &args.probes,
+            tool: Cell::default(),
         })
     }
 }
 
 impl JobFrontend for CiConsole<'_> {
-    fn print(&self, line: &str) {
-        // A closed standard error must not prevent the clean-up.
-        let _ = writeln!(terminal::errors(), "{line}");
+    fn print(&self, message: Message) {
+        output::eprint_events([message]);
     }
 
     fn wait_for_signal(&self, timeout: Duration) -> Option<u8> {
         self.signals.wait(timeout)
     }
 
-    fn prepare_tool(&self, command: &mut Command) {
-        unblocked(command).stdin(Stdio::null()).stdout(io::stderr());
+    fn prepare_tool(&self, command: &mut Command, step: &str) {
+        unblocked(command).stdin(Stdio::null());
+        self.tool.set(Some(ToolOutput::capture(command, step)));
+    }
+
+    fn finish_tool(&self, is_success: bool) {
+        if let Some(tool) = self.tool.take() {
+            tool.finish(is_success);
+        }
     }
 
     fn test_command(&self, argv: &[OsString]) -> Command {
@@ -335,7 +370,18 @@ impl JobFrontend for CiConsole<'_> {
     }
 
     fn report(&self, measurement: &LiveMeasurement) -> String {
-        let _ = measure::print(measurement, &mut terminal::errors());
+        let parts = MeasurementOutput::from_live(measurement);
+        let mut messages = Vec::new();
+        if !parts.has_passed || output::is_verbose() {
+            messages = parts.tables;
+        }
+        messages.extend(parts.findings);
+        messages.push(Message::verdict(format!(
+            "before the test: {}",
+            parts.verdict
+        )));
+        output::esummarize(parts.has_passed, messages);
+
         measure::json(measurement)
     }
 }

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use longhaul_console::output;
 use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_experiment::claims_page::{JudgedRun, MARK, page_with_intro};
@@ -64,18 +65,22 @@ pub(super) fn run(args: &ClaimsArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     storage::write(file, page_with_intro(&runs, &intro))?;
     for run in changed {
         let run = run.display();
-        writeln!(
+        output::print(
             out,
-            "note: no plan next to {} matches {run}: the plan was edited or overridden, or the \
+            [format!(
+                "note: no plan next to {} matches {run}: the plan was edited or overridden, or the \
              run is incomplete; run the plan again",
-            file.display()
+                file.display()
+            )],
         )?;
     }
-    writeln!(
+    output::print(
         out,
-        "{}: summarised the claims of {} runs",
-        file.display(),
-        runs.len()
+        [format!(
+            "{}: summarised the claims of {} runs",
+            file.display(),
+            runs.len()
+        )],
     )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -7,13 +7,16 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::{self, json_instead};
 use super::overwrite_protection::write_picture;
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_experiment::report::run_comparison::{
-    ChangeVerdict, RegressionTolerance, RunComparison, compare,
+    ChangeVerdict, MetricComparison, RegressionTolerance, RunComparison, compare,
 };
 use longhaul_report::statistics::DistributionAssumption;
 
@@ -74,53 +77,126 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             DistributionAssumptionArg::Deterministic => DistributionAssumption::Deterministic,
         }),
     )?;
-    let [regressions, missing] =
-        [ChangeVerdict::Regression, ChangeVerdict::Missing].map(|change| {
-            comparison
-                .rows
-                .iter()
-                .filter(|row| row.change == change)
-                .count()
-        });
+    let has_failed = args.tolerance.is_some()
+        && count(&comparison, ChangeVerdict::Regression)
+            + count(&comparison, ChangeVerdict::Missing)
+            > 0;
+    let judged = match args.tolerance {
+        Some(_) if !has_failed => comparison.require_verdicts(&args.metric),
+        _ => Ok(()),
+    };
+
     if !json_instead(&args.json, out, formats::COMPARISON, || json!(comparison))? {
-        writeln!(
-            out,
-            "{}\n\nafter − before: the mean difference between the runs, with its 95 % confidence \
-             interval",
-            table(&comparison)
-        )?;
-        for note in &comparison.notes {
-            writeln!(out, "note: {note}")?;
-        }
-        if args.tolerance.is_some() {
-            let rows = comparison.rows.len();
-            let incomparable = match comparison.incomparable() {
-                0 => String::new(),
-                count => format!("; not comparable: {count}"),
-            };
-            writeln!(
-                out,
-                "comparisons: {rows}; regressions: {regressions}; with missing values: {missing}; \
-                 needing more repetitions for a verdict: {}{incomparable}",
-                comparison.undecided()
-            )?;
-        }
+        let label = match args.tolerance {
+            Some(_) if has_failed => "FAIL: ",
+            Some(_) if judged.is_ok() && comparison.undecided() + comparison.incomparable() > 0 => {
+                "PASS where judged: "
+            }
+            Some(_) if judged.is_ok() => "PASS: ",
+            _ => "",
+        };
+        let mut messages = findings(&comparison, !args.metric.is_empty() || output::is_verbose());
+        messages.push(Message::verdict(format!("{label}{}", totals(&comparison))));
+        output::summarize(out, !has_failed && judged.is_ok(), messages)?;
     }
     if let Some(file) = &args.plot {
         write_picture(file, &comparison.svg(), 2.0)?;
     }
 
-    if args.tolerance.is_none() {
-        return Ok(ExitCode::SUCCESS);
-    }
-    if regressions + missing > 0 {
-        return Ok(ExitCode::from(1));
-    }
-    comparison.require_verdicts(&args.metric)?;
-    Ok(ExitCode::SUCCESS)
+    judged?;
+    Ok(yes_or_no(!has_failed))
 }
 
-fn table(comparison: &RunComparison) -> String {
+fn count(comparison: &RunComparison, change: ChangeVerdict) -> usize {
+    comparison
+        .rows
+        .iter()
+        .filter(|row| row.change == change)
+        .count()
+}
+
+/// Returns the table and the notes. Rows without a change are left out unless `shows_all` is set.
+fn findings(comparison: &RunComparison, shows_all: bool) -> Vec<Message> {
+    let rows: Vec<_> = comparison
+        .rows
+        .iter()
+        .filter(|row| shows_all || row.change != ChangeVerdict::Same)
+        .collect();
+    let mut messages = Vec::new();
+    if !rows.is_empty() {
+        messages.push(Message::result(format!(
+            "{}\n\nafter − before: the mean difference between the runs, with its 95 % confidence \
+             interval",
+            table(&rows)
+        )));
+    }
+    messages.extend(comparison.notes.iter().map(Message::note));
+
+    if let Some(names) = first_names(rows.iter().copied().filter(|row| row.is_suspect())) {
+        messages.push(Message::warning(format!("the mean of {names} is beyond --tolerance, without a verdict; repeat both runs with more --repetitions")));
+    }
+    let failed = rows
+        .iter()
+        .copied()
+        .filter(|row| row.change == ChangeVerdict::Regression);
+    messages.extend(
+        first_names(failed).map(|names| Message::failure(format!("beyond --tolerance: {names}"))),
+    );
+    messages
+}
+
+/// Names the first rows, and counts the others.
+fn first_names<'a>(mut rows: impl Iterator<Item = &'a MetricComparison>) -> Option<String> {
+    let first = rows.by_ref().take(2);
+    let names: Vec<_> = first
+        .map(|row| OneLine(format!("{} ({})", row.metric, row.case())).to_string())
+        .collect();
+    match rows.count() {
+        _ if names.is_empty() => None,
+        0 => Some(names.join(" and ")),
+        more => Some(format!("{} and {more} more", names.join(", "))),
+    }
+}
+
+/// Counts the rows by their outcome, as in `comparisons: 36; regressions: 1`.
+fn totals(comparison: &RunComparison) -> String {
+    let has_tolerance = comparison.rows.iter().any(|row| row.tolerance.is_some());
+    let mut parts = vec![format!("comparisons: {}", comparison.rows.len())];
+    let mut counts = vec![(
+        "with missing values",
+        count(comparison, ChangeVerdict::Missing),
+    )];
+    if has_tolerance {
+        parts.push(format!(
+            "regressions: {}",
+            count(comparison, ChangeVerdict::Regression)
+        ));
+        counts.push((
+            "needing more repetitions for a verdict",
+            comparison.undecided(),
+        ));
+        counts.push(("not comparable", comparison.incomparable()));
+    } else {
+        for change in [
+            ChangeVerdict::Better,
+            ChangeVerdict::Same,
+            ChangeVerdict::Worse,
+            ChangeVerdict::Unclear,
+        ] {
+            counts.push((change.word(), count(comparison, change)));
+        }
+    }
+
+    counts.retain(|(_, count)| *count > 0);
+    parts.extend(
+        counts
+            .iter()
+            .map(|(what, count)| format!("{what}: {count}")),
+    );
+    parts.join("; ")
+}
+
+fn table(rows: &[&MetricComparison]) -> String {
     let mut table = output_formatting::table([
         "METRIC",
         "CASE",
@@ -131,7 +207,7 @@ fn table(comparison: &RunComparison) -> String {
         "CHANGE",
         "REMARKS",
     ]);
-    for row in &comparison.rows {
+    for row in rows {
         let [before, after, difference] = row.texts.clone();
         let [metric, case] = [&row.metric, &row.case()].map(|text| OneLine(text).to_string());
         table.add_row([
@@ -145,5 +221,5 @@ fn table(comparison: &RunComparison) -> String {
             row.remarks(),
         ]);
     }
-    table.trim_fmt()
+    output_formatting::fitted(table)
 }

@@ -11,14 +11,16 @@ use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
 use super::terminal::{self, hanging};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
 use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};
 use longhaul_tc::abilities;
 use longhaul_tc::line::CpuPriority;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::lab::wrap::Reach;
 use longhaul_testbed::lab::{self, LabFeatures};
-use longhaul_uml::Kernel;
+use longhaul_uml::{Kernel, UmlError};
 
 /// Check what works on this machine, and suggest fixes.
 #[derive(Debug, Args)]
@@ -42,6 +44,8 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let choice = choose(BackendChoice::Auto, &abilities);
     let kernel = Kernel::find();
     let reach = lab.is_ok().then(Reach::predict);
+    let has_names = features.is_some_and(|features| features.name_error.is_none());
+    let works = choice.is_ok() && has_names;
     if !json_instead(&args.json, out, formats::DOCTOR, || {
         serde_json::json!({
             "backend": choice.as_ref().ok().map(|(backend, _)| backend),
@@ -73,10 +77,56 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             Uid::effective(),
             columns,
         );
-        out.write_all(text.as_bytes())?;
+        let mut messages = vec![Message::detail(text.trim_end())];
+        if !output::is_verbose() {
+            messages = overview(works, reach.as_ref(), kernel.as_ref().err(), columns);
+            messages.extend(features.into_iter().flat_map(limits).map(Message::note));
+            if lab.is_ok() && choice.is_err() {
+                messages.push(Message::failure(
+                    self::features(&abilities, columns).trim_end(),
+                ));
+            } else if works && priority != CpuPriority::RealTime {
+                messages.push(Message::note("without real-time priority, which root usually has, busy programs can make packets late"));
+            }
+        }
+        messages.push(Message::verdict(if works {
+            "PASS: labs work here; `longhaul doctor -v` lists the kernel's features".to_owned()
+        } else {
+            format!("FAIL: {}", verdict(&abilities, lab.as_ref()).trim_end())
+        }));
+        output::summarize(out, works, messages)?;
     }
-    let has_names = features.is_some_and(|features| features.name_error.is_none());
-    Ok(yes_or_no(choice.is_ok() && has_names))
+    Ok(yes_or_no(works))
+}
+
+/// Returns a line for each of labs, `wrap` and virtual time.
+fn overview(
+    works: bool,
+    reach: Option<&Reach>,
+    kernel_error: Option<&UmlError>,
+    columns: usize,
+) -> Vec<Message> {
+    let labs = if works { "work" } else { "do not work" };
+    let wrap = match reach.map(Reach::error) {
+        Some(None) if works => "works, also to other hosts".to_owned(),
+        Some(Some(error)) if works => format!("reaches only localhost; {error}"),
+        _ => "needs labs".to_owned(),
+    };
+    let virtual_time =
+        kernel_error.map_or_else(|| "has its kernel".to_owned(), ToString::to_string);
+
+    let rows = [
+        ("labs", labs),
+        ("wrap", &wrap),
+        (
+            "virtual time",
+            virtual_time.trim_start_matches("virtual time "),
+        ),
+    ];
+    let mut messages =
+        Vec::from(rows.map(|(name, state)| Message::result(hanging(name, state, 14, columns))));
+    messages.extend(labelled(reach.and_then(Reach::warning)));
+    messages
 }
 
 fn describe(
@@ -148,6 +198,11 @@ fn feature_lines(features: &LabFeatures) -> impl Iterator<Item = String> {
     let names = features.name_error.is_none().then(|| {
         "in a test lab, one node connected to another by name, over IPv4 first".to_owned()
     });
+    names.into_iter().chain(limits(features))
+}
+
+/// Describes the commands that this kernel limits.
+fn limits(features: &LabFeatures) -> impl Iterator<Item = String> {
     let reset = features.reset_error.as_ref().map(|error| {
         format!(
             "`lab reject` cannot reset open connections: {error}; it needs a kernel with \
@@ -160,7 +215,7 @@ fn feature_lines(features: &LabFeatures) -> impl Iterator<Item = String> {
              with CONFIG_NF_TABLES_BRIDGE"
         )
     });
-    [names, reset, table].into_iter().flatten()
+    [reset, table].into_iter().flatten()
 }
 
 /// Lists the features of the kernel, and the backends that they allow.

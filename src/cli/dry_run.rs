@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::{self, json_instead};
 use longhaul_agent::protocol::RowDiff;
+use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{BackendChoice, Row};
@@ -24,7 +25,7 @@ pub(super) fn run(
     let rows = intended.to_rows(testbed.nodes());
     let row_diff = testbed.testbed().compare(rows.clone(), choices)?;
     let changes = testbed.changes_to(&rows)?;
-    super::hold::print_notes(changes.notes(true));
+    output::eprint(changes.notes(true));
     if json_instead(as_json, out, formats::CHANGES, || {
         let mut document = document(testbed, &rows, &row_diff);
         document["changes"] = json!(changes);

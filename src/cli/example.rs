@@ -11,8 +11,11 @@ use clap::{Args, ValueEnum};
 
 use super::paper_example::{PLAN, PaperExample};
 use super::schema::SchemaKind;
+use longhaul_console::output;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
+use longhaul_core::shell_quoting::quoted;
 use longhaul_core::storage;
 use longhaul_kinds::KINDS;
 
@@ -138,6 +141,17 @@ const FILES: [ExampleFile; 35] = [
     ),
 ];
 
+/// The files that are listed without `-v`: one of each main kind.
+const FIRST_FILES: [&str; 7] = [
+    "net.csv",
+    "net.yaml",
+    "lab.yaml",
+    "day.yaml",
+    "edge.yaml",
+    "compose.yaml",
+    "plan.yaml",
+];
+
 /// The kind of experiment whose starter plan is written to `plan.yaml`.
 const PLAN_KIND: &str = "balancing";
 
@@ -168,30 +182,53 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             .with_context(|| format!("cannot create the folder {}", shown_path(folder)))?;
         storage::write(&path, text.as_str())?;
     }
-    for file in &files {
-        writeln!(out, "{:<24} {}", file.path, file.purpose)?;
-    }
+    output::print(out, listing(&files, &args.folder))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Describes the files, and the first command to try.
+fn listing(files: &[ExampleFile], folder: &Path) -> Vec<Message> {
+    let mut messages: Vec<_> = files
+        .iter()
+        .map(|file| entry(file.path, file.purpose))
+        .collect();
     for paper in PaperExample::value_variants() {
         let name = paper.name();
-        let path = format!("{name}/{PLAN}");
-        writeln!(
-            out,
-            "{path:<24} plan of `run --example {name}`, with its inputs"
-        )?;
+        messages.push(entry(
+            &format!("{name}/{PLAN}"),
+            &format!("plan of `run --example {name}`, with its inputs"),
+        ));
     }
-    writeln!(
-        out,
-        "{:<24} JSON Schemas, with which editors complete fields",
-        "schemas/"
-    )?;
-    let folder = shown_path(&args.folder);
-    let enter = if args.folder == Path::new(".") {
+    messages.push(entry(
+        "schemas/",
+        "JSON Schemas, with which editors complete fields",
+    ));
+    if !output::is_verbose() {
+        messages.push(Message::result(format!(
+            "and {} more, which -v lists",
+            messages.len() - FIRST_FILES.len()
+        )));
+    }
+
+    let enter = if folder == Path::new(".") {
         String::new()
     } else {
-        format!("cd {folder} && ")
+        format!("cd {} && ", quoted(&folder.to_string_lossy()))
     };
-    writeln!(out, "\ntry: {enter}longhaul verify net.csv")?;
-    Ok(ExitCode::SUCCESS)
+    messages.push(Message::pointer(format!(
+        "\ntry: {enter}longhaul verify net.csv"
+    )));
+    messages
+}
+
+fn entry(path: &str, purpose: &str) -> Message {
+    let role = if FIRST_FILES.contains(&path) {
+        Role::Result
+    } else {
+        Role::Detail
+    };
+    let width = if output::is_verbose() { 24 } else { 13 };
+    Message::new(role, format!("{path:<width$} {purpose}"))
 }
 
 fn files() -> Vec<ExampleFile> {

@@ -12,6 +12,8 @@ use serde_json::json;
 
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::{formats, storage};
 use longhaul_experiment::report::history_picture;
@@ -133,10 +135,22 @@ pub(super) fn run(args: &HistoryArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             json!({ "ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown });
         json!({ "outcome": outcome, "checks": names, "message": message, "operations": operations, "notes": notes })
     })? {
-        writeln!(out, "{message}")?;
-        for note in notes {
-            writeln!(out, "note: {note}")?;
+        let checked = names.join(" and ");
+        let mut messages: Vec<_> = notes.iter().map(Message::note).collect();
+        messages.extend(
+            args.output
+                .iter()
+                .flat_map(|folder| storage::output_directory::pointers(folder, None)),
+        );
+        if code != 0 {
+            messages.push(Message::failure(message));
         }
+        messages.push(Message::verdict(match code {
+            0 => format!("PASS: check {checked} passed; operations: {counts}"),
+            1 => format!("FAIL: the history does not pass {checked}"),
+            _ => format!("NOT JUDGED: it is undecided whether the history passes {checked}"),
+        }));
+        output::summarize(out, code == 0, messages)?;
     }
     Ok(ExitCode::from(code))
 }

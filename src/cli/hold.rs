@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::terminal;
+use longhaul_console::output;
+use longhaul_core::message::{Message, Role, labelled};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
@@ -69,26 +70,25 @@ impl DelayHoldOutcome {
 
 /// Prints a report. Returns `true` if the reported operation succeeded.
 pub(super) fn print(report: &OperationReport, out: &mut dyn Write) -> anyhow::Result<bool> {
-    for line in &report.lines {
-        writeln!(out, "{line}")?;
+    let mut messages: Vec<_> = labelled(report.lines.clone()).collect();
+    if report.is_success
+        && let Some(last) = messages
+            .iter_mut()
+            .rfind(|message| message.role == Role::Result)
+    {
+        last.role = Role::Verdict;
     }
+    output::summarize(out, report.is_success, messages)?;
     Ok(report.is_success)
 }
 
 /// Prints events on standard error.
 pub(super) fn print_events(events: impl IntoIterator<Item = MonitorEvent>) {
-    for event in events {
-        // Ignore write errors: the delays must stay in place even if standard error is closed.
-        let _ = match event {
-            MonitorEvent::Gap(gap) => writeln!(terminal::errors(), "warning: {gap}"),
-            MonitorEvent::Note(note) => writeln!(terminal::errors(), "{note}"),
-            MonitorEvent::BlindSpot(note) => writeln!(terminal::errors(), "note: {note}"),
-        };
-    }
-}
-
-pub(super) fn print_notes(notes: impl IntoIterator<Item = String>) {
-    print_events(notes.into_iter().map(MonitorEvent::Note));
+    output::eprint_events(events.into_iter().map(|event| match event {
+        MonitorEvent::Gap(gap) => Message::warning(gap),
+        MonitorEvent::Note(line) => line.into(),
+        MonitorEvent::BlindSpot(note) => Message::note(note),
+    }));
 }
 
 /// Keeps the delays in place until a signal arrives or every node has lost its delays, and then
@@ -99,13 +99,16 @@ pub(super) fn hold(
     out: &mut dyn Write,
 ) -> anyhow::Result<DelayHoldOutcome> {
     let watched = watch(testbed, signals, out);
-    print_notes(testbed.take_lateness().note());
-    let is_uninterrupted = report_gaps(testbed, out);
-    let released = testbed.release();
+    output::eprint(testbed.take_lateness().note());
+    let gaps = gap_messages(testbed);
+    let is_uninterrupted = gaps.is_empty();
+
+    let cleared = clear(testbed, out);
+    output::print(out, gaps)?;
     watched?;
     Ok(DelayHoldOutcome {
-        is_uninterrupted: is_uninterrupted?,
-        is_cleared: print(&released?, out)?,
+        is_uninterrupted,
+        is_cleared: cleared?,
     })
 }
 
@@ -117,7 +120,7 @@ fn watch(
     print_events(testbed.watch_now()?);
     // The agents may have counts from earlier commands.
     testbed.take_lateness();
-    writeln!(out, "press Ctrl-C to remove the delays")?;
+    output::print(out, ["press Ctrl-C to remove the delays"])?;
     out.flush()?;
     while signals.wait(TICK).is_none() {
         print_events(testbed.watch()?);
@@ -129,22 +132,19 @@ fn watch(
     Ok(())
 }
 
-/// Prints the periods in which delays were missing. Returns `true` if there were none.
-pub(super) fn report_gaps(
-    testbed: &mut ConnectedTestbed,
-    out: &mut dyn Write,
-) -> anyhow::Result<bool> {
+/// Describes the periods in which delays were missing, if there were any.
+pub(super) fn gap_messages(testbed: &mut ConnectedTestbed) -> Vec<Message> {
     let gaps = testbed.take_gaps();
-    if !gaps.first.is_empty() {
-        writeln!(out, "FAIL: the delays were not in place all the time:")?;
+    if gaps.first.is_empty() {
+        return Vec::new();
     }
-    for gap in &gaps.first {
-        writeln!(out, "  {gap}")?;
-    }
+
+    let mut lines = vec!["FAIL: the delays were not in place all the time:".to_owned()];
+    lines.extend(gaps.first.iter().map(|gap| format!("  {gap}")));
     if gaps.others > 0 {
-        writeln!(out, "  and {} more", gaps.others)?;
+        lines.push(format!("  and {} more", gaps.others));
     }
-    Ok(gaps.first.is_empty())
+    lines.into_iter().map(Message::failure).collect()
 }
 
 /// Clears the reachable nodes and lists the others. Returns `true` if all nodes were cleared.

@@ -1,7 +1,6 @@
 //! Handles Ctrl-C during a measurement: the first press stops it and keeps the partial results, and
 //! the second exits the process.
 
-use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::signal_handler::{EndEarly, FirstSignalSlot};
-use super::terminal;
+use longhaul_console::output;
 use longhaul_testbed::port::TestbedConnector;
 use longhaul_testbed::supervision::SignalQueue;
 
@@ -31,11 +30,9 @@ impl InterruptHandler {
         let run = Arc::new(AtomicU64::default());
         let current = Arc::clone(&run);
         let signal = SignalQueue::take()?.end_early(move || {
-            // Standard error may be closed.
-            let _ = writeln!(
-                terminal::errors(),
-                "\ninterrupted: reporting the partial results; press Ctrl-C again to exit at once"
-            );
+            output::eprint([
+                "\ninterrupted: reporting the partial results; press Ctrl-C again to exit at once",
+            ]);
             // Use a separate thread, as connecting to hosts takes time.
             thread::spawn(move || finish_measurements(&current, &connect));
         })?;

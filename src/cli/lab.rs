@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::hold::print_notes;
 use super::json_option::JsonOutputArgs;
 use super::lab_exec::{self, ExecArgs};
 use super::lab_forward::ForwardArgs;
 use super::lab_name_args::LabNameArgs;
 use super::lab_programs::{self, ProgramsArgs};
 use super::output_formatting::{self, json_instead};
+use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_testbed::enclosing_job;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
@@ -103,7 +103,10 @@ Examples:
     #[command(flatten)]
     Control(super::lab_program_control::ProgramControlCommand),
     /// List the running labs
-    #[command(after_help = "Examples:\n  longhaul lab list\n  longhaul lab list --json")]
+    #[command(
+        after_help = "Examples:\n  longhaul lab list\n  longhaul lab list --json",
+        alias = "ls"
+    )]
     List(ListArgs),
     /// Stop a lab and everything in it
     #[command(after_help = "\
@@ -211,9 +214,9 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         (false, None) => vec![lab::find_except_wrappers(None)?.info().name.clone()],
     };
     for name in names {
-        print_notes(lab::final_lateness_note(&name));
+        output::eprint(lab::final_lateness_note(&name));
         Lab::connect(&name)?.stop()?;
-        writeln!(out, "lab `{name}` is down")?;
+        output::print(out, [format!("lab `{name}` is down")])?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,14 +1,15 @@
 //! `longhaul lab exec`: runs a program in a node.
 
 use std::ffi::OsString;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::Args;
 
-use super::{shell_completion, terminal};
+use super::shell_completion;
+use longhaul_console::output;
 use longhaul_core::remedy;
 use longhaul_testbed::lab::{self, exec};
 
@@ -24,8 +25,8 @@ pub(super) struct ExecArgs {
     /// Node to run the program on: its name, or n1, n2 and so on
     #[arg(add = shell_completion::nodes())]
     node: String,
-    /// Program and its arguments, after `--`
-    #[arg(last = true, required = true)]
+    /// Program and its arguments
+    #[arg(trailing_var_arg = true, required = true)]
     command: Vec<OsString>,
 }
 
@@ -34,6 +35,15 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
         .command
         .split_first()
         .context("expected a program to run after `--`")?;
+    // clap removes the first `--` only if it precedes the program.
+    let has_late_separator = arguments.first().is_some_and(|word| word == "--")
+        && std::env::args_os().filter(|word| word == "--").count()
+            == arguments.iter().filter(|word| *word == "--").count();
+    ensure!(
+        !has_late_separator,
+        "name one node before `--`, and choose a lab with --name"
+    );
+
     let mut command = Command::new(program);
     command.args(arguments);
     let (account, relay) = exec::enter_node(
@@ -45,13 +55,12 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
     let status = match exec::run_attached(command, account, relay) {
         Ok(status) => status,
         Err(error) => {
-            writeln!(
-                terminal::errors(),
+            output::eprint([format!(
                 "error: cannot run `{}` on node {}: {error}{}",
                 program.display(),
                 args.node,
                 remedy::for_program(program, &error)
-            )?;
+            )]);
             // Follow shells and ssh: 127 if not found, 126 if not executable.
             let is_missing = error.kind() == ErrorKind::NotFound;
             return Ok(ExitCode::from(if is_missing { 127 } else { 126 }));

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use super::json_option::JsonOutputArgs;
 use super::shell_completion;
 use super::testbed_selection::{is_in_compose_job, select_local};
-use longhaul_core::{formats, terminal};
+use longhaul_console::output;
+use longhaul_core::formats;
+use longhaul_core::message::Message;
 use longhaul_testbed::lab;
 use longhaul_testbed::lab::port_forward::{self, PortForward};
 
@@ -33,7 +35,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     let from = args.from.as_deref();
     if args.name.is_none()
         && is_in_compose_job()
-        && let Some(mut project) = select_local(None)?.connect_to_holder()?
+        && let Some(mut project) = select_local(None).connect_to_holder()?
     {
         let forwards =
             port_forward::start_in_project(&mut project, &args.ports, from, print_error)?;
@@ -83,12 +85,14 @@ fn announce(
             writeln!(out, "forwarding {listen} to port {port} of {node}{path}")?;
         }
         if !is_delayed {
-            writeln!(
+            output::print(
                 out,
-                "note: these connections are not delayed; add --client NODE to delay them"
+                [Message::note(
+                    "these connections are not delayed; add --client NODE to delay them",
+                )],
             )?;
         }
-        writeln!(out, "press Ctrl-C to stop")?;
+        output::print(out, ["press Ctrl-C to stop"])?;
     }
     Ok(out.flush()?)
 }
@@ -103,8 +107,7 @@ fn document(forward: &PortForward) -> Value {
 }
 
 fn print_error(PortForward { node, port, .. }: &PortForward, error: &io::Error) {
-    let _ = writeln!(
-        terminal::errors(),
+    output::eprint([Message::failure(format!(
         "cannot connect to port {port} of {node}: {error}"
-    );
+    ))]);
 }

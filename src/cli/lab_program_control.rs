@@ -3,9 +3,12 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::{Args, Subcommand};
 
 use super::shell_completion;
+use super::testbed_selection::is_in_compose_job;
+use longhaul_console::output;
 use longhaul_testbed::lab;
 use longhaul_testbed::lab::program_control::{self, ProgramAction};
 
@@ -73,13 +76,31 @@ pub(super) fn run(
         ProgramControlCommand::Resume(args) => (args, ProgramAction::Resume, "resumed"),
         ProgramControlCommand::Restart(args) => (args, ProgramAction::Restart, "restarted"),
     };
+    ensure!(
+        args.name.is_some() || !is_in_compose_job(),
+        "this job tests a Compose project, not a lab; use `docker compose kill`, `stop`, `pause`, \
+         `unpause` or `restart`"
+    );
+
     let mut lab = lab::find_running(args.name.as_deref())?;
+    let name = &lab.info().name;
+    if *name == args.program {
+        let programs = program_control::list(name)?;
+        ensure!(
+            programs.iter().any(|status| status.program == *name),
+            "`{name}` is a lab, not a program; stop it with `longhaul lab down {name}`"
+        );
+    }
+
     let on = args
         .on
         .iter()
         .map(|node| lab.find_node(node))
         .collect::<Result<_, _>>()?;
     let nodes = program_control::act(&mut lab, control, &args.program, on)?;
-    writeln!(out, "{done} `{}` on {}", args.program, nodes.join(", "))?;
+    output::print(
+        out,
+        [format!("{done} `{}` on {}", args.program, nodes.join(", "))],
+    )?;
     Ok(ExitCode::SUCCESS)
 }

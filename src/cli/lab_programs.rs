@@ -11,7 +11,9 @@ use super::json_option::JsonOutputArgs;
 use super::lab_name_args::LabNameArgs;
 use super::output_formatting::{self, json_instead};
 use super::shared_args::{MatrixInputArgs, read_text};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_kinds::programs::lab_supervisor::{
     self, LabProgramsError, ProgramFileLifetime, ProgramsSection,
@@ -57,11 +59,10 @@ fn print_log_tails(logs: &Path) -> io::Result<()> {
             .lines()
             .skip(text.lines().count().saturating_sub(LOG_LINES))
         {
-            writeln!(
-                super::terminal::errors(),
+            output::eprint([Message::failure(format!(
                 "{} | {line}",
                 log.file_name().display()
-            )?;
+            ))]);
         }
     }
     Ok(())

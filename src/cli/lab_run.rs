@@ -1,7 +1,6 @@
 //! `longhaul lab run`: starts a lab for the duration of one command, in real or in virtual time.
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
@@ -9,10 +8,10 @@ use std::time::SystemTime;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use super::hold::print_notes;
-use super::lab_setup::{LabSetupArgs, bring_up};
-use super::terminal;
+use super::lab_setup::{LabSetupArgs, bring_up, print_remarks};
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::program::time;
 use longhaul_core::storage::output_directory;
 use longhaul_core::units::Span;
@@ -76,7 +75,7 @@ pub(super) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         run_here(args, &results, args.timeout)
     };
     if !output_directory::is_empty(&results)? {
-        writeln!(terminal::errors(), "files: {}", results.display())?;
+        output::eprint([format!("files: {}", results.display())]);
     } else if args.out.is_none() {
         // Remove the empty results folder, and its parent if that is empty too.
         let _ = results
@@ -101,7 +100,7 @@ fn run_virtual(args: &RunArgs, results: &Path) -> anyhow::Result<ExitCode> {
     };
     copy_tree(&finished.out(), results)?;
     copy_tree(&finished.changed(), &results.join(CHANGED))?;
-    writeln!(terminal::errors(), "{}", time_line(&finished, args.seed))?;
+    output::eprint([time_line(&finished, args.seed)]);
     Ok(ExitCode::from(finished.code))
 }
 
@@ -117,9 +116,7 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         ProgramFileLifetime::Kept,
         watches_sockets,
     )?;
-    for note in notes {
-        writeln!(terminal::errors(), "{note}")?;
-    }
+    print_remarks(notes);
     let mut testbed = ConnectedTestbed::from(lab);
     let packets = testbed.delayed_packets()?;
     let code = run_command(
@@ -130,30 +127,27 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
     )?;
     if let Ok(mut health_checker) = LabHealthChecker::connect(&name) {
         for finding in health_checker.final_check().iter().flatten() {
-            writeln!(terminal::errors(), "warning: {finding}")?;
+            output::eprint([Message::warning(finding)]);
         }
         for warning in health_checker.restart_warnings() {
-            writeln!(terminal::errors(), "warning: {warning}")?;
+            output::eprint([Message::warning(&warning)]);
         }
         if let Some(blind_spot) = health_checker.blind_spot() {
-            writeln!(terminal::errors(), "note: {blind_spot}")?;
+            output::eprint([Message::note(blind_spot)]);
         }
-        if let Some(note) = health_checker.polling_note() {
-            writeln!(terminal::errors(), "{note}")?;
-        }
+        output::eprint(health_checker.polling_note());
     }
     // A node whose agent died has lost its delays without the command noticing.
     let statuses = testbed
         .testbed()
         .status()
         .context("the lab failed while the command was running")?;
-    print_notes(LatenessReport::from_statuses(&statuses).note());
+    output::eprint(LatenessReport::from_statuses(&statuses).note());
     if !packets.is_empty() && packets == testbed.delayed_packets()? {
-        writeln!(
-            terminal::errors(),
-            "warning: no packet was delayed; the command runs outside the lab, so run clients with \
-             `longhaul lab exec NODE -- COMMAND`, or use `longhaul wrap`"
-        )?;
+        output::eprint([Message::warning(
+            "no packet was delayed; the command runs outside the lab, so run clients with \
+             `longhaul lab exec NODE -- COMMAND`, or use `longhaul wrap`",
+        )]);
     }
     testbed.end()?;
     Ok(ExitCode::from(code))
@@ -181,16 +175,10 @@ fn run_command(
         CommandOutcome::Exited(_) => {}
         CommandOutcome::NotStarted(error) => {
             let remedy = longhaul_core::remedy::for_program(program.to_string().as_ref(), error);
-            writeln!(
-                terminal::errors(),
-                "error: cannot run `{program}`: {error}{remedy}"
-            )?;
+            output::eprint([format!("error: cannot run `{program}`: {error}{remedy}")]);
         }
         CommandOutcome::TimedOut(timeout) => {
-            writeln!(
-                terminal::errors(),
-                "error: `{program}` timed out after {timeout}"
-            )?;
+            output::eprint([format!("error: `{program}` timed out after {timeout}")]);
         }
     }
     Ok(outcome.exit_code())

@@ -6,6 +6,8 @@ use super::lab_programs;
 use super::shared_args::{DelayLineArgs, MatrixInputArgs, NodeBackendArgs};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
+use longhaul_console::output;
+use longhaul_core::message::{Message, Role, labelled};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
 use longhaul_testbed::judgement::queue_note;
@@ -56,7 +58,7 @@ pub(super) fn bring_up(
     name: &str,
     files: ProgramFileLifetime,
     watches_sockets: bool,
-) -> anyhow::Result<(Lab, String, Vec<String>)> {
+) -> anyhow::Result<(Lab, String, Vec<Message>)> {
     let matrix = intended.matrix();
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
     let nesting = lab::check_nesting(is_for_test)?;
@@ -86,9 +88,14 @@ pub(super) fn bring_up(
     let choices = args.backend.backends().choices(&scope, intended)?;
     let outcome = backends_in_words(&apply_intended(&mut lab, intended, &choices)?);
     let beyond = intended.beyond_delay();
-    let mut notes = Vec::from_iter(beyond.map(|beyond| format!("other impairments: {beyond}")));
-    notes.extend(EffectiveTcpSettings::from_lab(name).map(|tcp| format!("TCP: {tcp}")));
-    notes.extend(nesting);
+    let mut messages = Vec::from_iter(
+        beyond.map(|beyond| Message::result(format!("other impairments: {beyond}"))),
+    );
+    messages.extend(
+        EffectiveTcpSettings::from_lab(name).map(|tcp| Message::detail(format!("TCP: {tcp}"))),
+    );
+
+    let mut notes = Vec::from_iter(nesting);
     notes.extend(intended.notes());
     notes.extend(queue_note(intended));
     notes.extend(lab::name_notes());
@@ -106,14 +113,32 @@ pub(super) fn bring_up(
     if has_no_resolver {
         notes.push("note: this machine has only loopback or IPv6 name servers, so nodes can reach outside addresses but cannot resolve names".to_owned());
     }
+    messages.extend(labelled(notes));
+
     if let Some(programs) = programs {
         let logs = lab_programs::start(&programs, name, files)?;
-        notes.push(format!(
+        // The folder of a test's lab is gone by the time that anyone reads the line.
+        let role = if is_for_test {
+            Role::Detail
+        } else {
+            Role::Pointer
+        };
+        messages.push(Message::new(role, format!(
             "the lab's programs have started; their logs are in {} (see `longhaul lab programs`)",
             logs.display()
-        ));
-        notes.extend(programs.notes);
-        notes.extend(lab.loopback_warnings()?);
+        )));
+        messages.extend(labelled(programs.notes));
+        messages.extend(labelled(lab.loopback_warnings()?));
     }
-    Ok((lab, outcome, notes))
+    Ok((lab, outcome, messages))
+}
+
+/// Prints the messages of [`bring_up`] beside the output of the user's command.
+pub(super) fn print_remarks(mut messages: Vec<Message>) {
+    for message in &mut messages {
+        if message.role == Role::Result {
+            message.role = Role::Progress;
+        }
+    }
+    output::eprint(messages);
 }

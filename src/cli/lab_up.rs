@@ -10,10 +10,12 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
-use super::hold::{TICK, print_notes};
+use super::hold::TICK;
 use super::json_option::JsonOutputArgs;
 use super::lab_setup::{LabSetupArgs, bring_up};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, texts};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_testbed::TestbedError;
@@ -33,7 +35,7 @@ pub(super) struct UpArgs {
     #[arg(long)]
     name: Option<String>,
     /// Leave the lab running in the background
-    #[arg(long)]
+    #[arg(long, short)]
     detach: bool,
     /// Run until standard input is closed, then remove the lab and its files. Exits with 1 if the
     /// emulation was interrupted or a server crashed
@@ -77,7 +79,7 @@ fn run_until_signal(mut lab: Lab, name: &str) -> anyhow::Result<ExitCode> {
     let lab_end = thread::spawn(move || lab.wait_for_end());
     while !lab_end.is_finished() {
         if let Some(signal) = signals.wait(TICK) {
-            print_notes(final_lateness_note(name));
+            output::eprint(final_lateness_note(name));
             SignalForwarder::die_like(ExitStatus::from_raw(signal.into()));
             return Ok(ExitCode::from(128 + signal));
         }
@@ -90,7 +92,7 @@ fn announce(
     args: &UpArgs,
     lab: &LabInfo,
     backends: &str,
-    notes: &[String],
+    notes: &[Message],
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let LabInfo { name, holder, .. } = lab;
@@ -100,35 +102,30 @@ fn announce(
         let described: Vec<Value> = lab.nodes.iter().map(node_json).collect();
         formats::line(
             formats::LAB_UP,
-            json!({ "lab": name, "nodes": described, "logs": logs, "notes": notes }),
+            json!({ "lab": name, "nodes": described, "logs": logs, "notes": texts(notes.to_vec()) }),
         ) + "\n"
     })? {
         return Ok(out.flush()?);
     }
-    writeln!(
-        out,
-        "lab `{name}` is up: {} nodes, {backends}",
-        lab.nodes.len()
-    )?;
-    for note in notes {
-        writeln!(out, "{note}")?;
-    }
+
+    // Scripts wait for the first line.
+    let mut messages = vec![
+        Message::result(format!("lab `{name}` is up: {} nodes", lab.nodes.len())),
+        Message::detail(format!("{backends}; lab process {holder}")),
+    ];
+    messages.extend_from_slice(notes);
     let [first, second] = [0, 1].map(|node| host_name(&lab.nodes, node));
-    writeln!(
-        out,
+    messages.push(Message::pointer(format!(
         "try: longhaul lab exec --name {name} {first} -- ping -c 3 {second}"
-    )?;
-    if args.detach {
-        writeln!(
-            out,
-            "stop it with: longhaul lab down {name} (lab process {holder})"
-        )?;
+    )));
+    messages.push(Message::pointer(if args.detach {
+        format!("stop it with: longhaul lab down {name}")
     } else if args.until_eof {
-        writeln!(out, "press Ctrl-D to stop it")?;
+        "press Ctrl-D to stop it".to_owned()
     } else {
-        writeln!(out, "press Ctrl-C to stop it")?;
-    }
-    Ok(out.flush()?)
+        "press Ctrl-C to stop it".to_owned()
+    }));
+    Ok(output::summarize(out, true, messages)?)
 }
 
 fn node_json(node: &Node) -> Value {
@@ -154,7 +151,7 @@ fn judge_until_eof(
         report(args, &name, &findings, &health_checker, out)?;
     }
     add_findings(health_checker.final_check(), &mut findings);
-    print_notes(final_lateness_note(&name));
+    output::eprint(final_lateness_note(&name));
     drop(lab);
     report(args, &name, &findings, &health_checker, out)?;
     Ok(yes_or_no(findings.is_empty()))
@@ -187,23 +184,25 @@ fn report(
             }),
         ) + "\n"
     })? {
-        for line in health_checker
-            .faults()
-            .iter()
-            .map(ToString::to_string)
-            .chain(health_checker.blind_spot())
-            .chain(health_checker.polling_note())
-            .chain(health_checker.restart_warnings())
-        {
-            writeln!(out, "{line}")?;
-        }
+        output::print(out, health_checker.faults().iter().map(ToString::to_string))?;
+        output::print(out, health_checker.blind_spot().map(Message::note))?;
+        output::print(out, health_checker.polling_note())?;
+        output::print(
+            out,
+            health_checker
+                .restart_warnings()
+                .iter()
+                .map(Message::warning),
+        )?;
         for finding in findings {
-            writeln!(out, "FAIL: {finding}")?;
+            output::print(out, [format!("FAIL: {finding}")])?;
         }
         if findings.is_empty() {
-            writeln!(
+            output::print(
                 out,
-                "the delays of lab `{name}` stayed in place throughout, and no server crashed"
+                [format!(
+                    "the delays of lab `{name}` stayed in place throughout, and no server crashed"
+                )],
             )?;
         }
     }

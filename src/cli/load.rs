@@ -34,7 +34,6 @@ use longhaul_dataplane::workload::load::{
 use longhaul_dataplane::workload::{ArrivalProcess, RequestRate};
 use longhaul_policies::balance::Qos;
 use longhaul_testbed::supervision::SignalQueue;
-use summary::{judge, print};
 
 /// Maximum number of requests in one run, since a record of each is kept in memory.
 const MAX_REQUESTS: f64 = 2e7;
@@ -219,11 +218,7 @@ pub(super) fn run(args: &LoadArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     let summary = summarise(&records, &qos);
     let mut text = args.json.text(out);
     let incomplete = cut_short.map(|cut| incomplete(args, cut));
-    if let Some(note) = &incomplete {
-        writeln!(text, "{note}")?;
-    }
-    print(&summary, args, &mut text)?;
-    let code = judge(&summary, args, &mut text)?;
+    let code = summary::print(&summary, args, incomplete.as_deref(), &mut text)?;
     args.json
         .write(|| document(args, &options, &summary, cut_short))?;
     if let Some(file) = &args.csv {

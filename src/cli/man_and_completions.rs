@@ -11,6 +11,7 @@ use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
 use super::{help, shell_completion};
+use longhaul_console::output;
 use longhaul_core::remedy;
 
 /// Print a shell completion script.
@@ -55,7 +56,10 @@ pub(super) fn run_man(args: &ManArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     write_pages(command, &args.folder)
         .map_err(remedy::writing)
         .with_context(|| format!("cannot write man pages to {}", args.folder.display()))?;
-    writeln!(out, "wrote man pages to {}", args.folder.display())?;
+    output::print(
+        out,
+        [format!("wrote man pages to {}", args.folder.display())],
+    )?;
     Ok(ExitCode::SUCCESS)
 }
 

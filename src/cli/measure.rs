@@ -12,28 +12,25 @@ use super::append_option::{AppendArgs, Recorder};
 use super::exit_codes::exit_code;
 use super::interrupt_handler::InterruptHandler;
 use super::json_option::JsonReportArgs;
+use super::measurement_output::MeasurementOutput;
 use super::progress::Progress;
 use super::shared_args::{ProbeArgs, ToleranceArg};
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::Message;
 use longhaul_core::storage;
 use longhaul_core::units::Delay;
 use longhaul_replay::PathSample;
-use longhaul_report::impairment_table::{beyond_lines, beyond_table};
-use longhaul_report::path_tables;
 use longhaul_report::result_files::{medians_csv, missing_words, result_json};
 use longhaul_report::unverified_properties::with_unjudged;
-use longhaul_report::verdict_text::{cause_lines, reachability_line, summary_line};
 use longhaul_testbed::verification::{
     LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force,
 };
 
 /// Default of `--tolerance`.
 const TOLERANCE: &str = "5%,1ms";
-
-/// Maximum number of paths to print. If there are more, the worst are shown.
-const WORST_PATHS: usize = 72;
 
 /// Measure every path and compare it with the applied delays.
 #[derive(Debug, Args)]
@@ -163,36 +160,11 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
     )
 }
 
-/// Prints the result of a measurement for a terminal.
-pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result<()> {
-    let LiveMeasurement {
-        comparison, check, ..
-    } = result;
-    let names = result.applied.names();
-    let columns = super::terminal::columns(io::stdout()).unwrap_or(usize::MAX);
-    write!(
-        out,
-        "{}",
-        path_tables::path_table(names, comparison, WORST_PATHS, columns)
-    )?;
-    if let Some(table) = beyond_table(names, check, WORST_PATHS, columns) {
-        write!(out, "\n{table}")?;
-    }
-    let summary = if result.judges_delays {
-        summary_line(comparison, check)
-    } else {
-        reachability_line(comparison)
-    };
-    writeln!(out, "{summary}")?;
-    let lines = cause_lines(comparison)
-        .into_iter()
-        .chain(path_tables::missing_lines(names, &comparison.missing))
-        .chain(beyond_lines(check))
-        .chain(result.notes.iter().chain(&result.details).cloned());
-    for line in lines {
-        writeln!(out, "{line}")?;
-    }
-    out.flush()
+fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result<()> {
+    let parts = MeasurementOutput::from_live(result);
+    let mut messages = [parts.tables, parts.findings].concat();
+    messages.push(Message::verdict(parts.verdict));
+    output::summarize(out, parts.has_passed, messages)
 }
 
 /// Formats the medians that `--append` would record as a CSV matrix.

@@ -6,6 +6,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::{self, MergeSummary};
 use longhaul_experiment::plan::TestbedKind;
@@ -43,13 +45,16 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             let _ = std::fs::remove_dir(&args.output);
         }
     })?;
-    report(&summary, &args.output, out)?;
-    writeln!(
+    let answer = report(&summary, &args.output, out)?;
+    output::print(
         out,
-        "{} merged into {}",
-        counted(args.runs.len(), "run"),
-        args.output.display()
+        [format!(
+            "{} merged into {}",
+            counted(args.runs.len(), "run"),
+            args.output.display()
+        )],
     )?;
+    output::print(out, answer)?;
     if summary.missing.is_empty() {
         return Ok(ExitCode::SUCCESS);
     }
@@ -78,18 +83,15 @@ pub(super) fn trials_left(summary: &MergeSummary, run: &Path) -> anyhow::Result<
         .count())
 }
 
-/// Writes the report of a merged run.
+/// Writes the report of a merged run, and returns its answer.
 pub(super) fn report(
     summary: &MergeSummary,
     run: &Path,
     out: &mut dyn Write,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Message>> {
     let (directory, description) = RunDirectory::existing(run)?;
-    super::report::conclude(&directory, &description, run, PageFormat::default(), out)?;
-    for note in &summary.notes {
-        writeln!(out, "note: {note}")?;
-    }
-    Ok(())
+    output::print(out, summary.notes.iter().map(Message::note))?;
+    super::report::conclude(&directory, &description, run, PageFormat::default(), out)
 }
 
 /// Returns the command line that resumes a run, using the plan copy in its run directory.

@@ -5,6 +5,7 @@ mod append_option;
 mod apply_and_clear;
 mod ci;
 mod claims;
+mod command_aliases;
 mod compare;
 mod custom_policies;
 mod doctor;
@@ -31,6 +32,7 @@ mod load;
 mod man_and_completions;
 pub mod matrix;
 mod measure;
+mod measurement_output;
 mod merge;
 mod networks;
 mod output_formatting;
@@ -55,6 +57,7 @@ mod signal_handler;
 mod status;
 mod status_links;
 mod status_members;
+mod status_table;
 mod testbed_selection;
 mod timed_change;
 mod trace_selection;
@@ -74,7 +77,8 @@ use std::process::{Command, ExitCode};
 
 use clap::{CommandFactory, Parser, Subcommand};
 use longhaul_bench as bench;
-use longhaul_console::{json_option, progress};
+use longhaul_console::{json_option, output, progress};
+use longhaul_core::message::Message;
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
 use longhaul_kinds::programs::lab_supervisor;
 use longhaul_testbed::supervision::process_tree;
@@ -121,9 +125,12 @@ during a measurement, a replay or a load, and 1 during `run`.")]
 pub struct Cli {
     #[command(subcommand)]
     command: CliCommand,
-    /// Log what longhaul does to standard error; -vv logs more
+    /// Print all details, and log each step to standard error; -vv logs more
     #[arg(short, long, global = true, action = clap::ArgAction::Count, display_order = 998)]
     verbose: u8,
+    /// Print only data, warnings and failures
+    #[arg(short, long, global = true, display_order = 998)]
+    quiet: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -230,6 +237,7 @@ pub fn main() -> ExitCode {
         _ if is_agent(arguments.first()) => return agent::command(),
         _ => {}
     }
+    let arguments = command_aliases::resolve(arguments);
     let is_plain = !arguments
         .iter()
         .any(|arg| arg.to_string_lossy().contains(is_terminal_control));
@@ -239,7 +247,7 @@ pub fn main() -> ExitCode {
         .map_err(|error| help::with_hint(error, &arguments));
     match parsed {
         Ok((cli, matches)) => finish(|out| {
-            verbosity::start(cli.verbose, &matches, &arguments)?;
+            verbosity::start(cli.verbose, cli.quiet, &matches, &arguments)?;
             overwrite_protection::check(&matches)?;
             unused_inputs::warn_about_options(&parser, &matches);
             // Servers run for long, and should not hold the help of all commands.
@@ -250,7 +258,7 @@ pub fn main() -> ExitCode {
         // The message quotes arguments, such as file names, that contain control characters; escape
         // them.
         Err(error) => {
-            let _ = write!(terminal::errors(), "{}", error.render());
+            output::eprint([Message::failure(error.render().to_string().trim_end())]);
             ExitCode::from(2)
         }
     }

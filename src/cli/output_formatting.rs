@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
-use comfy_table::{Row, Table, presets};
+use comfy_table::{ContentArrangement, Row, Table, presets};
 use serde_json::Value;
 
 use super::json_option::JsonOutputArgs;
@@ -19,6 +19,16 @@ pub(super) fn table(header: impl Into<Row>) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header);
     table
+}
+
+/// Formats a table, and breaks its long cells if it is wider than the terminal.
+pub(super) fn fitted(mut table: Table) -> String {
+    if let Some(columns) = super::terminal::columns(std::io::stdout()) {
+        table
+            .set_content_arrangement(ContentArrangement::Dynamic)
+            .set_width(u16::try_from(columns).unwrap_or(u16::MAX));
+    }
+    table.trim_fmt()
 }
 
 /// Writes a JSON document if `--json` is given. Returns `true` if it replaces the text output.

@@ -14,8 +14,10 @@ use super::output_formatting::json_instead;
 use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::{ChangeDurationArgs, print_end};
+use super::timed_change::{ChangeDurationArgs, closing};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::units::Span;
 use longhaul_network::intended::{Partition, RuleChange, Rules};
 use longhaul_shaping::{Protocol, ProtocolPorts};
@@ -85,6 +87,9 @@ pub(super) struct HealArgs {
     /// Remove a partition that was created with --one-way
     #[arg(long, requires = "a")]
     one_way: bool,
+    /// States the default.
+    #[arg(long = "all", hide = true, conflicts_with = "a")]
+    _all: bool,
     #[command(flatten)]
     target: TestbedSelectionArgs,
     #[command(flatten)]
@@ -141,17 +146,17 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
         (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "applied, but packets can still cross it".to_owned(),
     };
-    writeln!(out, "partition {partition}{ports} on {testbed}: {summary}")?;
-    for line in exceptions(&check) {
-        writeln!(out, "{line}")?;
-    }
-    for leak in &check.leaks {
-        writeln!(out, "FAIL: {leak}")?;
-    }
-    for note in &check.notes {
-        writeln!(out, "note: {note}")?;
-    }
-    print_end(end, out)?;
+    let mut messages: Vec<_> = labelled(exceptions(&check)).collect();
+    messages.extend(labelled(
+        check.leaks.iter().map(|leak| format!("FAIL: {leak}")),
+    ));
+    messages.extend(check.notes.iter().map(Message::note));
+    messages.extend(closing(
+        format!("partition {partition}{ports} on {testbed}: {summary}"),
+        end,
+        &args.duration,
+    ));
+    output::summarize(out, check.holds(), messages)?;
     Ok(code)
 }
 
@@ -216,8 +221,10 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     )? {
         return Ok(code);
     }
+
+    let mut messages = Vec::new();
     if let [Some(removed), ..] = changes.lists() {
-        writeln!(out, "removed: {removed}")?;
+        messages.push(Message::result(format!("removed: {removed}")));
     }
     let left = lines(&rules);
     if left.is_empty() && leaks.is_empty() {
@@ -226,17 +233,14 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         } else {
             ""
         };
-        writeln!(out, "{testbed} has no partitions now{scope}")?;
+        messages.push(Message::verdict(format!(
+            "{testbed} has no partitions now{scope}"
+        )));
     }
-    for line in left
-        .into_iter()
-        .chain(leaks.iter().map(|leak| format!("FAIL: {leak}")))
-    {
-        writeln!(out, "{line}")?;
-    }
-    for note in notes {
-        writeln!(out, "note: {note}")?;
-    }
+    messages.extend(labelled(left));
+    messages.extend(labelled(leaks.iter().map(|leak| format!("FAIL: {leak}"))));
+    messages.extend(notes.iter().map(Message::note));
+    output::summarize(out, leaks.is_empty(), messages)?;
     Ok(code)
 }
 

@@ -12,9 +12,9 @@ use clap::{Args, Subcommand};
 use super::paper_example::PaperExample;
 use super::shell_completion;
 
+use longhaul_console::output;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::storage;
-use longhaul_core::terminal;
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::plan::{PlanError, PlanOverride, TestbedOptions};
 use longhaul_experiment::plural::counted;
@@ -155,7 +155,7 @@ fn check(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<()> {
         }
         InputDigests::check_files(&plan).with_context(|| shown_path(path))?;
         let trials: Vec<Trial> = plan.trials().collect();
-        out.write_all(overview(&plan, &trials).as_bytes())?;
+        output::print(out, overview(&plan, &trials).lines())?;
     }
     Ok(())
 }
@@ -171,9 +171,9 @@ fn write_template(args: &NewArgs, out: &mut dyn Write) -> anyhow::Result<()> {
         return Ok(());
     }
     let file = shown_path(file);
-    Ok(writeln!(
+    Ok(output::print(
         out,
-        "wrote {file}; run it with: longhaul run {file}"
+        [format!("wrote {file}; run it with: longhaul run {file}")],
     )?)
 }
 
@@ -234,7 +234,7 @@ fn print_errors(loaded: Result<Plan, PlanError>) -> anyhow::Result<Plan> {
     let last = errors.pop().context("cannot read the plan")?;
     for error in errors {
         let message = longhaul_core::remedy::with_remedy(&error.to_string());
-        writeln!(terminal::errors(), "error: {message}")?;
+        output::eprint([format!("error: {message}")]);
     }
     Err(last.into())
 }

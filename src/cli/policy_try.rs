@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use longhaul_console::output;
 use longhaul_core::units::Span;
 use longhaul_external::common_messages::parameters;
 use longhaul_external::conversation_replay::{
@@ -78,11 +79,13 @@ pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let took = start.elapsed();
     out.write_all(summary(&replayed, took).as_bytes())?;
     if let Some(node) = first_dependent(&replay, &replayed, &args.program) {
-        writeln!(
+        output::print(
             out,
-            "warning: the answers for {node} depend on the queries for other nodes. In a lab, \
+            [format!(
+                "warning: the answers for {node} depend on the queries for other nodes. In a lab, \
              each node runs its own copy of the program; keep separate state for each node, and \
              draw random numbers from the node's seed"
+            )],
         )?;
     }
     Ok(ExitCode::SUCCESS)

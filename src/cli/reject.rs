@@ -6,7 +6,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::{shell_completion, terminal, testbed_selection};
+use super::{shell_completion, testbed_selection};
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
 
 /// Reset and refuse TCP connections to a node.
@@ -48,7 +50,7 @@ pub(super) fn run(args: &RejectArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let selection =
         match testbed_selection::compose_project(&args.compose, args.project.clone(), None)? {
             Some(project) => project,
-            None => testbed_selection::select_local(args.name.clone())?,
+            None => testbed_selection::select_local(args.name.clone()),
         };
     let RejectOutcome { rule, connections } = selection.reject(&RejectRequest {
         server: args.server.clone(),
@@ -57,20 +59,21 @@ pub(super) fn run(args: &RejectArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         is_cleared: args.clear,
     })?;
     if args.clear {
-        writeln!(out, "no longer rejecting {rule}")?;
+        output::print(out, [format!("no longer rejecting {rule}")])?;
     } else if args.drop_open {
-        writeln!(
+        output::print(
             out,
-            "rejecting {rule}: {connections} dropped without a reset"
+            [format!(
+                "rejecting {rule}: {connections} dropped without a reset"
+            )],
         )?;
         if connections == 0 {
-            writeln!(
-                terminal::errors(),
-                "warning: no such connection is open, so this has no effect"
-            )?;
+            output::eprint([Message::warning(
+                "no such connection is open, so this has no effect",
+            )]);
         }
     } else {
-        writeln!(out, "rejecting {rule}: {connections} reset")?;
+        output::print(out, [format!("rejecting {rule}: {connections} reset")])?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -9,6 +9,8 @@ use clap::Args;
 
 use super::trace_selection::TraceSelectionArgs;
 use super::unused_inputs;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::storage::overwrite_policy::OutputKind;
@@ -104,7 +106,8 @@ pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     if !is_same(output, &args.run) {
         output_directory::check(output, OutputCommand::Report)?;
     }
-    conclude(&directory, &description, output, args.format(), out)?;
+    let answer = conclude(&directory, &description, output, args.format(), out)?;
+    output::print(out, answer)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -153,13 +156,13 @@ fn report_recording(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<()
     }
     // Neither a full disk nor a closed pipe may prevent the other output.
     let summary = recording_report::summary(&history, &name);
-    let printed = out.write_all(summary.as_bytes()).and_then(|()| out.flush());
+    let printed = output::print(out, summary.lines());
     if let Some(folder) = file.parent() {
         output_directory::make(folder)?;
     }
     storage::write(&file, page)?;
     printed?;
-    writeln!(out, "\nwrote {}", shown_path(&file))?;
+    output::print(out, [format!("\nwrote {}", shown_path(&file))])?;
     Ok(())
 }
 
@@ -198,37 +201,47 @@ fn page_file(recording: &Path, output: Option<&Path>) -> anyhow::Result<PathBuf>
     })
 }
 
-/// Prints the verdicts of a run, then writes its report into `output`.
+/// Prints the verdicts of a run, then writes its report into `folder`. Returns the answer, with
+/// which the caller ends.
 pub(super) fn conclude(
     directory: &RunDirectory,
     description: &RunDescription,
-    output: &Path,
+    folder: &Path,
     format: PageFormat,
     out: &mut dyn Write,
-) -> anyhow::Result<()> {
-    print_and_write(&report::make(directory, description)?, output, format, out)
+) -> anyhow::Result<Vec<Message>> {
+    let report = report::make(directory, description)?;
+    let written = print_and_write(&report, folder, format, true, out)?;
+    output::print(out, [Message::pointer(written)])?;
+    Ok(report.answer())
 }
 
+/// Prints the summary and writes the files. Returns a line that names them.
 pub(super) fn print_and_write(
     report: &report::Report,
-    output: &Path,
+    folder: &Path,
     format: PageFormat,
+    is_success: bool,
     out: &mut dyn Write,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<String> {
+    let columns = terminal::columns(std::io::stdout());
+    let messages = if output::is_verbose() {
+        let text = report.summary(columns) + "\n" + &report.closing_lines(folder);
+        vec![Message::detail(text.trim_end())]
+    } else {
+        report.brief(columns)
+    };
+
     // Print first, as the disk may be full. A closed pipe, as in `… | head`, must not prevent
     // writing the files.
-    let summary = report.summary(terminal::columns(std::io::stdout()));
-    let printed = out.write_all(summary.as_bytes()).and_then(|()| out.flush());
-    let figures = report.write(output, format)?;
+    let printed = output::summarize(out, is_success, messages);
+    let figures = report.write(folder, format)?;
     printed?;
-    writeln!(
-        out,
-        "\nwrote {} and {figures} figures in {}",
-        output.join("report.html").display(),
-        output.join("figures/").display()
-    )?;
-    out.write_all(report.closing_lines(output).as_bytes())?;
-    Ok(())
+    Ok(format!(
+        "wrote {} and {figures} figures in {}",
+        folder.join("report.html").display(),
+        folder.join("figures/").display()
+    ))
 }
 
 fn is_same(a: &Path, b: &Path) -> bool {

@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use clap::Args;
 
+use longhaul_console::output;
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
 use longhaul_testbed::lab::wrap::{PublishedPort, SavedSelection, is_wrapper};
@@ -56,7 +57,9 @@ impl SelectorOptions {
                  {options}`; start `wrap` with options that select it"
             );
         }
-        eprintln!("note: this affects only the servers that `wrap {options}` selects");
+        output::eprint([format!(
+            "note: this affects only the servers that `wrap {options}` selects"
+        )]);
         Ok(())
     }
 

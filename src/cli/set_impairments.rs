@@ -16,8 +16,10 @@ use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::{ChangeDurationArgs, print_end};
+use super::timed_change::{ChangeDurationArgs, closing};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_network::intended::{
@@ -228,12 +230,12 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         ..
     } = outcome;
     if is_unshared && args.link.is_some() && args.options.has("rate") {
-        eprintln!(
-            "note: this testbed does not share link bandwidth; each path over the link gets the full rate"
-        );
+        output::eprint([Message::note(
+            "this testbed does not share link bandwidth; each path over the link gets the full rate",
+        )]);
     }
     for note in notes.iter().chain(&backend_note) {
-        eprintln!("note: {note}");
+        output::eprint([Message::note(note)]);
     }
     if args.clear || args.to.is_none() {
         paths.retain(is_visible);
@@ -263,11 +265,10 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     if let [Some(removed), ..] = changes.lists() {
         lines.push(format!("removed: {removed}"));
     }
-    for line in lines {
-        writeln!(out, "{line}")?;
-    }
-    writeln!(out, "set on {testbed}: {}", writes(operations))?;
-    print_end(end, out)?;
+    let mut messages: Vec<_> = labelled(lines).collect();
+    messages.push(Message::detail(writes(operations)));
+    messages.extend(closing(format!("set on {testbed}"), end, &args.duration));
+    output::summarize(out, true, messages)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -287,7 +288,9 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
         .failed_ends()
         .filter(|_| args.repair || args.clear)
     {
-        eprintln!("note: the links of `{end}` stay down until `longhaul set {end} --repair`");
+        output::eprint([format!(
+            "note: the links of `{end}` stay down until `longhaul set {end} --repair`"
+        )]);
     }
     if let Some(from) = &args.from
         && args.clear
@@ -295,15 +298,19 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
         && keeps_reverse_changes(outcome)
     {
         let to = args.to.as_deref().unwrap_or("*");
-        eprintln!(
+        output::eprint([format!(
             "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
-        );
+        )]);
     }
     if args.selectors.only.len() > 1 && args.options.has("rate") {
-        eprintln!("note: each entry of --only gets this rate for itself");
+        output::eprint([Message::note(
+            "each entry of --only gets this rate for itself",
+        )]);
     }
     if args.options.has("burst_length") && !has_loss(args, outcome) {
-        eprintln!("note: --burst-length has no effect without loss; give it with --loss");
+        output::eprint([Message::note(
+            "--burst-length has no effect without loss; give it with --loss",
+        )]);
     }
 }
 

@@ -9,23 +9,23 @@ use serde_json::{Value, json};
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::kube::{KubeMatrixArgs, without_address};
-use super::output_formatting::{self, json_instead};
+use super::output_formatting::json_instead;
 use super::status_links::LinkStatus;
 use super::status_members::MemberNotes;
+use super::status_table::{closing, differs, table};
 use super::testbed_selection::TestbedSelectionArgs;
 use super::{hold, partition, set_impairments};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{NameScope, PathOverride, Rules};
 use longhaul_report::replay::{gap_text, rfc3339};
-use longhaul_shaping::{RowPath, beyond_delay};
+use longhaul_shaping::RowPath;
 use longhaul_testbed::judgement::{LatenessReport, drops_note, link_lines};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, NodeListing};
-
-/// Maximum number of differences per node in the table. The output of `--json` lists all of them.
-const SHOWN_DIFFERENCES: usize = 2;
 
 /// Maximum number of `set` rules in the text. The output of `--json` lists all of them.
 const SHOWN_RULES: usize = 12;
@@ -63,9 +63,7 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     // Pods can move in a cluster that has no testbed to connect to.
     let activity = selection.activity();
     if !args.json.is_wanted() {
-        for line in &activity {
-            writeln!(out, "{line}")?;
-        }
+        output::print(out, activity.iter().cloned())?;
     }
     // With `--json`, report the connection error instead of printing prose.
     if !args.json.is_wanted()
@@ -108,10 +106,10 @@ fn print(
     set_paths.retain(set_impairments::is_visible);
     let topology = LinkStatus::read(&testbed, &statuses)?;
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
-    let wrong = statuses.iter().filter(|status| differs(status)).count();
     let lateness = LatenessReport::from_statuses(&reachable);
     let overdue = super::timed_change::overdue_line(&rules, &reachable);
-    let code = yes_or_no(wrong == 0 && !survey.has_failed && overdue.is_none());
+    let is_healthy = !statuses.iter().any(differs) && !survey.has_failed && overdue.is_none();
+    let code = yes_or_no(is_healthy);
     if json_instead(&args.json, out, formats::STATUS, || {
         let all: serde_json::Map<String, Value> = nodes
             .iter()
@@ -144,11 +142,10 @@ fn print(
     })? {
         return Ok(code);
     }
-    writeln!(out, "{}", table(nodes, &statuses))?;
-    writeln!(out, "{}", summary(wrong, statuses.len(), &reachable))?;
-    let mut lines = survey.notes;
-    lines.extend(drops_note(&reachable));
-    lines.extend(lateness.note());
+
+    let mut messages = vec![Message::result(table(nodes, &statuses))];
+    messages.extend(lateness.note());
+    let mut lines = Vec::from_iter(drops_note(&reachable));
     let known = nodes.iter().zip(&statuses);
     lines.extend(link_lines(
         known.filter_map(|(node, status)| Some((node, status.as_ref().ok()?))),
@@ -181,23 +178,10 @@ fn print(
     );
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
     lines.extend(testbed.notes(&rows));
-    for line in lines {
-        writeln!(out, "{line}")?;
-    }
+    messages.extend(labelled(lines).chain(labelled(survey.notes)));
+    messages.extend(closing(&statuses, is_healthy));
+    output::summarize(out, is_healthy, messages)?;
     Ok(code)
-}
-
-fn differs(status: &Result<NodeStatus, String>) -> bool {
-    !matches!(status, Ok(status) if status.differences.is_empty())
-}
-
-fn summary(wrong: usize, nodes: usize, reachable: &[NodeStatus]) -> String {
-    let traffic = reachable.iter().filter_map(|status| status.traffic);
-    let dropped: u64 = traffic.map(|traffic| traffic.dropped).sum();
-    format!(
-        "{wrong} of {nodes} nodes differ from the desired state; {dropped} packets dropped by the \
-         backends"
-    )
 }
 
 /// Lists what `longhaul set` has overridden, and its rules, under a heading. A rule that makes no
@@ -220,6 +204,11 @@ fn set_lines(
             .map(set_impairments::DownlinkOverride::line),
     );
     let overrides = rules.overrides();
+    if !overrides.is_empty() && !output::is_verbose() {
+        // The rules say the same in fewer lines.
+        lines.clear();
+    }
+
     // Every end is shown.
     let shown = if rules.next_expiry().is_some() {
         overrides.len()
@@ -410,108 +399,11 @@ fn path_document(path: &RowPath, nodes: &[Node]) -> Value {
     })
 }
 
-fn table(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> String {
-    let mut table = output_formatting::table([
-        "NODE",
-        "ADDRESS",
-        "BACKEND",
-        "PATHS",
-        "DELAYS",
-        "OTHER IMPAIRMENTS",
-        "PACKETS",
-        "DROPPED",
-        "DRIFT",
-    ]);
-    for (node, status) in nodes.iter().zip(statuses) {
-        let address = node.addresses().next();
-        let mut row = vec![
-            node.name.to_string(),
-            address.map_or("-".to_owned(), |address| address.to_string()),
-        ];
-        row.extend(match status {
-            Ok(status) => cells(status),
-            Err(message) => ["-", "-", "-", "-", "-", "-", message].map(str::to_owned),
-        });
-        table.add_row(row);
-    }
-    table.trim_fmt()
-}
-
-fn cells(status: &NodeStatus) -> [String; 7] {
-    let delays = status.row.paths.iter().map(|path| path.impairment.delay);
-    let range = match (delays.clone().min(), delays.max()) {
-        (Some(min), Some(max)) if min == max => min.to_string(),
-        (Some(min), Some(max)) => format!("{min}–{max}"),
-        _ => "-".to_owned(),
-    };
-    let backend = status.backend.map(|backend| backend.to_string());
-    let beyond = beyond_delay(
-        status
-            .row
-            .paths
-            .iter()
-            .map(|path| path.impairment.collapsed()),
-    );
-    let traffic = status.traffic.unwrap_or_default();
-    [
-        backend.unwrap_or_else(|| "-".to_owned()),
-        status.row.paths.len().to_string(),
-        range,
-        beyond.unwrap_or_else(|| "none".to_owned()),
-        traffic.packets.to_string(),
-        if traffic.drops_unknown {
-            "?".to_owned()
-        } else {
-            traffic.dropped.to_string()
-        },
-        with_restarts(differences(&status.differences), &status.restarts),
-    ]
-}
-
-/// Appends the number of agent restarts and the reason for the last one to `differences`.
-fn with_restarts(differences: String, restarts: &[String]) -> String {
-    match restarts {
-        [] => differences,
-        [only] => format!("{differences} (restarted: {only})"),
-        [.., last] => {
-            let count = longhaul_agent::worker_restarts::count(restarts);
-            format!("{differences} (restarted {count} times: {last})")
-        }
-    }
-}
-
-fn differences(all: &[String]) -> String {
-    match all {
-        [] => "none".to_owned(),
-        few if few.len() <= SHOWN_DIFFERENCES => few.join("; "),
-        many => format!(
-            "{}: {}; …",
-            many.len(),
-            many[..SHOWN_DIFFERENCES].join("; ")
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use longhaul_core::topology::NodeName;
     use longhaul_network::timeline::SwitchRecord;
-
-    #[test]
-    fn shows_last_restart_and_first_differences() {
-        for (count, restarts, expected) in [
-            (0, &[][..], "none"),
-            (0, &["one"], "none (restarted: one)"),
-            (0, &["one", "two"], "none (restarted 2 times: two)"),
-            (2, &[], "add 1; add 2"),
-            (26, &[], "26: add 1; add 2; …"),
-        ] {
-            let list: Vec<String> = (1..=count).map(|number| format!("add {number}")).collect();
-            let restarts: Vec<String> = restarts.iter().map(ToString::to_string).collect();
-            assert_eq!(with_restarts(differences(&list), &restarts), expected);
-        }
-    }
 
     #[test]
     fn shows_replay_step_and_next_switch() {

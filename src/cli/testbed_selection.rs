@@ -1,14 +1,15 @@
 //! The options that select a testbed.
 
-use std::io::Write;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use anyhow::{Context, ensure};
-use clap::Args;
+use clap::{Arg, Args};
 
 use super::kube::{KubeArgs, KubeMatrixArgs};
 use super::shell_completion;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::plan::TestbedKind as PlanTestbed;
 use longhaul_kubernetes::kubectl::Kubectl;
@@ -37,6 +38,22 @@ const KINDS: [fn(&RemoteTestbedArgs, &KubeMatrixArgs) -> TestbedSelectionResult;
     |args, matrix| args.kube.select_pods(matrix),
     |args, matrix| args.kube.select_nodes(matrix),
 ];
+
+/// The option that selects each kind of testbed, with one that often goes with it.
+pub(super) const TESTBED_OPTIONS: [(&str, Option<&str>); 4] = [
+    ("hosts", Some("push")),
+    ("containers", None),
+    ("compose", None),
+    ("kube", Some("pods")),
+];
+
+/// Hides the options of the testbeds on which no plan runs. They still get an explanation.
+pub(super) fn hide_for_plans(arg: Arg) -> Arg {
+    match arg.get_id().as_str() {
+        "containers" | "compose" | "project" | "host_region" | "pods" => arg.hide(true),
+        _ => arg,
+    }
+}
 
 /// Names the testbed of a command.
 #[derive(Debug, Clone, Args)]
@@ -129,7 +146,7 @@ impl TestbedSelectionArgs {
         if let Some(selection) = self.hosts.select(matrix)? {
             return Ok(selection);
         }
-        select_local(self.name.clone())
+        Ok(select_local(self.name.clone()))
     }
 
     /// Returns `true` for a list of names, which may be only a part of a testbed.
@@ -183,22 +200,22 @@ impl TestbedSelectionArgs {
 }
 
 /// Selects the lab `name`, or else the testbed of the enclosing job, a lab or the current project.
-pub(super) fn select_local(name: Option<String>) -> anyhow::Result<Box<dyn TestbedSelection>> {
+pub(super) fn select_local(name: Option<String>) -> Box<dyn TestbedSelection> {
     if name.is_none() && (is_in_compose_job() || living().is_empty()) {
         if let Some(job) = MountedJob::find() {
             tracing::debug!("using the job whose socket is mounted into this container");
-            return Ok(Box::new(job));
+            return Box::new(job);
         }
-        if let Some(project) = current_project()? {
+        if let Some(project) = current_project() {
             tracing::debug!(
                 "using project `{project}`, as this is its job, or its folder and no lab runs"
             );
-            return Ok(Box::new(
+            return Box::new(
                 ComposeSelector::new(project, None).with_files(ComposeFiles::default()),
-            ));
+            );
         }
     }
-    Ok(Box::new(LabSelector { name }))
+    Box::new(LabSelector { name })
 }
 
 pub(super) fn compose_project(
@@ -227,18 +244,17 @@ pub(super) fn is_in_compose_job() -> bool {
 
 /// Returns the Compose project of the enclosing `longhaul ci`, or else the one running from the
 /// working directory.
-fn current_project() -> anyhow::Result<Option<String>> {
+fn current_project() -> Option<String> {
     if let Some(name) = enclosing_job::project() {
-        return Ok(Some(name));
+        return Some(name);
     }
     let name = running_project();
     if let Some(name) = &name {
-        writeln!(
-            super::terminal::errors(),
+        output::eprint([format!(
             "note: no lab is running, so this command uses the Compose project `{name}`"
-        )?;
+        )]);
     }
-    Ok(name)
+    name
 }
 
 /// Returns the Compose project of the working directory, if it is running.
@@ -269,9 +285,9 @@ impl RemoteTestbedArgs {
         }
         let testbed = selection.connect(purpose)?;
         if self.is_list()? {
-            super::hold::print_notes(testbed.discovered());
+            output::eprint(testbed.discovered().into_iter().map(Message::progress));
         }
-        super::hold::print_notes(testbed.layout_warnings());
+        output::eprint(testbed.layout_warnings());
         Ok(testbed)
     }
 
@@ -306,7 +322,7 @@ impl RemoteTestbedArgs {
             Inventory::from_container_names(names).context("--containers")?
         } else if let Some(value) = &self.hosts {
             if let Some(warning) = Inventory::hosts_option_warning(value) {
-                super::hold::print_notes([format!("warning: {warning}")]);
+                output::eprint([format!("warning: {warning}")]);
             }
             Inventory::from_hosts_option(value)?
         } else {

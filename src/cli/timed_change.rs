@@ -1,6 +1,5 @@
 //! The option `--for` of `set` and `partition`.
 
-use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
@@ -8,6 +7,7 @@ use clap::Args;
 use super::hold::parse_stay;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::Message;
 use longhaul_network::intended::{Regions, RuleChange, Rules};
 use longhaul_testbed::port::{ChangeEnd, ChangeRequest, ConnectedTestbed, RuleEditOutcome};
 
@@ -40,20 +40,27 @@ impl ChangeDurationArgs {
     }
 }
 
-pub(super) fn print_end(end: ChangeEnd, out: &mut dyn Write) -> io::Result<()> {
-    match end {
-        ChangeEnd::WithNetwork => Ok(()),
-        ChangeEnd::Requested(time) => writeln!(out, "this ends at {time}"),
-        ChangeEnd::Default(time) => writeln!(
-            out,
+/// Returns the closing `line` of a change, with its end.
+pub(super) fn closing(line: String, end: ChangeEnd, args: &ChangeDurationArgs) -> Vec<Message> {
+    let remark = match end {
+        ChangeEnd::WithNetwork => None,
+        ChangeEnd::Requested(time) => Some(Message::detail(format!("this ends at {time}"))),
+        ChangeEnd::Default(time) => Some(Message::note(format!(
             "no network is applied, so this ends in an hour ({time}); --for sets the time"
-        ),
-        ChangeEnd::Lease(time) => writeln!(
-            out,
+        ))),
+        ChangeEnd::Lease(time) => Some(Message::note(format!(
             "no network is applied, so the nodes clear themselves in an hour ({time}) unless \
              another change follows; --for sets the time"
-        ),
-    }
+        ))),
+    };
+    let verdict = match args.stay {
+        Some(stay) => format!("{line}; ends after {}", humantime::format_duration(stay)),
+        None => line,
+    };
+    remark
+        .into_iter()
+        .chain([Message::verdict(verdict)])
+        .collect()
 }
 
 /// Returns a line for `status` if a change has outlasted its end. Agents that end the rules

@@ -2,13 +2,12 @@
 //!
 //! Such an input is accepted if a release accepted it and the result is correct without it.
 
-use std::io::Write;
-
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::terminal;
 
 /// Options that have an effect only together with one of the options in `needs`.
 struct Dependency {
@@ -101,8 +100,7 @@ const DEPENDENCIES: &[Dependency] = &[
 
 /// Prints a warning of the form "INPUT has no effect …".
 pub(super) fn warn(message: &str) {
-    // Standard error may be closed.
-    let _ = writeln!(terminal::errors(), "warning: {}", OneLine(message));
+    output::eprint([Message::warning(OneLine(message))]);
 }
 
 /// Warns about each given option that lacks the option on which it depends.

@@ -1,22 +1,34 @@
-//! Starts the log that `-v` asks for.
+//! Applies `-v` and `-q`.
 
 use std::ffi::OsString;
 
 use anyhow::ensure;
 use clap::ArgMatches;
 
+use longhaul_console::output::{self, Level};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::{host_info, program};
 
-/// Starts the log of a command that has `count` times `-v`.
-pub(super) fn start(count: u8, matches: &ArgMatches, arguments: &[OsString]) -> anyhow::Result<()> {
+/// Sets the level of the output, and starts the log of a command that has `count` times `-v`.
+pub(super) fn start(
+    count: u8,
+    is_quiet: bool,
+    matches: &ArgMatches,
+    arguments: &[OsString],
+) -> anyhow::Result<()> {
     let command = matches.subcommand_name().unwrap_or_default();
+    ensure!(
+        command != "place" || !follows_program(arguments),
+        "-q or -v directly after --program may be meant for your program; put it before --program, \
+         or start the program from a script"
+    );
+
+    output::set_level(match count {
+        _ if is_quiet => Level::Quiet,
+        0 => Level::Normal,
+        _ => Level::Verbose,
+    });
     if let Some(verbosity) = Verbosity::from_count(count) {
-        ensure!(
-            command != "place" || !follows_program(arguments),
-            "-v directly after --program may be meant for your program; put it before --program, \
-             or start the program from a script"
-        );
         log::set_verbosity(verbosity);
     }
     tracing::debug!(
@@ -47,7 +59,11 @@ fn follows_program(arguments: &[OsString]) -> bool {
         .skip_while(|argument| argument != "--program")
         .skip(1)
         .find(|argument| argument.starts_with('-'))
-        .is_some_and(|option| option.starts_with("-v") || option == "--verbose")
+        .is_some_and(|option| {
+            ["-v", "--verbose", "-q", "--quiet"]
+                .iter()
+                .any(|name| option.starts_with(name))
+        })
 }
 
 #[cfg(test)]
@@ -58,6 +74,7 @@ mod tests {
     fn option_is_ambiguous_only_at_the_end_of_a_program() {
         for (line, expected) in [
             ("--program ./mine fast -v", true),
+            ("--program ./mine -q", true),
             ("-v --program ./mine", false),
             ("--program ./mine --json -v", false),
         ] {

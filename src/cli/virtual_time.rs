@@ -11,7 +11,8 @@ use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 
 use super::signal_handler::EndEarly;
-use super::terminal;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::program::time;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_core::units::Span;
@@ -136,7 +137,7 @@ impl VirtualTimeArgs {
             finished => finished?,
         };
         for caveat in &finished.caveats {
-            writeln!(terminal::errors(), "note: {caveat}")?;
+            output::eprint([Message::note(caveat)]);
         }
         Ok(Ok(finished))
     }
@@ -192,10 +193,7 @@ pub(super) fn run(args: &KernelCommandArgs, out: &mut dyn Write) -> anyhow::Resu
     match &args.command {
         KernelCommand::Build { source } => {
             let announce = || {
-                _ = writeln!(
-                    terminal::errors(),
-                    "building the kernel takes 10 to 20 minutes of CPU time"
-                );
+                output::eprint(["building the kernel takes 10 to 20 minutes of CPU time"]);
             };
             writeln!(
                 out,
@@ -212,10 +210,12 @@ pub(super) fn run(args: &KernelCommandArgs, out: &mut dyn Write) -> anyhow::Resu
                 kernel.path().display()
             )?;
             if !can_hide_rdrand() {
-                writeln!(
+                output::print(
                     out,
-                    "note: this CPU cannot hide its hardware random number generator (RDRAND), so \
-                     programs that use it are not deterministic"
+                    [Message::note(
+                        "this CPU cannot hide its hardware random number generator (RDRAND), so \
+                     programs that use it are not deterministic",
+                    )],
                 )?;
             }
         }

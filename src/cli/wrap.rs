@@ -2,22 +2,23 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
+use nix::libc::SIGINT;
 
-use super::hold::print_notes;
 use super::matrix::print_note;
 use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
 use super::shared_args::table_text;
-use super::terminal;
 use super::trace_selection::TimeWindowArgs;
 use super::wrap_messages::{describe_network, misplaced_option, start_remedy, summary_lines};
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::topology::NodeName;
 use longhaul_core::{remedy, storage};
@@ -85,9 +86,6 @@ pub(super) struct WrapArgs {
     /// Write the command's packets to a pcap file
     #[arg(long, value_name = "FILE")]
     capture: Option<PathBuf>,
-    /// Print only warnings and errors
-    #[arg(long, short)]
-    quiet: bool,
     /// Program and its arguments, after `--` [default: $SHELL]
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -114,15 +112,6 @@ fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<String> {
 }
 
 impl WrapArgs {
-    /// Prints lines on standard error; with `--quiet`, only the warnings.
-    fn report(&self, lines: impl IntoIterator<Item = String>) {
-        print_notes(
-            lines
-                .into_iter()
-                .filter(|line| !self.quiet || line.starts_with("warning: ")),
-        );
-    }
-
     fn timeline(&self, file: &Path, scope: &NameScope) -> anyhow::Result<Timeline> {
         let text;
         let recording = open_regular_file(file).and_then(TraceInput::from_recording);
@@ -138,11 +127,7 @@ impl WrapArgs {
             self.window.selection(),
             self.path.clone(),
             scope,
-            &|note| {
-                if !self.quiet {
-                    print_note(note);
-                }
-            },
+            &print_note,
         )?;
         Ok(timeline)
     }
@@ -175,7 +160,10 @@ impl WrapArgs {
             );
             parts.push(format!("port {port} is published at {outside}"));
         }
-        format!("longhaul: {}; lab {lab}", parts.join("; "))
+        if self.name.is_some() || output::is_verbose() {
+            parts.push(format!("lab {lab}"));
+        }
+        format!("longhaul: {}", parts.join("; "))
     }
 
     fn program(&self) -> Command {
@@ -250,23 +238,23 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     }
     let signals = SignalForwarder::start()?;
     let network = WrappedNetwork::connect(&mut lab, config)?;
-    args.report([args.opening_line(&scope, &rows, &name)]);
-    args.report(queue_note(&scope, &rows));
-    args.report(reach.note());
-    args.report(reach.warning());
-    args.report(
+    output::eprint([args.opening_line(&scope, &rows, &name)]);
+    output::eprint(queue_note(&scope, &rows));
+    output::eprint(reach.note());
+    output::eprint(reach.warning());
+    output::eprint(
         args.publish
             .iter()
             .filter_map(|port| args.selectors.outer_port_warning(*port)),
     );
-    args.report(
+    output::eprint(
         network
             .warnings()
             .iter()
             .map(|text| format!("warning: {text}")),
     );
     if args.options.is_empty() && args.trace.is_none() && args.between.is_none() {
-        args.report(misplaced_option(&args.command));
+        output::eprint(misplaced_option(&args.command));
     }
     run_command(args, lab, network, &signals)
 }
@@ -280,7 +268,7 @@ fn run_command(
     let command = args.program();
     let program = command.get_program().to_owned();
     if args.command.is_empty() {
-        args.report([
+        output::eprint([
             "this shell's network is impaired until `exit`; change it with `longhaul set`"
                 .to_owned(),
         ]);
@@ -288,12 +276,11 @@ fn run_command(
     let child = match network.spawn(command, signals) {
         Ok(child) => child,
         Err(error) => {
-            writeln!(
-                terminal::errors(),
+            output::eprint([format!(
                 "error: cannot run `{}`: {error}{}",
                 program.display(),
                 start_remedy(&program, &error)
-            )?;
+            )]);
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound {
                 127
             } else {
@@ -301,29 +288,30 @@ fn run_command(
             }));
         }
     };
-    let mut hints_left = if args.quiet { 0 } else { MAX_PUBLISH_HINTS };
+    let mut hints_left = MAX_PUBLISH_HINTS;
     let status = network.wait(child, signals, move |port| {
         if hints_left > 0 {
             hints_left -= 1;
-            print_notes([format!(
+            output::eprint([Message::progress(format!(
                 "note: the server on port {port} has had no connection; to reach it from outside \
                  `wrap`, add --publish {port}"
-            )]);
+            ))]);
         }
     })?;
     let finished = network.finish(&mut lab, signals, |limit| {
-        args.report([format!(
+        output::eprint([format!(
             "note: waiting up to {} s for the command's last data; Ctrl-C drops it",
             limit.as_secs()
         )]);
     });
+    let is_interrupted = status.signal() == Some(SIGINT) || status.code() == Some(128 + SIGINT);
     match finished {
-        Ok(summary) => args.report(summary_lines(&summary)),
+        Ok(summary) => output::eprint(summary_lines(&summary, is_interrupted)),
         // A command that has passed may have done so without its impairments.
         Err(error) if status.success() => {
             anyhow::bail!("the network failed while the command was running: {error}")
         }
-        Err(error) => print_notes([format!(
+        Err(error) => output::eprint([format!(
             "warning: the network failed while the command was running: {error}"
         )]),
     }

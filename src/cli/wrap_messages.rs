@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
+use longhaul_core::message::{Message, Role};
 use longhaul_core::units::Delay;
 use longhaul_formats::internal::cloud_selection;
 use longhaul_network::intended::{AccessProfile, NameScope};
@@ -92,20 +93,21 @@ pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static 
     longhaul_core::remedy::for_program(program, error)
 }
 
-pub(super) fn summary_lines(summary: &WrapSummary) -> Vec<String> {
-    let mut lines: Vec<String> = summary
-        .warnings
-        .iter()
-        .map(|text| format!("warning: {text}"))
-        .collect();
-    lines.extend(
-        summary
-            .lateness
-            .note()
-            .map(|note| note.replacen("note: ", "warning: ", 1)),
-    );
-    lines.push(closing_line(summary));
-    lines
+/// Returns the closing lines. A command that `is_interrupted` may not have come to send packets.
+pub(super) fn summary_lines(summary: &WrapSummary, is_interrupted: bool) -> Vec<Message> {
+    let mut messages: Vec<_> = summary.warnings.iter().map(Message::warning).collect();
+    messages.extend(summary.lateness.note().map(|note| match note.role {
+        // No measurement shows the lateness here, so `--quiet` keeps it.
+        Role::Note => Message::warning(note.text.trim_start_matches("note: ")),
+        _ => note,
+    }));
+
+    let is_idle =
+        summary.impaired == Some([0, 0]) && summary.carried == 0 && summary.spared.is_empty();
+    if !(is_interrupted && is_idle) {
+        messages.push(closing_line(summary).into());
+    }
+    messages
 }
 
 fn closing_line(summary: &WrapSummary) -> String {

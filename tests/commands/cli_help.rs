@@ -121,14 +121,14 @@ fn short_help_fits_line_limit() {
         assert!(help.lines().count() <= MAX_SHORT_LINES, "{args:?}: {help}");
     }
     let overview = printed(&["-h"], 80);
-    assert!(overview.lines().count() <= 24, "{overview}");
-    for command in ["verify", "lab", "ci", "apply", "status", "run"] {
+    assert!(overview.lines().count() < 30, "{overview}");
+    for command in [
+        "verify", "lab", "ci", "apply", "status", "run", "report", "heal", "doctor",
+    ] {
         assert!(overview.contains(&format!("\n  {command} ")), "{overview}");
     }
     let apply = printed(&["apply", "-h"], 80);
-    for option in ["--compose", "--hosts", "--kube", "--split-rtt"] {
-        assert!(apply.contains(&format!("  {option} ")), "{apply}");
-    }
+    assert!(apply.contains("  --split-rtt "), "{apply}");
     assert!(!apply.contains("--force"), "{apply}");
     let short = printed(&["verify", "-h"], 80);
     let whole = printed(&["verify", "--help"], 80);
@@ -178,13 +178,28 @@ fn descriptions_have_consistent_style() {
 }
 
 #[test]
+fn help_names_the_testbeds_that_a_command_takes() {
+    let all =
+        "--hosts NAMES|FILE [--push], --containers NAMES, --compose FILE, --kube [--pods SELECTOR]";
+    for command in
+        "verify apply set partition heal replay status measure watch clear panic".split(' ')
+    {
+        let help = printed(&[command, "-h"], 100);
+        assert!(help.contains(all), "{help}");
+    }
+
+    assert!(printed(&["run", "-h"], 100).contains("--hosts NAMES|FILE [--push], --kube\n"));
+    let help = printed(&["run", "--help"], 100);
+    for refused in ["--compose", "--containers", "--project", "--pods"] {
+        assert!(!help.contains(refused), "{help}");
+    }
+}
+
+#[test]
 fn usage_errors_are_helpful() {
     for (args, expected) in [
         (&["verfy"][..], "tip: a similar subcommand exists: 'verify'"),
-        (&["up", "net.csv"], "`longhaul lab up`"),
-        (&["exec", "a", "--", "ls"], "`longhaul lab exec NODE"),
         (&["delay"], "`longhaul apply`"),
-        (&["heal", "--all"], "ends all partitions"),
         (&["init"], "`longhaul example DIR`"),
         (&["set", "a", "b", "--latency", "5ms"], "tip: use --delay"),
         (&["apply", "--latency=5ms"], "`longhaul set FROM TO --delay"),
@@ -199,8 +214,6 @@ fn usage_errors_are_helpful() {
         ),
         (&["apply", "--loss", "1%"], "`longhaul set '*' '*'`"),
         (&["lab", "stop"], "`longhaul lab down`"),
-        (&["lab", "status"], "leave out `lab`"),
-        (&["lab", "exec", "a", "ping"], "put `--` before"),
         (&["set", "a", "b"], "\n  a change, such as --delay"),
         (&["verify"], "<MATRIX>"),
         (
@@ -215,7 +228,6 @@ fn usage_errors_are_helpful() {
             &["verify", "a.csv", "--interval", "1h"],
             "invalid value '1h' for '--interval <DURATION>'",
         ),
-        (&["lab", "exec", "n1", "ping"], "-- <COMMAND>..."),
     ] {
         let output = longhaul(args, 80);
         assert_eq!(output.status.code(), Some(2), "{args:?}");

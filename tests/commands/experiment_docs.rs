@@ -189,7 +189,7 @@ fn every_experiment_kind_has_starter_plan() {
         assert_eq!(plan.name, name);
         if plan.testbed.is_simulated() {
             let printed = longhaul("run plan.yaml --output run");
-            assert!(printed.contains("  expected:   "), "{printed}");
+            assert!(printed.contains("\nmain claim: "), "{printed}");
         }
     }
 }

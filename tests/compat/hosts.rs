@@ -53,12 +53,12 @@ fn current_commands_work_with_agents_from_first_release() {
     );
     let (code, applied) = run(folder.path(), "apply far.csv --detach --for 1h");
     assert!(
-        code == 0 && applied.starts_with("applied to testbed `edge`: 8 updates"),
+        code == 0 && applied.starts_with("applied to testbed `edge`: far.csv"),
         "{applied}"
     );
     let (code, cleared) = run(folder.path(), "clear");
     assert!(
-        code == 0 && cleared.starts_with("cleared testbed `edge`: 8 updates"),
+        code == 0 && cleared.contains("cleared testbed `edge`\n"),
         "{cleared}"
     );
     // Requests that the old agents cannot serve fail with advice.

@@ -87,8 +87,8 @@ fn current_commands_work_with_lab_from_first_release() {
         "{listed}"
     );
     assert!(succeed("status --name left").contains("0 of 2 nodes differ"));
-    assert!(succeed("apply far.csv --name left").starts_with("applied to lab `left`: 4 updates"));
-    assert!(succeed("clear --name left").starts_with("cleared lab `left`: 12 updates"));
+    assert!(succeed("apply far.csv --name left -v").starts_with("4 updates"));
+    assert!(succeed("clear --name left").ends_with("cleared lab `left`\n"));
     assert_eq!(succeed("lab down --name left"), "lab `left` is down\n");
     holder.join().unwrap();
 }

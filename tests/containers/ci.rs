@@ -242,3 +242,16 @@ fn unlabelled_service_gets_the_default_region() {
         engine.assert_clean();
     });
 }
+
+#[test]
+fn lab_faults_in_a_compose_job_name_their_equivalents() {
+    in_own_namespaces(|| {
+        let test = concat!(env!("CARGO_BIN_EXE_longhaul"), " lab kill db");
+        let output = run(
+            &shop(),
+            &format!("ci --matrix regions.csv --split-rtt -- {test}"),
+            2,
+        );
+        assert!(output.contains("use `docker compose kill`"), "{output}");
+    });
+}

@@ -14,9 +14,11 @@ ci 2 --compose compose.yaml -- \
         docker network disconnect "$network" "$db"
         docker network connect "$network" "$db"'
 said 'time=[89]'
-"$CONSOLE" compare docs/testbeds/containers.md 'sudo longhaul ci' < said
 said 'delays were missing during the test'
 is_down
+
+ci 0 --compose compose.yaml -- docker-compose exec -T api /bin/busybox ping -c 1 db
+"$CONSOLE" compare docs/testbeds/containers.md 'sudo longhaul ci' < said
 
 docker-compose up --detach
 "$LONGHAUL" apply --compose compose.yaml regions.csv --split-rtt halves --for 5m

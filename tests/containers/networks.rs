@@ -53,7 +53,7 @@ fn each_network_is_delayed_and_verified() {
     in_own_namespaces(|| {
         let engine = shop();
         let output = run(&engine, "verify net.csv --out proof", 0);
-        assert!(output.contains("\n4 paths, "), "{output}");
+        assert!(output.contains("all 4 paths are "), "{output}");
         assert!(
             output.contains("2 paths are left out, as their containers have no network in common")
         );

@@ -163,7 +163,7 @@ fn ctrl_c_reports_partial_results() {
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(130), "{text}");
     assert!(
-        text.starts_with("incomplete: stopped by a signal after ") && text.contains(" of 3600s"),
+        text.contains("\nincomplete: stopped by a signal after ") && text.contains(" of 3600s"),
         "{text}"
     );
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();

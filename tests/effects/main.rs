@@ -51,8 +51,8 @@ fn commands() -> BTreeMap<String, Vec<Input>> {
         let arguments = command.get_arguments();
         let inputs = arguments
             .filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
-            // `-v` is read once for all commands, and tests/lab/verbose.rs shows its effect.
-            .filter(|argument| argument.get_id() != "verbose")
+            // `-q` and `-v` are read once for all commands; tests/lab/output.rs shows their effects.
+            .filter(|argument| !argument.is_global_set())
             .map(|argument| {
                 let name = argument.get_long().map_or_else(
                     || argument.get_id().as_str().to_uppercase(),

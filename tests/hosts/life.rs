@@ -47,6 +47,7 @@ fn delays_are_held_until_ctrl_c() {
         let (measured, _) = fixture.run_expecting(
             &[
                 "measure",
+                "-v",
                 "--hosts",
                 "edge.yaml",
                 "--json",
@@ -79,7 +80,7 @@ fn delays_are_held_until_ctrl_c() {
         holding.signal(Signal::SIGINT);
         assert_eq!(holding.end(), Some(0));
         let text = std::fs::read_to_string(&log).unwrap();
-        assert!(text.contains("cleared testbed `edge`: "), "{text}");
+        assert!(text.contains("cleared testbed `edge`\n"), "{text}");
         for host in 0..3 {
             assert!(
                 fixture.is_clear_within(host, Duration::from_secs(1)),
@@ -163,7 +164,7 @@ fn detached_delays_can_be_managed_until_they_expire() {
             0,
         );
         let (cleared, _) = fixture.run_expecting(&["clear", "--hosts", "edge.yaml"], 0);
-        assert!(cleared.starts_with("cleared testbed `edge`: "), "{cleared}");
+        assert!(cleared.contains("cleared testbed `edge`\n"), "{cleared}");
         assert!(fixture.is_clear_within(2, Duration::from_secs(1)));
     });
 }
@@ -221,6 +222,7 @@ fn verify_writes_results_and_cleans_up() {
         fixture.write("net.csv", MATRIX);
         let verify = [
             "verify",
+            "-v",
             "--hosts",
             "edge.yaml",
             "net.csv",

@@ -120,6 +120,7 @@ fn measures_the_others(fixture: &Fixture, reason: &str) {
 
     let measure = [
         "measure",
+        "-v",
         "--hosts",
         "edge.yaml",
         "--csv",

@@ -191,7 +191,7 @@ fn hosts_switch_delays_simultaneously() {
         );
         wait_for_round_trip(&fixture, IS_FAR);
         let text = interrupt(replaying, &log, 0);
-        assert!(text.contains("cleared testbed `edge`: "), "{text}");
+        assert!(text.contains("cleared testbed `edge`\n"), "{text}");
         for host in 0..3 {
             assert!(
                 fixture.is_clear_within(host, Duration::from_secs(1)),
@@ -323,7 +323,7 @@ fn replay_continues_without_lost_hosts() {
             "{text}"
         );
         assert!(
-            text.contains("cleared testbed `edge`: ")
+            text.contains("cleared testbed `edge`\n")
                 && text.contains("note: `n4` is unreachable (ssh: "),
             "{text}"
         );
@@ -366,7 +366,7 @@ fn measurement_during_replay_uses_round_trip_times() {
             ),
             "{text}"
         );
-        assert!(text.contains("cleared testbed `edge`: "), "{text}");
+        assert!(text.contains("cleared testbed `edge`\n"), "{text}");
         let results = &json(&fixture, "m/replay.json")["results"];
         for (switch, long) in [(0, 40.0), (1, 220.0)] {
             let result = &results[switch];

@@ -310,3 +310,19 @@ fn lab_run_names_a_socket_whose_connections_it_may_miss() {
     let output = describe(&user.run(&arguments));
     assert!(output.contains("`b` serves s.sock"), "{output}");
 }
+
+#[test]
+fn gap_does_not_hide_a_crash() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    let job = ci(&user, "lab.yaml", &format!("{CRASH}; ./longhaul clear"), 2);
+    for text in [
+        "warning: a server exited during the test",
+        "logs are in out/lab-logs\nerror: delays were missing",
+    ] {
+        assert!(job.stderr.contains(text), "{}", job.stderr);
+    }
+    // The temporary folder of the logs is gone.
+    assert!(!job.stderr.contains("/tmp/"), "{}", job.stderr);
+}

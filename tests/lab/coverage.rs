@@ -43,7 +43,7 @@ fn valid_links_pass_and_the_rest_is_named() {
         user.write("net.yaml", &format!("{HEAD}\n{fields}\n"));
         let (printed, result) = measure(
             &user,
-            &["verify", "net.yaml", "--probes", "40"],
+            &["verify", "net.yaml", "--probes", "40", "-v"],
             "result.json",
         );
         assert!(

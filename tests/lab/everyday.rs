@@ -57,7 +57,7 @@ fn change_ends_by_itself_and_leaves_others() {
         user.succeed(&["set", "paris", "oslo", "--rtt", "+40ms", "--for", "1s"]);
         let printed = user.succeed(&["partition", "oslo", "--for", "1s"]);
         assert!(
-            printed.contains("2 paths are cut\nthis ends at "),
+            printed.contains("2 paths are cut; ends after 1s\n"),
             "{printed}"
         );
         wait_until("the partition ends", || is_answered(&user));

@@ -129,6 +129,7 @@ fn measure_compares_against_applied_impairments() {
     );
     let few = user.succeed(&[
         "measure",
+        "-v",
         "--name",
         "impaired",
         "--tolerance",
@@ -163,14 +164,14 @@ fn unobservable_impairments_get_no_verdict() {
             "{from: a, loss: 100%}",
             0,
             "pass",
-            "not judged: delay on 1 path",
+            "; 1 path is cut",
             "delay",
         ),
         (
             "{loss: 100%}",
             0,
             "pass",
-            "note: all probes of 2 paths were lost, as intended",
+            "no delay was judged; both paths are cut",
             "delay",
         ),
     ];

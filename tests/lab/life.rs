@@ -32,7 +32,7 @@ fn lab_leaves_host_unchanged() {
             user.write("net.csv", MATRIX);
             let printed = user.succeed(&["lab", "up", "net.csv", "--detach"]);
             assert!(
-                printed.starts_with("lab `net` is up: 3 nodes, backend "),
+                printed.starts_with("lab `net` is up: 3 nodes\n"),
                 "{printed}"
             );
             assert!(user.succeed(&["lab", "list"]).contains("net.csv"));
@@ -72,10 +72,7 @@ fn delays_are_applied_changed_and_cleared() {
         user.write("named.csv", ",a,b,c\na,0,5,5\nb,5,0,5\nc,5,5,0\n");
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
         let again = user.succeed(&["apply", "net.csv"]);
-        assert!(
-            again.starts_with("applied to lab `net`: 0 updates"),
-            "{again}"
-        );
+        assert!(again.ends_with("; nothing had to change\n"), "{again}");
         let measured = user.succeed(&[
             "measure",
             "--tolerance",

@@ -16,6 +16,7 @@ mod impaired;
 mod lateness;
 mod life;
 mod names;
+mod output;
 mod ownership;
 mod partition;
 mod ping;

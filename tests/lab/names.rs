@@ -49,7 +49,7 @@ fn assert_passes_on_node(change: &str, check: &str) {
     let user = prepared_user();
     user.write("check", check);
     let script = "./longhaul lab run net.csv -- ./longhaul lab exec a -- sh check
-        ./longhaul run plan.yaml --output out\n./longhaul doctor";
+        ./longhaul run plan.yaml --output out\n./longhaul doctor -v";
     let output = on_machine(&user, change, script);
     assert!(output.status.success(), "{}", describe(&output));
     let printed = String::from_utf8_lossy(&output.stdout);

@@ -46,7 +46,7 @@ fn nodes_reach_outer_network() {
         for end in ["down", "killed"] {
             let printed = run_script(&user, end);
             let pages = "a page outside\na page outside\n203.0.113.1\ncode 7\n000\n";
-            let (_, rest) = printed.split_once("(lab process ").unwrap();
+            let (_, rest) = printed.split_once("stop it with: ").unwrap();
             let (_, rest) = rest.split_once('\n').unwrap();
             let rest = rest.replace("lab `net` is down\n", "");
             assert_eq!(rest, pages, "as {}, {end}: {printed}", user.name());

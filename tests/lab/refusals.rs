@@ -79,8 +79,10 @@ fn assert_success(output: &Output) {
 fn assert_doctor_says(output: &Output, message: &str) {
     assert_eq!(output.status.code(), Some(1), "{}", describe(output));
     let stdout = String::from_utf8_lossy(&output.stdout);
-    assert!(stdout.starts_with("labs do not work here: "), "{stdout}");
-    assert!(stdout.contains(message), "{stdout}");
+    assert!(
+        stdout.ends_with(&format!("FAIL: labs do not work here: {message}")),
+        "{stdout}"
+    );
 }
 
 fn first_command(message: &str) -> &str {

@@ -177,7 +177,7 @@ def publish():
         assert time.monotonic() - started >= 0.2
     notes = finish(wrapped)
     assert "port 8002 failed once: the command has no server" in notes, notes
-    assert "--publish 8004" in notes, notes
+    assert "--publish 8004" not in notes, notes
 
 
 def publish_inside():

@@ -383,7 +383,7 @@ fn configured_loss_passes_verification() {
     );
     let printed = user.succeed(&arguments);
     assert!(
-        printed.contains("note: all probes of 6 paths were lost, as intended"),
+        printed.contains("not judged: delay on 6 paths"),
         "{printed}"
     );
 }
@@ -671,12 +671,13 @@ fn dry_run_predicts_number_of_kernel_writes() {
             .contains(&format!("dry run: would make {writes} updates"))
     );
     assert!(
-        user.succeed(&["apply", "net.csv"]).contains(": 0 updates"),
+        user.succeed(&["apply", "net.csv"])
+            .contains("nothing had to change"),
         "nothing was written"
     );
     assert!(
-        user.succeed(&["apply", "high.csv"])
-            .contains(&format!(": {writes} updates"))
+        user.succeed(&["apply", "-v", "high.csv"])
+            .contains(&format!("{writes} updates, backend"))
     );
     assert!(
         user.succeed(&["apply", "high.csv", "--dry-run"])

@@ -50,7 +50,7 @@ fn set_changes_and_restores_paths() {
         assert_eq!(set["format"], "longhaul/set/v1");
         assert_eq!(set["paths"][1]["did"], "20ms");
         assert_eq!(delays(&user), ["55.0", "60.0", "15.0"]);
-        let status = user.succeed(&["status"]);
+        let status = user.succeed(&["status", "-v"]);
         for line in [
             "manual overrides, until `longhaul set --clear`:",
             "a → b  55ms (before: 20ms)",

@@ -42,7 +42,7 @@ fn nodes_get_every_available_algorithm_and_the_buffers() {
                 &user,
                 &format!("congestion: {name}, sendBuffer: 200MB, receiveBuffer: 64KiB"),
             );
-            let up = user.succeed(&["lab", "up", "net.yaml", "--detach"]);
+            let up = user.succeed(&["lab", "up", "-v", "net.yaml", "--detach"]);
             assert!(up.contains(&format!("TCP: {name}")), "{up}");
             let seen = user.succeed(&["lab", "exec", "b", "--", "sh", "-c", SHOW]);
             assert_eq!(
@@ -91,6 +91,7 @@ fn measurements_record_the_settings() {
             "net.yaml",
             "--tolerance",
             accuracy::tolerance(),
+            "-v",
             "--out",
             command[0],
         ];
@@ -129,7 +130,7 @@ programs:
   metrics: [{name: done, what: runs}]
 "#,
     );
-    let run = ["run", "plan.yaml", "--output", "out"];
+    let run = ["run", "-v", "plan.yaml", "--output", "out"];
     let printed = user.succeed(&run);
     assert_eq!(
         read(&user, "out/trials/p0-t0-r0-s0/results/a/seen"),

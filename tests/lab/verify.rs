@@ -31,7 +31,15 @@ fn verify_passes_and_writes_results() {
             user.write("net.csv", MATRIX);
             let printed = user.succeed(
                 &[
-                    &["verify", "net.csv", "--out", "out", "--json", "result.json"],
+                    &[
+                        "verify",
+                        "-v",
+                        "net.csv",
+                        "--out",
+                        "out",
+                        "--json",
+                        "result.json",
+                    ],
                     &tolerance()[..],
                 ]
                 .concat(),
@@ -226,6 +234,7 @@ fn unavailable_backend_is_explained() {
     user.write("net.csv", MATRIX);
     let output = user.run(&[
         "verify",
+        "-v",
         "net.csv",
         "--out",
         "out",
@@ -314,7 +323,7 @@ fn interrupted_measurement_keeps_partial_results() {
             let output = measuring.wait_with_output().unwrap();
             assert_eq!(output.status.code(), Some(130), "{}", describe(&output));
             assert!(
-                String::from_utf8_lossy(&output.stdout).contains("; INCOMPLETE: interrupted with ")
+                String::from_utf8_lossy(&output.stdout).contains("\nINCOMPLETE: interrupted with ")
             );
             let result = read_json(&user, "result.json");
             let summary = &result["summary"];

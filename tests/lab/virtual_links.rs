@@ -135,7 +135,7 @@ fn verify_judges_each_link_or_gives_the_reason() {
     user.write("links.yaml", &network);
     let [text, _] = run(
         &user,
-        &["verify", "links.yaml", "--virtual", "--out", "out"],
+        &["verify", "-v", "links.yaml", "--virtual", "--out", "out"],
         0,
     );
     // The rate counts whole packets, so its last digit depends on when the window starts.
@@ -169,7 +169,7 @@ links:
     );
     let [text, _] = run(
         &user,
-        &["verify", "links.yaml", "--virtual", "--probes", "3"],
+        &["verify", "-v", "links.yaml", "--virtual", "--probes", "3"],
         0,
     );
     assert_eq!(text.matches("): PASS: ").count(), 6, "{text}");

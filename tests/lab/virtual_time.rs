@@ -696,7 +696,7 @@ fn balancing_is_deterministic_in_virtual_time() {
 fn set_changes_from_netem_to_the_line_without_loss() {
     let commands = "longhaul lab exec a -- ping -q -c 300 -i 0.002 b & sleep 0.3
         longhaul set a b --rate 1gbit --queue fq_codel
-        wait; longhaul status; longhaul clear; longhaul lab exec a -- ip -o link";
+        wait; longhaul status -v; longhaul clear; longhaul lab exec a -- ip -o link";
     for user in users() {
         let [output, notes] = script(&user, &["--virtual"], commands, 0);
         assert!(

@@ -102,7 +102,7 @@ fn own_and_relayed_servers_are_delayed_once() {
         ));
         assert_exchanges(&printed, 40.0);
         assert!(
-            notes.starts_with("longhaul: rtt 40ms; lab ")
+            notes.starts_with("longhaul: rtt 40ms\n")
                 && notes.contains("note: the command reaches only localhost; "),
             "{notes}"
         );

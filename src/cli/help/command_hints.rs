@@ -3,11 +3,9 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::CommandFactory;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::usage_tips::Invocation;
-use crate::cli::Cli;
 use longhaul_core::units::Span;
 
 const START_LAB: &str = "to start a lab, use `longhaul lab up`";
@@ -18,19 +16,15 @@ const STOP_LAB: &str = "to stop a lab, use `longhaul lab down`";
 /// Returns a hint for an unknown command, given the first argument and the unknown word.
 fn command_hint(first: &str, word: &str) -> Option<&'static str> {
     if first != word && first != "lab" {
-        return match (first, word) {
-            ("plan", "run") => Some("to run a plan, use `longhaul run PLAN`"),
-            ("policy", "list" | "ls") => Some("`longhaul policies` lists the policies"),
-            _ => None,
-        };
+        return None;
     }
     Some(match word {
         "start" if first == "lab" => {
             "to start a lab, use `longhaul lab up`; for a program that was stopped or killed, `longhaul lab restart`"
         }
-        "up" | "start" | "create" => START_LAB,
+        "start" | "create" => START_LAB,
         "down" | "stop" | "destroy" | "delete" | "rm" => STOP_LAB,
-        "exec" | "shell" | "ssh" | "enter" => {
+        "shell" | "ssh" | "enter" => {
             "to run a program on a node, use `longhaul lab exec NODE -- COMMAND`"
         }
         "init" => "`longhaul example DIR` writes starter files, and `longhaul plan new` a plan",
@@ -46,15 +40,12 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
         "list" | "ls" => "to list the running labs, use `longhaul lab list`",
         "check" => "to check a file, use `longhaul matrix check` or `longhaul plan check`",
         "reset" => "to remove all delays, use `longhaul clear`",
-        "version" => "use `longhaul --version`",
         "tc" | "qdisc" | "netem" | "add" | "loss" | "jitter" => {
             "to impair a path, use `longhaul set FROM TO --delay 50ms`; for one command, `longhaul wrap`"
         }
         "kube" | "k8s" | "docker" | "compose" | "hosts" => {
             "choose the testbed with an option, as in `longhaul apply net.csv` with --hosts, --containers, --compose or --kube"
         }
-        "apply" | "set" | "status" | "measure" | "clear" | "partition" | "heal" | "verify"
-        | "watch" | "replay" => "this is a top-level command; leave out `lab`",
         _ if word.contains('.') => {
             "name a command before the file, as in `longhaul lab up FILE` or `longhaul verify FILE`"
         }
@@ -95,8 +86,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         }
         (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",
         (_, "--debug") => "for a detailed log, use -v or -vv",
-        (["heal", ..], "--all") => "without arguments, `longhaul heal` ends all partitions",
-        (["lab", "up"], "-d") => "use --detach",
+        (["measure", ..], "--every") => "to measure repeatedly, use `longhaul watch --every`",
         (_, "--lab") => "to choose one of several running labs, use --name",
         _ => return None,
     })
@@ -106,15 +96,12 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
 fn surplus_hint(words: &[&str], word: &str) -> Option<&'static str> {
     let position = words.iter().rposition(|other| *other == word)?;
     Some(match (&words[..position], word) {
-        (["lab", "exec" | "run", ..] | ["ci", ..] | ["policy", "try", ..], _)
-            if !words.contains(&"--") =>
-        {
+        (["lab", "run", ..] | ["ci", ..] | ["policy", "try", ..], _) if !words.contains(&"--") => {
             "put `--` before the command to run"
         }
         (["ci", ..], _) => {
             "name a lab's file with --lab, or give --matrix and --compose for a Compose project"
         }
-        (["lab", "exec", ..], _) => "name one node before `--`, and choose a lab with --name",
         (["run", ..], _) if words.contains(&"--") => {
             "`run` takes a plan; to run a command, use `longhaul wrap` or `longhaul lab run`"
         }
@@ -161,7 +148,7 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
         .iter()
         .skip(1)
         .map_while(|word| word.to_str())
-        .skip_while(|word| ["-v", "-vv", "--verbose"].contains(word))
+        .skip_while(|word| ["-v", "-vv", "--verbose", "-q", "--quiet"].contains(word))
         .collect();
     let command = &words[..words.len().min(2)];
     let subject = error
@@ -216,7 +203,7 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
     } else if error.use_stderr() {
         // clap's own tip is to pass an unknown option as a value, which is rarely the intent.
         error.remove(ContextKind::Suggested);
-        let tips = Invocation::new(&Cli::command(), &words).tips(&mut error);
+        let tips = Invocation::new(&super::command(), &words).tips(&mut error);
         if !tips.is_empty() {
             let tips = tips.into_iter().map(Into::into).collect();
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));

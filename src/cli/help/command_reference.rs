@@ -19,7 +19,7 @@ const INTRODUCTION: &str = "\
 
 This page is generated from the help, and describes each option once. `longhaul COMMAND --help` adds
 examples, details and exit codes. [Conventions](conventions.md) lists the environment variables.
-Every command takes [`-v`/`--verbose`](../guides/troubleshooting.md#see-what-longhaul-does).
+Every command takes [`-q`/`--quiet` and `-v`/`--verbose`](conventions.md#output).
 ";
 
 /// The section for shared options that have no heading in the help.
@@ -99,7 +99,7 @@ fn collect(
         .chain(command.get_arguments().filter(|arg| !arg.is_positional()))
         .filter(|arg| {
             !arg.is_hide_set()
-                && arg.get_id() != "verbose"
+                && !arg.is_global_set()
                 && arg.get_long() != Some("help")
                 && arg.get_short() != Some('h')
         })

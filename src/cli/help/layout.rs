@@ -195,8 +195,8 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
 pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
     (
         "Get started",
-        &["example", "verify", "matrix"],
-        &["doctor", "networks"],
+        &["example", "verify", "doctor", "matrix"],
+        &["networks"],
     ),
     ("Run your software", &["wrap", "lab", "ci", "run"], &[]),
     (
@@ -205,26 +205,26 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "apply",
             "set",
             "partition",
+            "heal",
             "replay",
             "status",
             "measure",
             "watch",
             "clear",
-            "panic",
         ],
-        &["heal", "reject"],
+        &["reject", "panic"],
     ),
     (
         "Plans and reports",
-        &[],
+        &["report"],
         &[
-            "plan", "report", "compare", "merge", "claims", "history", "policies", "policy",
+            "plan", "compare", "merge", "claims", "history", "policies", "policy",
         ],
     ),
     (
         "Place services and operate a cluster",
-        &[],
-        &["place", "manifests", "traffic", "move"],
+        &["place", "manifests"],
+        &["traffic", "move"],
     ),
     (
         "Servers and load",
@@ -239,19 +239,12 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
 ];
 
 /// Options that `-h` shows although `--help` lists them under a heading, as `(command, options)`.
-pub(super) const COMMON: [(&str, &[&str]); 16] = [
+pub(super) const COMMON: [(&str, &[&str]); 9] = [
     ("replay", &["since"]),
     ("plot", &["since", "until", "path"]),
     ("wrap", &["up", "down"]),
-    ("set", &["hosts", "containers", "push"]),
-    ("partition", &["hosts", "containers", "compose", "push"]),
-    ("clear", &["hosts", "containers", "compose", "kube"]),
-    ("measure", &["hosts", "containers", "push"]),
-    ("watch", &["hosts", "kube"]),
-    ("heal", &["hosts", "containers", "compose"]),
-    ("panic", &["hosts", "containers", "compose"]),
-    ("verify", &["split_rtt", "hosts", "compose", "kube"]),
-    ("apply", &["split_rtt", "loss", "hosts", "compose", "kube"]),
+    ("verify", &["split_rtt"]),
+    ("apply", &["split_rtt", "loss"]),
     ("up", &["split_rtt", "loss"]),
     ("run", &["split_rtt", "loss"]),
     ("ci", &["split_rtt", "lab", "on"]),
@@ -259,7 +252,7 @@ pub(super) const COMMON: [(&str, &[&str]); 16] = [
 ];
 
 /// Options without a heading that `-h` leaves out.
-pub(super) const RARE: [&str; 24] = [
+pub(super) const RARE: [&str; 25] = [
     "assume",
     "backend",
     "context",
@@ -275,6 +268,7 @@ pub(super) const RARE: [&str; 24] = [
     "names",
     "probe_secret",
     "probe_status",
+    "quiet",
     "regions",
     "repair",
     "skip",

@@ -15,6 +15,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use super::Cli;
+use super::testbed_selection::TESTBED_OPTIONS;
 pub(super) use command_hints::with_hint;
 use layout::{COMMON, GROUPS, HEADINGS, RARE};
 
@@ -79,6 +80,7 @@ fn lay_out(command: Command, is_short: bool) -> Command {
     };
     let help = Arg::new("help").short('h').long("help");
     let notes = command.get_after_help().map(ToString::to_string);
+    let testbeds = testbed_line(&command).unwrap_or_default();
     let command = command
         .disable_help_flag(true)
         .mut_subcommands(|subcommand| lay_out(subcommand, is_short))
@@ -93,10 +95,39 @@ fn lay_out(command: Command, is_short: bool) -> Command {
         })
         .arg(help.action(ArgAction::HelpShort).help(more));
     match notes {
-        Some(notes) if is_short && has_more => command.after_help(first_examples(&notes)),
+        Some(notes) if is_short && has_more => {
+            command.after_help(testbeds + &first_examples(&notes))
+        }
         Some(notes) => command.after_help(unwrapped(&notes)),
         None => command,
     }
+}
+
+/// Returns the paragraph of the short help that names the testbeds besides labs, if there are any.
+fn testbed_line(command: &Command) -> Option<String> {
+    if !has_option(command, "hosts") {
+        return None;
+    }
+
+    let mut kinds = Vec::new();
+    for (kind, refinement) in TESTBED_OPTIONS {
+        let refinement = refinement.and_then(|id| option_usage(command, id));
+        let suffix = refinement.map_or_else(String::new, |usage| format!(" [{usage}]"));
+        kinds.extend(option_usage(command, kind).map(|usage| usage + &suffix));
+    }
+    Some(format!("Other testbeds:\n  {}\n\n", kinds.join(", ")))
+}
+
+/// Formats an option as in `--compose FILE`, unless the command lacks or hides it.
+fn option_usage(command: &Command, id: &str) -> Option<String> {
+    let arg = command
+        .get_arguments()
+        .find(|arg| arg.get_id() == id && !arg.is_hide_set())?;
+    let long = arg.get_long()?;
+    Some(match arg.get_value_names() {
+        Some([value, ..]) if arg.get_action().takes_values() => format!("--{long} {value}"),
+        _ => format!("--{long}"),
+    })
 }
 
 /// Returns `true` if the short help of `command` leaves `arg` out.

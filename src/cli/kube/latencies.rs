@@ -12,9 +12,9 @@ use super::KubeArgs;
 use super::recording::ClusterRecorder;
 use crate::cli::append_option::Recorder;
 use crate::cli::exit_codes::yes_or_no;
-use crate::cli::hold::print_notes;
 use crate::cli::json_option::{JsonOutputArgs, JsonReportArgs};
 use crate::cli::output_formatting::{self, to_json};
+use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::log::OrLog;
 use longhaul_core::storage;
@@ -94,7 +94,7 @@ impl KubeArgs {
         if let Some(recorder) = &mut recorder
             && recorder.record(&snapshot.measurements, &snapshot.unknown, snapshot.at)? == 0
         {
-            print_notes([
+            output::eprint_events([
                 "note: nothing was appended, as the agents have no new results".to_owned(),
             ]);
         }
@@ -125,7 +125,7 @@ impl KubeArgs {
         if let Err(error) = kubectl.measuring_nodes()
             && error.is_outage()
         {
-            print_notes([format!("note: cannot read the cluster; retrying: {error}")]);
+            output::eprint_events([format!("note: cannot read the cluster; retrying: {error}")]);
             recorder.record_gap(SystemTime::now());
             while kubectl
                 .measuring_nodes()
@@ -164,7 +164,7 @@ impl KubeArgs {
                 chosen_timeout.or(Some((started.elapsed() * 2).clamp(MIN_TIMEOUT, TIMEOUT)));
             match snapshot {
                 Ok(snapshot) => {
-                    print_notes(
+                    output::eprint_events(
                         last_error
                             .take()
                             .map(|_| "note: the cluster can be read again".to_owned()),
@@ -177,7 +177,7 @@ impl KubeArgs {
                             return Err(error);
                         }
                         // A full disk may get room again.
-                        print_notes([format!("warning: {error}")]);
+                        output::eprint_events([format!("warning: {error}")]);
                     }
                     let found = snapshot.latencies();
                     if last.as_ref() != Some(&found) {
@@ -198,7 +198,7 @@ impl KubeArgs {
                     }
                     let note = Some(format!("note: cannot read the cluster; retrying: {error}"));
                     if last_error != note {
-                        print_notes(note.clone());
+                        output::eprint_events(note.clone());
                         last_error = note;
                     }
                     results += 1;
@@ -238,7 +238,7 @@ fn write_matrix(file: &Path, found: &ClusterLatencies) -> anyhow::Result<()> {
         .chain(found.missing.iter().cloned())
         .collect();
     if !left_out.is_empty() {
-        print_notes([format!(
+        output::eprint_events([format!(
             "note: the matrix leaves out {}, as some paths have no measured delay",
             left_out.join(", ")
         )]);

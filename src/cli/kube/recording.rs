@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::cli::append_option::Recorder;
-use crate::cli::hold::print_notes;
+use longhaul_console::output;
 use longhaul_core::units::Rtt;
 use longhaul_kubernetes::LatenciesObject;
 use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
@@ -39,7 +39,7 @@ impl ClusterRecorder {
         let pending = paths.pending(measurements, starting, now);
         for batch in pending.chunk_by(|a, b| a.at == b.at) {
             let samples: Vec<_> = batch.iter().map(sample).collect();
-            print_notes(file.append(batch[0].at, &samples)?);
+            output::eprint_events(file.append(batch[0].at, &samples)?);
         }
         // The file may be rotated before the next call.
         file.read(since, |line| {
@@ -53,7 +53,7 @@ impl ClusterRecorder {
         if !self.tail.is_unused()
             && let Err(error) = self.record(&[], &[], at)
         {
-            print_notes([format!("warning: {error}")]);
+            output::eprint_events([format!("warning: {error}")]);
         }
     }
 

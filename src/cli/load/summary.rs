@@ -1,6 +1,7 @@
 //! Prints the results of `longhaul load`, and whether they meet the requirements.
 
-use std::io::Write;
+use std::fmt::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use hyper::StatusCode;
@@ -8,6 +9,8 @@ use hyper::StatusCode;
 use super::LoadArgs;
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::output_formatting::table;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_dataplane::workload::load::{LoadSummary, RequestKindStats};
 
@@ -15,11 +18,35 @@ fn milliseconds(ms: f64) -> String {
     format!("{ms:.3} ms")
 }
 
+/// Prints the results, and returns the exit code. `incomplete` says why the load ended early.
 pub(super) fn print(
     summary: &LoadSummary,
     args: &LoadArgs,
-    out: &mut dyn Write,
-) -> anyhow::Result<()> {
+    incomplete: Option<&str>,
+    out: &mut dyn io::Write,
+) -> anyhow::Result<ExitCode> {
+    let mut text = String::new();
+    write_results(summary, &mut text)?;
+    let mut messages = vec![Message::result(text.trim_end())];
+    let has_passed = judge(summary, args, &mut messages);
+
+    let label = match args.at_least {
+        _ if !has_kept_schedule(summary, args) => "FAIL: requests were not sent on time; ",
+        _ if !has_passed => "FAIL: not all clients reached --at-least; ",
+        Some(_) if incomplete.is_none() && !summary.clients.is_empty() => "PASS: ",
+        _ => "",
+    };
+    messages.extend(incomplete.map(Message::failure));
+    messages.push(Message::verdict(format!(
+        "{label}{:.2} % good (2xx within {})",
+        summary.good * 100.0,
+        args.within
+    )));
+    output::summarize(out, has_passed, messages)?;
+    Ok(yes_or_no(has_passed))
+}
+
+fn write_results(summary: &LoadSummary, out: &mut String) -> fmt::Result {
     let endings: Vec<String> = summary
         .endings
         .iter()
@@ -35,8 +62,6 @@ pub(super) fn print(
             writeln!(out, "{count} × status {status} {reason}")?;
         }
     }
-    let good = summary.good * 100.0;
-    writeln!(out, "{good:.2} % good (2xx within {})", args.within)?;
     let mut latencies = table(["", "P50", "P90", "P99", "P99.9", "MAX"]);
     for (name, quantiles) in [
         ("latency", summary.latency),
@@ -93,22 +118,27 @@ fn kinds(figures: &[RequestKindStats]) -> comfy_table::Table {
     table
 }
 
-pub(super) fn judge(
-    summary: &LoadSummary,
-    args: &LoadArgs,
-    out: &mut dyn Write,
-) -> anyhow::Result<ExitCode> {
-    let mut passed = true;
+/// Returns the 99th percentile of the lateness in milliseconds, and the number of unsent requests.
+fn schedule_errors(summary: &LoadSummary) -> (f64, usize) {
     let late = summary.lateness.map_or(0.0, |lateness| lateness.p99_ms);
-    let unsent = summary.endings.get("not sent").copied().unwrap_or(0);
-    if late > args.lateness.as_millis_f64() || unsent > 0 {
+    (late, summary.endings.get("not sent").copied().unwrap_or(0))
+}
+
+fn has_kept_schedule(summary: &LoadSummary, args: &LoadArgs) -> bool {
+    let (late, unsent) = schedule_errors(summary);
+    late <= args.lateness.as_millis_f64() && unsent == 0
+}
+
+/// Adds a message for each requirement. Returns `true` if all are met.
+fn judge(summary: &LoadSummary, args: &LoadArgs, messages: &mut Vec<Message>) -> bool {
+    let mut passed = has_kept_schedule(summary, args);
+    if !passed {
+        let (late, unsent) = schedule_errors(summary);
         let bound = args.lateness;
-        writeln!(
-            out,
+        messages.push(Message::failure(format!(
             "the schedule was NOT kept: requests were sent {late:.3} ms late at p99 (limit \
-             {bound}), {unsent} not sent"
-        )?;
-        passed = false;
+             {bound}), {unsent} not sent; lower --request-rate"
+        )));
     }
     let windows = summary
         .clients
@@ -117,7 +147,9 @@ pub(super) fn judge(
     if let Some(worst) = windows.reduce(f64::min) {
         let window = args.window;
         let good = worst * 100.0;
-        writeln!(out, "worst {window} window of any client: {good:.2} % good")?;
+        messages.push(Message::result(format!(
+            "worst {window} window of any client: {good:.2} % good"
+        )));
     }
     if let Some(share) = args.at_least {
         let all = summary.clients.len();
@@ -127,11 +159,10 @@ pub(super) fn judge(
             .iter()
             .filter(|client| client.quality.share >= share)
             .count();
-        writeln!(
-            out,
+        messages.push(Message::result(format!(
             "{good} of {all} clients had at least {percent:.1} % good requests"
-        )?;
+        )));
         passed &= good == all;
     }
-    Ok(yes_or_no(passed))
+    passed
 }

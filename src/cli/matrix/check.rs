@@ -10,7 +10,9 @@ use super::{MatrixSource, print_note};
 use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::output_formatting::json_instead;
 use crate::cli::shared_args::read_text;
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::terminal::EscapingWriter;
 use longhaul_formats::DelayUnit;
 use longhaul_kinds::programs::LabPrograms;
 use longhaul_matrix::statistics::asymmetry;
@@ -52,9 +54,7 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let matrix = intended.matrix();
     if let Some(file) = args.source.impairment_file() {
         let programs = LabPrograms::parse(file, &read_text(file)?, matrix.names())?;
-        for warning in programs.iter().flat_map(LabPrograms::warnings) {
-            eprintln!("{warning}");
-        }
+        output::eprint(programs.iter().flat_map(LabPrograms::warnings));
     }
     let delays: Vec<_> = matrix
         .paths()
@@ -86,18 +86,21 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     if min != max {
         range.extend(["–", &DelayUnit::Ms.format(max.as_nanos())]);
     }
-    writeln!(
-        out,
-        "ok: {nodes} nodes, {paths} paths, {range} ms one-way, {shape}"
-    )?;
-    if let Some(beyond) = beyond {
-        writeln!(out, "other impairments: {beyond}")?;
-    }
-    for note in intended.notes() {
-        writeln!(out, "{note}")?;
-    }
     if args.show {
         write!(out, "{}", super::effective_impairments::paths(&intended))?;
     }
+
+    let out = &mut EscapingWriter::new(out);
+    output::print(
+        out,
+        beyond.map(|beyond| format!("other impairments: {beyond}")),
+    )?;
+    output::print(out, intended.notes())?;
+    output::print(
+        out,
+        [format!(
+            "ok: {nodes} nodes, {paths} paths, {range} ms one-way, {shape}"
+        )],
+    )?;
     Ok(ExitCode::SUCCESS)
 }

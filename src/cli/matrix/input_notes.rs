@@ -1,7 +1,7 @@
 //! Notes on standard error about how an input file was interpreted.
 
-use std::io::Write;
-
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_matrix::DelayMatrix;
 
@@ -16,6 +16,5 @@ pub fn noted<T>(read: T, matrix: impl Fn(&T) -> &DelayMatrix) -> T {
 
 /// Prints a note to standard error about how an input file was interpreted.
 pub(in crate::cli) fn print_note(note: &str) {
-    // Standard error may be closed.
-    let _ = writeln!(std::io::stderr(), "note: {}", OneLine(note));
+    output::eprint([Message::note(OneLine(note))]);
 }

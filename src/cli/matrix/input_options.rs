@@ -183,7 +183,7 @@ impl MatrixSource {
 #[allow(clippy::struct_field_names)] // `--split-rtt` is the name of the option
 pub struct SplitRtt {
     /// Method for converting a table of round-trip times (`# kind: rtt`) to one-way delays
-    #[arg(long, value_name = "METHOD")]
+    #[arg(long, value_name = "METHOD", num_args = 0..=1, default_missing_value = "halves")]
     split_rtt: Option<RttSplitArg>,
     /// Whether the rows of a table (or the outer keys in JSON) are senders or receivers [default:
     /// as declared in the file, or senders]

@@ -10,6 +10,8 @@ use clap::Args;
 use super::input_options::MatrixSource;
 use crate::cli::overwrite_protection::write_picture;
 use crate::cli::unused_inputs;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_network::intended::ImpairmentTableFiles;
 use longhaul_report::HeatMap;
@@ -67,11 +69,13 @@ pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
         heat_map(&HeatMap::from_matrix(&args.title, &stem, matrix))
     };
     write_picture(&args.output, &svg, args.scale.unwrap_or(2.0))?;
-    writeln!(
+    output::print(
         out,
-        "wrote {} ({} nodes)",
-        shown_path(&args.output),
-        matrix.len()
+        [format!(
+            "wrote {} ({} nodes)",
+            shown_path(&args.output),
+            matrix.len()
+        )],
     )?;
     Ok(ExitCode::SUCCESS)
 }
@@ -85,19 +89,23 @@ fn plot_trace(args: &PlotArgs, history: &History, out: &mut dyn Write) -> anyhow
     let count = history.paths.len();
     let svg = recording_report::picture(history, &args.title, &args.source.stem());
     write_picture(&args.output, &svg, args.scale.unwrap_or(2.0))?;
-    writeln!(
+    output::print(
         out,
-        "wrote {} (paths over time: {count})",
-        shown_path(&args.output)
+        [format!(
+            "wrote {} (paths over time: {count})",
+            shown_path(&args.output)
+        )],
     )?;
     if count > MAX_PICTURE_GRAPHS {
-        writeln!(
+        output::print(
             out,
-            "note: drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
+            [format!(
+                "note: drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
+            )],
         )?;
     }
     for note in &history.notes {
-        writeln!(out, "note: {note}")?;
+        output::print(out, [Message::note(note)])?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -75,19 +75,11 @@ impl PlacementReport<'_> {
         let mut text = String::new();
         // Writing to a string cannot fail.
         let _ = self.write(&mut text, explained);
-        text
+        text.trim_start().to_owned()
     }
 
     fn write(&self, text: &mut String, explained: bool) -> std::fmt::Result {
         let after = self.value(&self.decision.placed.placement);
-        writeln!(
-            text,
-            "policy     {} ({:.1} ms)",
-            self.decision.name,
-            self.decision.took.as_secs_f64() * 1000.0
-        )?;
-        writeln!(text, "cost       {}", self.headline())?;
-        writeln!(text, "before     {}", self.initial_description())?;
         self.write_nodes(text)?;
         if self.decision.placed.makeshift > 0 {
             let fallbacks = self.decision.placed.makeshift;
@@ -116,8 +108,7 @@ impl PlacementReport<'_> {
             }
             writeln!(
                 text,
-                "Each gain assumes that the moves above it were made. A move without gain frees \
-                 capacity or enables another move."
+                "Gains assume the moves above. A move without gain frees capacity or enables another."
             )?;
         } else if after.moves == 0 && self.problem.current().is_some() {
             writeln!(text, "\nNo moves are recommended.")?;
@@ -125,6 +116,15 @@ impl PlacementReport<'_> {
         if explained {
             self.write_reasons(text)?;
         }
+
+        writeln!(
+            text,
+            "\npolicy     {} ({:.1} ms)",
+            self.decision.name,
+            self.decision.took.as_secs_f64() * 1000.0
+        )?;
+        writeln!(text, "before     {}", self.initial_description())?;
+        writeln!(text, "cost       {}", self.headline())?;
         for shortage in self.shortages() {
             writeln!(text, "\nDoes not fit: {}", OneLine(shortage))?;
         }

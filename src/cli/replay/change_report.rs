@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::cli::hold;
+use longhaul_console::output;
 use longhaul_core::formats::WithFormat;
 use longhaul_network::intended::{NetworkChanges, Rules, link_notes};
 use longhaul_network::timeline::Timeline;
@@ -19,11 +19,11 @@ pub(super) fn report_first_changes(
     let first = timeline.intent(0);
     let rows = (0..scope.nodes.len()).map(|from| first.row(&scope.nodes, from));
     let changes = testbed.changes_to(&rules.rows(&scope, &rows.collect::<Vec<_>>()))?;
-    hold::print_notes(changes.notes(is_dry_run));
+    output::eprint(changes.notes(is_dry_run));
     if !rules.is_empty() {
         let note = "note: partitions and manual overrides from `set` still apply on top of the \
                     timeline; `longhaul status` lists them";
-        hold::print_notes([note.to_owned()]);
+        output::eprint([note.to_owned()]);
     }
     Ok(changes)
 }
@@ -47,5 +47,5 @@ pub(super) fn print_link_notes(timeline: &Timeline) {
             paths.iter().map(|(ends, path)| (*ends, path)),
         )
     });
-    hold::print_notes(notes.find(|notes| !notes.is_empty()).unwrap_or_default());
+    output::eprint(notes.find(|notes| !notes.is_empty()).unwrap_or_default());
 }

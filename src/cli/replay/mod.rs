@@ -2,6 +2,7 @@
 //! clock.
 
 mod change_report;
+mod console;
 mod dry_run_preview;
 mod measure_args;
 pub(super) mod timeline_args;
@@ -14,6 +15,7 @@ use anyhow::ensure;
 use clap::Args;
 
 use self::change_report::{print_link_notes, report_first_changes, with_changes};
+use self::console::{ReplayConsole, summarize};
 use self::measure_args::MeasureArgs;
 use self::timeline_args::TimelineArgs;
 use super::apply_and_clear::claim;
@@ -25,15 +27,16 @@ use super::output_formatting::backends;
 use super::shared_args::{DelayLineArgs, NodeBackendArgs};
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::entry_points::lab_environment;
+use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_measure::Verdict;
 use longhaul_network::intended::Rules;
 use longhaul_network::timeline::Timeline;
 use longhaul_replay::loading::LoadedTimeline;
 use longhaul_replay::{
-    BackgroundMeasurement, MeasuredReplay, NetworkFileSettings, ReplayEndReason, ReplayFrontend,
-    ReplayTracker,
+    BackgroundMeasurement, MeasuredReplay, NetworkFileSettings, ReplayEndReason, ReplayTracker,
 };
 use longhaul_report::replay::plan_line;
 use longhaul_shaping::{BackendChoice, Row};
@@ -74,14 +77,13 @@ pub(super) struct ReplayArgs {
     timeline: TimelineArgs,
     #[command(flatten)]
     target: TestbedSelectionArgs,
-    /// Run the replay in a temporary lab, even if another one is running
+    /// Use a temporary lab, even if another one is running
     #[arg(long, conflicts_with_all = ["dry_run", "remote"])]
     lab: bool,
-    /// Print what each step would change, without applying it. With --name, --hosts or --kube, also
-    /// check that the nodes support every step
+    /// Only print what each step would change, and check it against the testbed, if one is named
     #[arg(long)]
     dry_run: bool,
-    /// Run the replay in the background; stop it early with `longhaul clear` or `longhaul apply`
+    /// Run in the background, until `clear` or `apply`
     #[arg(long, conflicts_with_all = ["lab", "dry_run", "json"])]
     detach: bool,
     /// Replay in the background, and remove the delays after this time, such as 2h (not for labs)
@@ -108,6 +110,9 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
     args.lab |= args.is_lab_implied;
     let args = &args;
     args.line.check(args.lab)?;
+    if let Some(name) = args.timeline.lab_named_as_file() {
+        anyhow::bail!("`{name}` is a lab, not a file; to replay on it, use --name {name}");
+    }
     let needs_no_testbed = args.lab || args.dry_run;
     let selection = (!needs_no_testbed || args.target.is_named())
         .then(|| args.target.select(&args.kube))
@@ -161,9 +166,7 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         exclusions: testbed.protected().concat(),
         ..Row::default()
     };
-    for line in testbed.notes(&[protected]) {
-        writeln!(out, "{line}")?;
-    }
+    output::print(out, testbed.notes(&[protected]))?;
     let code = ReplaySession {
         args,
         timeline: &timeline,
@@ -205,13 +208,21 @@ impl ReplayArgs {
         }
     }
 
+    /// Names the testbed, unless its name is random.
+    fn describe(&self, testbed: &ConnectedTestbed) -> String {
+        if self.lab && !self.is_lab_implied && !output::is_verbose() {
+            return "a temporary lab".to_owned();
+        }
+        testbed.to_string()
+    }
+
     fn temporary_lab(&self, loaded: &LoadedTimeline) -> anyhow::Result<ConnectedTestbed> {
         let names = &loaded.names();
         let mut name = format!("replay-{}-{}", self.timeline.stem(), std::process::id());
         if self.is_lab_implied {
             // Other commands then find it without `--name`.
             name = self.timeline.stem();
-            hold::print_notes([format!(
+            output::eprint([format!(
                 "note: no lab is running, so this starts `{name}` until the replay ends; run programs \
                  in it with `longhaul lab exec NODE -- COMMAND`"
             )]);
@@ -269,36 +280,31 @@ impl ReplaySession<'_> {
         testbed.testbed().release();
         let ((backends, measurement, begun), changes) = begun?;
         let plan = plan_line(timeline);
-        writeln!(out, "replay on {testbed}: {plan}, backend {backends}")?;
         let tcp = testbed.tcp();
-        let shown = tcp
-            .as_ref()
-            .filter(|_| args.lab)
-            .map(|tcp| format!("TCP: {tcp}"));
-        for line in shown
-            .into_iter()
-            .chain(self.settings.tcp_note(tcp.as_ref()))
-        {
-            writeln!(out, "{line}")?;
-        }
-        out.flush()?;
+        let mut opening = vec![
+            Message::result(format!("replay on {}: {plan}", args.describe(testbed))),
+            Message::detail(format!("backend {backends}")),
+        ];
+        opening.extend(tcp.iter().map(|tcp| Message::detail(format!("TCP: {tcp}"))));
+        opening.extend(labelled(self.settings.tcp_note(tcp.as_ref())));
+        output::print(out, opening)?;
         if args.detach || args.stay.is_some() {
             return self.detach(testbed, out);
         }
         let keeps_history = measure.measure || args.json.is_wanted();
         let mut tracker = ReplayTracker::new(timeline, begun, keeps_history);
         let to_the_end = args.lab || measurement.is_some();
-        let ending = tracker.run(testbed, &ReplayConsole(&signals), to_the_end, out)?;
-        for line in tracker.lines() {
-            writeln!(out, "{line}")?;
-        }
-        hold::print_events(testbed.find_newcomers(true)?);
-        let is_uninterrupted = hold::report_gaps(testbed, out)?;
-        let mut verdict = if tracker.failed() || !is_uninterrupted {
-            Verdict::Fail
-        } else {
-            Verdict::Pass
+        let mut console = ReplayConsole {
+            signals: &signals,
+            out,
         };
+        let ending = tracker.run(testbed, &mut console, to_the_end)?;
+        hold::print_events(testbed.find_newcomers(true)?);
+
+        let gaps = hold::gap_messages(testbed);
+        let has_failed = tracker.failed() || !gaps.is_empty();
+        let mut messages = [tracker.messages(measure.measure), gaps].concat();
+        let mut judged = Ok(Verdict::Pass);
         if let (Some(measurement), Some(folder), Some(before)) = (measurement, &folder, before) {
             let (options, mut measured) = match ending {
                 ReplayEndReason::Over => measurement.finish()?,
@@ -310,7 +316,7 @@ impl ReplaySession<'_> {
             let after = TestbedStatus::query(testbed.testbed())?;
             let real = RealDelays::recorded(testbed, &after.statuses);
             measured.collected.samples = real.subtracted_from(&measured.collected.samples);
-            hold::print_notes(real.note());
+            messages.extend(real.note());
             let applied_before = applied_matrix(testbed.nodes(), &before.statuses)?;
             let evidence = MeasuredReplay {
                 tolerance: measure.tolerance.0,
@@ -328,8 +334,9 @@ impl ReplaySession<'_> {
                 settings: self.settings,
                 tcp,
             };
-            verdict = verdict.max(evidence.conclude(folder, out)?);
+            judged = evidence.conclude(folder, &mut messages);
         }
+        let verdict = summarize(messages, has_failed, judged, out)?;
         args.json
             .write(|| with_changes(formats::REPLAY, tracker.json(None), &changes))?;
         self.end(testbed, &ending, verdict, &signals, out)
@@ -395,9 +402,11 @@ impl ReplaySession<'_> {
         let end = self.timeline.end();
         if end.is_none_or(|end| end.as_duration() > stay) {
             let stay = humantime::format_duration(stay);
-            writeln!(
+            output::print(
                 out,
-                "note: the timeline is longer than --for, so the replay stops after {stay}"
+                [format!(
+                    "note: the timeline is longer than --for, so the replay stops after {stay}"
+                )],
             )?;
         }
         Ok(code)
@@ -419,12 +428,12 @@ impl ReplaySession<'_> {
         match end_reason {
             ReplayEndReason::Stopped => return stopped_externally(),
             ReplayEndReason::Signal(_) if self.args.lab => {
-                writeln!(out, "stopped; removing the lab")?;
+                output::print(out, ["stopped; removing the lab"])?;
             }
             ReplayEndReason::Signal(_) if keeps_delays && !measured => {
-                writeln!(
+                output::print(
                     out,
-                    "stopped; the current delays remain until `longhaul apply` or `clear`"
+                    ["stopped; the current delays remain until `longhaul apply` or `clear`"],
                 )?;
             }
             ReplayEndReason::Signal(_) => {
@@ -433,7 +442,12 @@ impl ReplaySession<'_> {
                 } else {
                     " that could be reached"
                 };
-                writeln!(out, "stopped; removed the delays from every node{which}")?;
+                output::print(
+                    out,
+                    [format!(
+                        "stopped; removed the delays from every node{which}"
+                    )],
+                )?;
             }
             ReplayEndReason::Over if keeps_delays => {}
             ReplayEndReason::Over if measured => succeeded &= hold::clear(testbed, out)?,
@@ -447,19 +461,6 @@ impl ReplaySession<'_> {
             _ if succeeded => exit_code(verdict),
             _ => ExitCode::from(1),
         })
-    }
-}
-
-/// Connects a replay to the signals and the terminal of this process.
-struct ReplayConsole<'a>(&'a SignalQueue);
-
-impl ReplayFrontend for ReplayConsole<'_> {
-    fn wait_for_signal(&self, timeout: Duration) -> Option<u8> {
-        self.0.wait(timeout)
-    }
-
-    fn show(&self, events: Vec<MonitorEvent>) {
-        hold::print_events(events);
     }
 }
 

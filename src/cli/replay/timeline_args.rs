@@ -93,6 +93,14 @@ impl TimelineArgs {
         }
     }
 
+    /// Returns the running lab whose name stands in place of the first file, as in `--lab net`.
+    pub(super) fn lab_named_as_file(&self) -> Option<String> {
+        let missing = self.files.first().filter(|file| !file.exists())?;
+        longhaul_testbed::lab::living()
+            .into_iter()
+            .find(|name| missing.as_os_str() == name.as_str())
+    }
+
     /// Reads all files of the timeline. If `nodes` is given, matrices may specify delays between
     /// the members' regions.
     pub(in crate::cli) fn load(

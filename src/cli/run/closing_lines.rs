@@ -4,6 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use super::RunArgs;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::virtual_time::RecordingMode;
 use longhaul_experiment::execute::{FailedTrial, RunSummary};
@@ -13,9 +15,10 @@ use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::session::RunSession;
 
-/// Prints the number of trials and what to do next, and returns the exit code.
+/// Prints the number of trials, the `answer` and what to do next, and returns the exit code.
 pub(super) fn finish(
     summary: &RunSummary,
+    mut answer: Vec<Message>,
     args: &RunArgs,
     session: &RunSession,
     out: &mut dyn Write,
@@ -31,15 +34,15 @@ pub(super) fn finish(
         .filter(|trial| is_virtual || is_violation(&trial.why))
         .count();
     let count = summary.run + summary.failed.len() - session.kept_violations();
-    writeln!(
-        out,
+    answer.push(Message::pointer(format!(
         "{} run; results are in {}",
         counted(count, "trial"),
         folder.display()
-    )?;
+    )));
+    output::summarize(out, summary.left == 0, answer)?;
     if summary.left == 0 {
         if args.until_failure {
-            writeln!(out, "no trial failed")?;
+            output::print(out, ["no trial failed"])?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -142,13 +145,12 @@ pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
             }
             more => format!("\n  {} of {strategy} failed", counted(more, "more trial")),
         };
-        let _ = writeln!(
-            crate::cli::terminal::errors(),
+        output::eprint([Message::failure(format!(
             "trial {} ({strategy}): {}\n  details: {}{others}",
             first.id,
             first.why,
             folder.display()
-        );
+        ))]);
     }
 }
 

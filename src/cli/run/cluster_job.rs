@@ -9,7 +9,8 @@ use clap::builder::PossibleValuesParser;
 
 use super::RunArgs;
 use crate::cli::merge::{report, resume_command, trials_left};
-use crate::cli::terminal;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::engine::{ENGINES, JobEngine, first_error};
 use longhaul_experiment::plural::counted;
@@ -70,9 +71,16 @@ pub(super) fn conclude(
     let (JobOutcome::Merged(summary) | JobOutcome::Cancelled(summary)) = outcome else {
         return Ok(ExitCode::SUCCESS);
     };
-    report(summary, run, out)?;
+    let answer = report(summary, run, out)?;
     if summary.missing.is_empty() {
-        writeln!(out, "all trials have run; results are in {}", run.display())?;
+        output::print(
+            out,
+            [format!(
+                "all trials have run; results are in {}",
+                run.display()
+            )],
+        )?;
+        output::print(out, answer)?;
         return Ok(ExitCode::SUCCESS);
     }
     let left = trials_left(summary, run)?;
@@ -81,7 +89,7 @@ pub(super) fn conclude(
     }
     let error = first_error(run).filter(|_| matches!(outcome, JobOutcome::Merged(_)));
     if let Some((log, error)) = &error {
-        writeln!(terminal::errors(), "{}: {error}", log.display())?;
+        output::eprint([Message::failure(format!("{}: {error}", log.display()))]);
     }
     let image = args
         .job

@@ -1,11 +1,8 @@
 //! Prints the results of replaying and shrinking the failures that a search has found.
 
-use std::io::{self, IsTerminal, Write};
-use std::time::Instant;
+use std::io::Write;
 
-use super::progress_lines::{LINE_INTERVAL, LineSchedule};
 use crate::cli::progress::Progress;
-use crate::cli::terminal;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::FailedTrial;
@@ -22,17 +19,10 @@ pub(super) fn examine(
     failed: &[FailedTrial],
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let started = Instant::now();
-    let schedule = LineSchedule::starting_at(LINE_INTERVAL);
     for trial in session.begin_examination(failed) {
         out.flush()?;
         let progress = Progress::new();
-        let found = session.examine(directory, trial, &|step| {
-            progress.set_step(step);
-            if !io::stderr().is_terminal() && schedule.take_due(started.elapsed()) {
-                let _ = writeln!(terminal::errors(), "{step}");
-            }
-        });
+        let found = session.examine(directory, trial, &|step| progress.set_step(step));
         progress.finish();
         let Some(found) = found? else {
             return Ok(());

@@ -23,8 +23,10 @@ use super::paper_example::PaperExample;
 use super::plan::PlanOverrideArgs;
 use super::shell_completion;
 use super::signal_handler::EndEarly;
-use super::testbed_selection::RemoteTestbedArgs;
+use super::testbed_selection::{RemoteTestbedArgs, hide_for_plans};
 use super::virtual_time::VirtualTimeArgs;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::Shard;
 use longhaul_experiment::execute;
@@ -58,6 +60,7 @@ Kubernetes options select.
 Ctrl-C stops the run: running simulations finish, but a lab trial is abandoned. Continue with
 --resume. The lab is always removed, even if the run is killed.
 Exit code: 0 every trial ran, 1 some failed or remain (also after Ctrl-C) or --until-decided reached its limit, 2 invalid plan or system error.")]
+#[command(mut_args(hide_for_plans))]
 #[allow(clippy::struct_excessive_bools)] // They are flags.
 pub(super) struct RunArgs {
     /// Plan file (YAML)
@@ -186,23 +189,25 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
     if args.dry_run {
         let trials = prepared.trials()?;
-        out.write_all(super::plan::overview(plan, &trials).as_bytes())?;
+        output::print(out, super::plan::overview(plan, &trials).lines())?;
         if plan.testbed.is_real_time() {
-            writeln!(
+            output::print(
                 out,
-                "  {}, the trials take {}",
-                plan.testbed.labels().there,
-                execute::about(execute::estimate(plan, &trials))
+                [format!(
+                    "  {}, the trials take {}",
+                    plan.testbed.labels().there,
+                    execute::about(execute::estimate(plan, &trials))
+                )],
             )?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     if args.until_decided.is_none() {
         let notes = super::plan::note_lines(&plan.undecidable_claims());
-        write!(super::terminal::errors(), "{notes}")?;
+        output::eprint(notes.lines());
     }
     let notes = super::plan::note_lines(&early_notes(args, plan));
-    write!(super::terminal::errors(), "{notes}")?;
+    output::eprint(notes.lines());
     let mut session = RunSession::new(prepared)?;
     // Block signals before any thread starts, so that none of them receives one.
     stop_on_signal(&session)?;
@@ -213,10 +218,13 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     let Some(undecided) = outcome.undecided else {
         return Ok(code);
     };
-    writeln!(
+    output::summarize(
         out,
-        "{}",
-        progress_lines::unclear_claims(undecided, session.plan().repetitions)
+        undecided == 0,
+        [Message::verdict(progress_lines::unclear_claims(
+            undecided,
+            session.plan().repetitions,
+        ))],
     )?;
     Ok(ExitCode::from(u8::from(undecided > 0)))
 }
@@ -264,29 +272,38 @@ fn conclude(
     // Use the description stored when the run began, so that `longhaul report` gives the same
     // result.
     let (directory, description) = RunDirectory::existing(folder)?;
+    let mut answer = Vec::new();
     match args.shard {
-        Some(shard) => writeln!(
+        Some(shard) => output::print(
             out,
-            "shard {shard}; use `longhaul merge` to combine the shards and write the report"
+            [format!(
+                "shard {shard}; use `longhaul merge` to combine the shards and write the report"
+            )],
         )?,
         None if !selected.is_empty() && !args.resume => {
             let mut records = directory.records()?;
             records.retain(|record| selected.contains(&record.id));
-            write!(out, "{}", report::trial_summary(&description, &records))?;
+            output::print(out, report::trial_summary(&description, &records).lines())?;
             report::make(&directory, &description)?.write(folder, PageFormat::default())?;
         }
         None => {
             let mut report = report::make(&directory, &description)?;
             report.omit_notes(&early_notes(args, session.plan()));
-            super::report::print_and_write(&report, folder, PageFormat::default(), out)?;
+            let written = super::report::print_and_write(
+                &report,
+                folder,
+                PageFormat::default(),
+                summary.left == 0,
+                out,
+            )?;
+            output::print(out, [Message::detail(written)])?;
+            answer = report.answer();
         }
     }
     print_failures(&summary.failed, &directory);
     print_match(session, out)?;
     if session.options().is_search() {
-        for line in report::injected(&directory, &description)? {
-            writeln!(out, "{line}")?;
-        }
+        output::print(out, report::injected(&directory, &description)?)?;
         failure_search::examine(session, &directory, &summary.failed, out)?;
     }
     if session.known_failures() > 0 && summary.left == 0 {
@@ -297,7 +314,7 @@ fn conclude(
         )?;
         return Ok(ExitCode::from(1));
     }
-    finish(&summary, args, session, out)
+    finish(&summary, answer, args, session, out)
 }
 
 /// Stops the session at the first Ctrl-C or `SIGTERM`. A second signal exits at once.
@@ -311,10 +328,9 @@ fn stop_on_signal(session: &RunSession) -> anyhow::Result<()> {
     SignalQueue::take_only(&[Signal::SIGINT, Signal::SIGTERM])?.end_early(move || {
         set.store(true, Ordering::Relaxed);
         // Print on a separate line, below the progress bar.
-        let _ = writeln!(
-            super::terminal::errors(),
+        output::eprint([format!(
             "\nstopping: {what}; press Ctrl-C again to exit at once"
-        );
+        )]);
     })?;
     Ok(())
 }

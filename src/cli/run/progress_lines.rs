@@ -1,7 +1,7 @@
 //! Prints the progress of a run.
 
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 
 use super::cluster_job::attach_command;
 use crate::cli::progress::TrialProgress;
-use crate::cli::terminal;
+use longhaul_console::output;
 use longhaul_core::sanitize::shown_path;
 use longhaul_experiment::execute::about;
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::session::{SessionEvent, SessionObserver, TrialObserver};
 
-/// Without a terminal, shorter runs print no progress.
+/// Shorter runs print no lines of progress.
 const LONG_RUN: Duration = Duration::from_secs(60);
 
 /// Minimum time between two lines of progress.
-pub(super) const LINE_INTERVAL: Duration = Duration::from_secs(10);
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct ProgressPrinter<'a> {
     pub(super) out: &'a mut dyn Write,
@@ -54,9 +54,9 @@ impl SessionObserver for ProgressPrinter<'_> {
     }
 
     fn begin_trials(&mut self, count: usize, duration: Option<Duration>) -> Arc<dyn TrialObserver> {
-        let log = (!io::stderr().is_terminal()).then(|| ProgressLog::new(count, duration));
+        let log = output::is_verbose().then(|| ProgressLog::new(count, duration));
         if let Some(whole) = duration.filter(|whole| log.is_some() && *whole >= LONG_RUN) {
-            let _ = writeln!(terminal::errors(), "{}", progress_line(0, count, whole));
+            output::eprint([progress_line(0, count, whole)]);
         }
         let bar = match duration {
             Some(duration) => TrialProgress::timed(count, duration),
@@ -76,20 +76,20 @@ pub(super) fn unclear_claims(count: usize, repetitions: u32) -> String {
 }
 
 /// Limits the rate of progress lines.
-pub(super) struct LineSchedule {
+struct LineSchedule {
     /// Earliest time of the next line, in seconds since the start.
     next: AtomicU64,
 }
 
 impl LineSchedule {
-    pub(super) fn starting_at(first: Duration) -> Self {
+    fn starting_at(first: Duration) -> Self {
         Self {
             next: AtomicU64::new(first.as_secs()),
         }
     }
 
     /// Returns `true` if a line is due, and then schedules the next.
-    pub(super) fn take_due(&self, elapsed: Duration) -> bool {
+    fn take_due(&self, elapsed: Duration) -> bool {
         let is_due = elapsed.as_secs() >= self.next.load(Ordering::Relaxed);
         if is_due {
             self.next
@@ -99,7 +99,7 @@ impl LineSchedule {
     }
 }
 
-/// Progress in whole lines, for pipes and files, which cannot show a bar.
+/// Progress in whole lines, for `-v`, whose log would break a bar.
 struct ProgressLog {
     count: usize,
     started: Instant,
@@ -153,12 +153,12 @@ impl TrialObserver for TrialBar {
         if let Some(log) = &self.log
             && let Some(line) = log.count_trial(log.started.elapsed())
         {
-            let _ = writeln!(terminal::errors(), "{line}");
+            output::eprint([line]);
         }
     }
 
     fn waiting(&self, reason: &str) {
-        let _ = writeln!(terminal::errors(), "waiting: {reason}");
+        output::eprint([format!("waiting: {reason}")]);
     }
 
     fn finish(&self) {
@@ -178,7 +178,7 @@ fn print_copies(files: &BTreeSet<PathBuf>, out: &mut dyn Write) -> io::Result<()
         names.push(format!("and {} more, see inputs.json", files.len() - SHOWN));
     }
     if !names.is_empty() {
-        writeln!(out, "copied into inputs/: {}", names.join(", "))?;
+        output::print(out, [format!("copied into inputs/: {}", names.join(", "))])?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 mod output_files;
 mod run_verification;
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
@@ -14,31 +14,23 @@ use clap::Args;
 use super::exit_codes::exit_code;
 use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
+use super::measurement_output::MeasurementOutput;
 use super::progress::Progress;
 use super::shared_args::{
     DelayLineArgs, MatrixInputArgs, NodeBackendArgs, ProbeArgs, ToleranceArg,
 };
-use super::terminal;
 use super::testbed_selection::RemoteTestbedArgs;
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::large_packet_results::large_lines;
-use longhaul_report::link_results::link_lines;
-use longhaul_report::rate_check_results::rate_lines;
-use longhaul_report::verdict_text::{cause_lines, summary_line_with_links};
-use longhaul_report::{impairment_table, path_tables};
+use longhaul_report::measurement_summary::MeasurementSummary;
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::port::{ConnectPurpose, TestbedSelection};
 use longhaul_uml::{OUT, copy_tree, is_inside};
 use output_files::VerifyOutput;
 use run_verification::VerifyResult;
-
-/// Maximum number of nodes for which every path is printed; larger labs print only the worst paths.
-const PRINT_ALL_NODES: usize = 12;
-
-/// Number of worst paths printed for a lab with more than [`PRINT_ALL_NODES`] nodes.
-const WORST_PATHS: usize = 20;
 
 /// Emulate a delay matrix, and check the latency of every path.
 #[derive(Debug, Args)]
@@ -110,24 +102,32 @@ fn run_virtual(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     args.json.check()?;
     let started = SystemTime::now();
     let seed = args.probes.seed();
-    let mut text = args.json.text(out);
+    let mut inner = Vec::new();
     let finished = match args
         .kernel
-        .run_inside(seed, DEFAULT_LIMIT, false, &mut text)?
+        .run_inside(seed, DEFAULT_LIMIT, false, &mut inner)?
     {
         Ok(finished) => finished,
         Err(code) => return Ok(code),
     };
+
+    // The inner command ends with its verdict, which belongs below the name of the folder.
+    let inner = String::from_utf8_lossy(&inner);
+    let (findings, verdict) = inner.split_at(inner.trim_end().rfind('\n').map_or(0, |end| end + 1));
+    let mut text = args.json.text(out);
+    let printed = text.write_all(findings.as_bytes());
     if let Ok(result) = std::fs::read_to_string(finished.out().join("result.json")) {
         let folder =
             output_directory::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)?;
         let moved = output_directory::begin(&folder, OutputCommand::Verify)?;
         copy_tree(&finished.out(), &folder)?;
         args.json.write(|| result)?;
-        writeln!(text, "{}", time_line(&finished, seed))?;
-        write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
-        writeln!(text, "files: {}", folder.display())?;
+        let mut messages = output_directory::pointers(&folder, moved.as_deref());
+        messages.push(Message::result(time_line(&finished, seed)));
+        output::summarize(&mut text, finished.code == 0, messages)?;
     }
+    printed?;
+    text.write_all(verdict.as_bytes())?;
     Ok(ExitCode::from(finished.code))
 }
 
@@ -162,10 +162,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let matrix = intended.matrix();
     let (trial, interrupt) = run_verification::run(args, &intended, hosts)?;
     let Some(result) = trial else {
-        writeln!(
-            terminal::errors(),
-            "interrupted before the delays were measured; no files were written"
-        )?;
+        output::eprint(["interrupted before the delays were measured; no files were written"]);
         return Ok(interrupt.exit_code().unwrap_or(ExitCode::from(2)));
     };
     let evidence = VerifyOutput {
@@ -176,83 +173,54 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         notes: &notes,
         started,
     };
+
+    let parts = describe(matrix, &result);
+    let findings = [parts.tables, parts.findings].concat();
+    let mut closing = vec![Message::verdict(parts.verdict)];
     if args.is_virtual {
         // The outer command, which started this kernel, moves the files and writes the JSON.
-        print_all(out, matrix, &result)?;
+        output::summarize(out, parts.has_passed, [findings, closing].concat())?;
         evidence.write(Path::new(OUT))?;
         return Ok(exit_code(result.comparison.verdict));
     }
+
     // Print first, as the disk may be full. A closed pipe, as in `… | head`, must not prevent
     // writing the files.
     let mut text = args.json.text(out);
-    let printed = print_all(&mut text, matrix, &result);
+    let printed = output::summarize(&mut text, parts.has_passed, findings);
     let progress = Progress::new();
     progress.set_step("writing the files");
     let written = output_directory::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)
         .map_err(anyhow::Error::from)
         .and_then(|folder| evidence.write(&folder).map(|moved| (folder, moved)));
-    args.json.write(|| evidence.result_json())?;
+    let json = args.json.write(|| evidence.result_json());
     progress.finish();
-    let (folder, moved) = written?;
-    printed?;
-    write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
-    writeln!(text, "files: {}", folder.display())?;
+
+    if let Ok((folder, moved)) = &written {
+        closing.extend(output_directory::pointers(folder, moved.as_deref()));
+    }
+    let closed = output::summarize(&mut text, parts.has_passed, closing);
+    json?;
+    written?;
+    printed.and(closed)?;
     Ok(interrupt
         .exit_code()
         .unwrap_or_else(|| exit_code(result.comparison.verdict)))
 }
 
-fn print_all(
-    out: &mut dyn Write,
-    matrix: &DelayMatrix,
-    result: &VerifyResult,
-) -> anyhow::Result<()> {
-    print_tables(out, matrix, result)?;
-    let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
-    let outcome: Vec<_> = result
+fn describe(matrix: &DelayMatrix, result: &VerifyResult) -> MeasurementOutput {
+    let mut summary = MeasurementSummary::new(matrix.names(), &result.comparison, &result.check);
+    summary.links = &result.links;
+    let outcomes: Vec<_> = result
         .outcome
         .iter()
         .map(|(_, applied)| applied.clone())
         .collect();
-    let missing = path_tables::missing_lines(matrix.names(), &result.comparison.missing);
-    let large = large_lines(matrix.names(), &result.check.large);
-    let mut lines = vec![summary_line_with_links(
-        &result.comparison,
-        &result.check,
-        &result.links,
-    )];
-    lines.extend(cause_lines(&result.comparison));
-    lines.extend(missing.into_iter().chain(large));
-    lines.extend(rate_lines(matrix.names(), &result.check.rates));
-    lines.extend(link_lines(&result.links));
-    lines.extend(impairment_table::beyond_lines(&result.check));
-    lines.extend(result.caveats());
-    lines.push(backends_in_words(&outcome));
-    for line in lines {
-        writeln!(out, "{}", terminal::hanging("", &line, 0, columns))?;
-    }
-    Ok(out.flush()?)
-}
 
-fn print_tables(
-    out: &mut dyn Write,
-    matrix: &DelayMatrix,
-    result: &VerifyResult,
-) -> anyhow::Result<()> {
-    let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
-    let names = matrix.names();
-    let comparison = &result.comparison;
-    let mut max_paths = WORST_PATHS;
-    if matrix.len() <= PRINT_ALL_NODES {
-        max_paths = usize::MAX;
-        if let Some(pairs) = path_tables::matrix_table(names, comparison, columns) {
-            writeln!(out, "{pairs}")?;
-        }
-    }
-    let paths = path_tables::path_table(names, comparison, max_paths, columns);
-    writeln!(out, "{paths}")?;
-    if let Some(table) = impairment_table::beyond_table(names, &result.check, max_paths, columns) {
-        writeln!(out, "{table}")?;
-    }
-    Ok(())
+    let mut parts = MeasurementOutput::new(&summary, result.is_complete);
+    parts.findings.extend(result.caveats());
+    parts
+        .findings
+        .push(Message::detail(backends_in_words(&outcomes)));
+    parts
 }

@@ -1,6 +1,5 @@
 //! One verification: starts a lab, measures the baseline, applies the matrix and measures again.
 
-use std::io::{self, IsTerminal, Write};
 use std::num::NonZero;
 use std::time::{Duration, SystemTime};
 
@@ -8,10 +7,10 @@ use super::VerifyArgs;
 use crate::cli::interrupt_handler::InterruptHandler;
 use crate::cli::lab_programs;
 use crate::cli::progress::Progress;
-use crate::cli::terminal;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_agent::protocol::ApplyOutcome;
 use longhaul_core::host_info::NoiseMeter;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
@@ -21,7 +20,9 @@ use longhaul_network::intended::IntendedNetwork;
 use longhaul_report::{HostNoise, ProbeQuality};
 use longhaul_shaping::KernelCapabilities;
 use longhaul_testbed::MeasurementData;
-use longhaul_testbed::judgement::{EmulationFaults, UnverifiedProperty, caveats, drops_note};
+use longhaul_testbed::judgement::{
+    EmulationFaults, UnverifiedProperty, caveat_messages, drops_note,
+};
 use longhaul_testbed::lab::{EffectiveTcpSettings, Lab, LabOptions, unapplied_tcp_note};
 use longhaul_testbed::port::{ConnectedTestbed, this_command};
 use longhaul_testbed::verification::{
@@ -49,7 +50,9 @@ pub(super) struct VerifyResult {
     pub(super) links: Vec<LinkVerdict>,
     /// Further notes for the user, such as caveats on the verdicts and the location of program
     /// logs.
-    expectation: Vec<String>,
+    expectation: Vec<Message>,
+    /// False if the network has properties that no probe can judge.
+    pub(super) is_complete: bool,
     /// Configured properties that the measurement could not verify.
     pub(super) unverified: Vec<UnverifiedProperty>,
     /// Baseline delays, measured without impairments.
@@ -88,7 +91,7 @@ impl VerifyResult {
     }
 
     /// Returns caveats on the results; empty if there are none.
-    pub(super) fn caveats(&self) -> Vec<String> {
+    pub(super) fn caveats(&self) -> Vec<Message> {
         let slowed = self.slowed.map(|took| {
             let interval = self.interval;
             let took = took.as_secs();
@@ -114,17 +117,17 @@ impl VerifyResult {
         let short = paths.map(|paths| {
             format!(
                 "note: {paths} shorter than the tolerance of {tolerance} and would pass even \
-                 without a delay; check the error column instead of the verdict"
+                 without a delay; lower --tolerance to judge such paths"
             )
         });
         let base = self.subtracted.then(|| {
             "note: each path's baseline (its median without delays) was subtracted".to_owned()
         });
-        caveats(&self.measurement, self.faults)
+        caveat_messages(&self.measurement, self.faults)
             .into_iter()
-            .chain(slowed)
-            .chain(short)
-            .chain(base)
+            .chain(slowed.map(Message::context))
+            .chain(labelled(short))
+            .chain(base.map(Message::context))
             .chain(self.expectation.iter().cloned())
             .collect()
     }
@@ -138,23 +141,16 @@ fn unique_name() -> String {
     format!("verify-{}-{:08x}", std::process::id(), now.subsec_nanos())
 }
 
-/// Minimum expected duration for which a notice is printed when there is no progress bar.
-const MIN_ANNOUNCED_DURATION: Duration = Duration::from_secs(5);
-
-/// Prints the expected duration of a long verification if standard error is not a terminal.
+/// Logs the expected duration, as `-v` has no progress bar.
 fn announce_duration(args: &VerifyArgs, matrix: &DelayMatrix) {
     let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
     let duration = expected_duration(matrix.len(), args.probes.options(matrix), cpus);
-    if duration >= MIN_ANNOUNCED_DURATION && !args.is_virtual && !io::stderr().is_terminal() {
-        let paths = matrix.len() * matrix.len().saturating_sub(1);
-        // Standard error may be closed.
-        let _ = writeln!(
-            terminal::errors(),
-            "verifying {paths} paths with {} probes each; this takes about {} s",
-            args.probes.probes(matrix),
-            duration.as_secs()
-        );
-    }
+    tracing::debug!(
+        "verifying {} paths with {} probes each; this takes about {} s",
+        matrix.len() * matrix.len().saturating_sub(1),
+        args.probes.probes(matrix),
+        duration.as_secs()
+    );
 }
 
 /// Verifies `intended` on `hosts`, or in a new lab. The trial is `None` if it was interrupted
@@ -226,10 +222,14 @@ pub(super) fn run(
         outcome.expected.confirm_lab(intended, &outcome.check);
     }
     let mut expectation = notes(&outcome, intended);
-    expectation.extend(tcp.as_ref().map(|tcp| format!("TCP: {tcp}")));
-    expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
+    expectation.extend(
+        tcp.as_ref()
+            .map(|tcp| Message::detail(format!("TCP: {tcp}"))),
+    );
+    expectation.extend(labelled(unapplied_tcp_note(intended.tcp(), tcp.as_ref())));
     expectation.extend(left_out);
-    expectation.extend(logs.map(|logs| format!("program logs: {}", logs.display())));
+    expectation
+        .extend(logs.map(|logs| Message::pointer(format!("program logs: {}", logs.display()))));
     let result = VerifyResult {
         slowed: (outcome.interval > args.probes.options(matrix).interval)
             .then_some(outcome.measurement.took),
@@ -242,6 +242,7 @@ pub(super) fn run(
             .expected
             .unjudged(&outcome.comparison, &outcome.check),
         expectation,
+        is_complete: outcome.expected.is_covered_by(&outcome.check),
         comparison: outcome.comparison,
         check: outcome.check,
         links: outcome.links,
@@ -271,10 +272,15 @@ fn programs(
 }
 
 /// Returns notes on dropped packets and on the expected values.
-fn notes(outcome: &MeasurementOutcome, intended: &IntendedNetwork) -> Vec<String> {
-    let mut notes = Vec::from_iter(drops_note(&outcome.measurement.known.statuses));
-    notes.extend(outcome.expected.notes(&outcome.comparison, &outcome.check));
-    notes.extend(intended.notes());
+fn notes(outcome: &MeasurementOutcome, intended: &IntendedNetwork) -> Vec<Message> {
+    let mut notes =
+        Vec::from_iter(drops_note(&outcome.measurement.known.statuses).map(Message::context));
+    notes.extend(
+        outcome
+            .expected
+            .messages(&outcome.comparison, &outcome.check),
+    );
+    notes.extend(labelled(intended.notes()));
     notes
 }
 

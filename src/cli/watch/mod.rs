@@ -13,15 +13,16 @@ use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
 use super::append_option::AppendArgs;
 use super::exit_codes::exit_code;
-use super::hold::print_notes;
 use super::json_option::JsonOutputArgs;
 use super::shared_args::ToleranceArg;
 use super::testbed_selection::TestbedSelectionArgs;
+use longhaul_console::output;
+use longhaul_core::message::{Message, texts};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_measure::Verdict;
 use longhaul_replay::{MeasurementEvent, MeasurementHandle, RoundSchedule};
-use longhaul_report::measurement_rounds::{round_json_with, round_lines_with};
+use longhaul_report::measurement_rounds::{MeasurementRound, round_json_with, round_lines_with};
 use longhaul_testbed::supervision::SignalQueue;
 
 /// Measure continuously and show a live heat map.
@@ -114,22 +115,27 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let name = testbed.identity.name.clone();
     let measurement = MeasurementHandle::start(testbed, schedule, args.tolerance.0, recorder)?;
     let mut code = exit_code(Verdict::NotMeasured);
+    let mut earlier_notes = Vec::new();
     loop {
         match measurement.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}
-            Some(MeasurementEvent::Note(note) | MeasurementEvent::Gap(note)) => print_notes([note]),
+            Some(MeasurementEvent::Note(note)) => output::eprint_events([note]),
+            Some(MeasurementEvent::Gap(gap)) => output::eprint([Message::failure(gap)]),
             Some(MeasurementEvent::Finished) => return Ok(code),
             Some(MeasurementEvent::Nodes(nodes)) => names = nodes,
-            Some(MeasurementEvent::Round(round, traffic)) => {
+            Some(MeasurementEvent::Round(round, traffic, notes)) => {
+                let shown = with_new_notes(&round, &notes, &earlier_notes);
+                earlier_notes = notes;
                 let printed = print_round(
                     &args.json,
                     out,
                     || round_json_with((kind, &name), &names, &round, Some(&traffic)),
-                    || round_lines_with(&names, &round, &traffic),
+                    &round_lines_with(&names, &shown, &traffic),
+                    round.comparison.verdict == Verdict::Pass,
                 );
                 match printed {
                     Err(error) if args.rounds.is_none() && is_disk_full(&error) => {
-                        print_notes([format!(
+                        output::eprint_events([format!(
                             "warning: round {} was not written: {error:#}",
                             round.number
                         )]);
@@ -142,14 +148,31 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     }
 }
 
+/// Returns a round with the notes to print. A pass does not repeat those of the round before.
+fn with_new_notes(
+    round: &MeasurementRound,
+    notes: &[Message],
+    earlier: &[Message],
+) -> MeasurementRound {
+    let has_passed = round.comparison.verdict == Verdict::Pass;
+    let shown = notes.iter().filter(|note| {
+        output::shows(note.role, has_passed) && !(has_passed && earlier.contains(note))
+    });
+    MeasurementRound {
+        notes: texts(shown.cloned()),
+        ..round.clone()
+    }
+}
+
 fn print_round(
     option: &JsonOutputArgs,
     out: &mut dyn Write,
     json: impl FnOnce() -> String,
-    text: impl FnOnce() -> String,
+    text: &str,
+    has_passed: bool,
 ) -> anyhow::Result<()> {
     if !option.write_line_instead_of_text(out, json)? {
-        out.write_all(text().as_bytes())?;
+        output::summarize(out, has_passed, [Message::result(text.trim_end())])?;
     }
     Ok(out.flush()?)
 }

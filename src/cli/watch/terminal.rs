@@ -74,7 +74,7 @@ fn show(
             match measurement.next(TICK)? {
                 None => {}
                 Some(MeasurementEvent::Began) => view.begin(),
-                Some(MeasurementEvent::Round(round, traffic)) => {
+                Some(MeasurementEvent::Round(round, traffic, _)) => {
                     view.take(*round);
                     view.traffic = traffic;
                     last_round = Instant::now();

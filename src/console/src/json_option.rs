@@ -175,6 +175,7 @@ pub fn parse<C: Parser>(
         .extension()
         .is_some_and(|extension| extension == "json")
         && let Ok(parsed) = parse_with_json(command, arguments, flag, argument, flag + 2)
+        && has_json_option(&parsed.1)
     {
         return Ok(parsed);
     }
@@ -191,6 +192,14 @@ pub fn parse<C: Parser>(
             .or_else(|_| parse_with_json(command, arguments, flag, STDOUT.as_ref(), flag + 1))
             .map_err(|_| error)
     })
+}
+
+/// Returns `false` if `--json` is an argument of the user's program, as in `wrap curl --json`.
+fn has_json_option(matches: &ArgMatches) -> bool {
+    match matches.subcommand() {
+        Some((_, inner)) => has_json_option(inner),
+        None => matches.ids().any(|id| id == "json"),
+    }
 }
 
 /// Like `try_parse_from`, but also returns the matches.

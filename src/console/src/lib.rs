@@ -1,7 +1,7 @@
-//! Shared parts of the command line: the options `--json` and `--backend`, and progress lines.
+//! Shared parts of the command line: `--json`, `--backend`, messages and progress lines.
 //!
 //! A command includes [`json_option::JsonOutputArgs`] or [`backend_option::BackendArgs`] in its
-//! arguments, and shows its steps with [`progress::Progress`].
+//! arguments, shows its steps with [`progress::Progress`], and prints through [`output`].
 //!
 //! ```
 //! use clap::Parser;
@@ -20,4 +20,6 @@
 
 pub mod backend_option;
 pub mod json_option;
+pub mod output;
 pub mod progress;
+pub mod tool_output;

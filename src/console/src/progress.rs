@@ -14,7 +14,7 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Returns where to draw. Lines of the log would break a progress line.
 fn draw_target() -> ProgressDrawTarget {
-    if tracing::enabled!(tracing::Level::DEBUG) {
+    if tracing::enabled!(tracing::Level::DEBUG) || crate::output::is_quiet() {
         ProgressDrawTarget::hidden()
     } else {
         ProgressDrawTarget::stderr()

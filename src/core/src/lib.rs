@@ -32,6 +32,8 @@ mod host_user_lookup;
 pub mod json;
 pub mod limited_reader;
 pub mod log;
+#[doc(hidden)]
+pub mod message;
 pub mod percentiles;
 #[doc(hidden)]
 pub mod processes;

@@ -8,6 +8,7 @@ use crate::measurement_thread::ThreadMessage;
 use crate::slow_rounds::SlowRounds;
 use crate::{MeasurementEvent, PathSample, RoundSchedule, TraceRecorder, WatchError};
 use longhaul_agent::protocol::{BackendCounters, NodeStatus};
+use longhaul_core::message::{self};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::Span;
 use longhaul_measure::{Tolerance, Verdict};
@@ -235,7 +236,7 @@ impl MeasurementLoop {
             .filter_map(|(node, (before, now))| node_traffic(node, [before, now], since.elapsed()))
             .collect();
         self.counted = Some((Instant::now(), result.later_statuses.clone()));
-        let mut notes = result.notes;
+        let mut notes = Vec::new();
         notes.extend(link_lines(
             self.testbed.nodes().iter().zip(&result.later_statuses),
         ));
@@ -249,14 +250,19 @@ impl MeasurementLoop {
         if result.check.verdict() == Verdict::Fail {
             notes.extend(beyond_lines(&result.check));
         }
+        let notes: Vec<_> = result
+            .notes
+            .into_iter()
+            .chain(message::labelled(notes))
+            .collect();
         let round = MeasurementRound {
             number,
             at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
             comparison: result.comparison,
             dropped: result.dropped,
-            notes,
+            notes: message::texts(notes.clone()),
         };
-        MeasurementEvent::Round(Box::new(round), traffic)
+        MeasurementEvent::Round(Box::new(round), traffic, notes)
     }
 
     fn measure(

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::measurement_loop::MeasurementLoop;
 use crate::{RecordingError, TraceRecorder};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_measure::Tolerance;
@@ -69,7 +70,8 @@ pub enum MeasurementEvent {
     Note(String),
     /// Nodes have come or gone. Contains the nodes of the following rounds.
     Nodes(Vec<NodeName>),
-    Round(Box<MeasurementRound>, Vec<NodeTraffic>),
+    /// A round, the traffic since the last one, and the round's notes with their roles.
+    Round(Box<MeasurementRound>, Vec<NodeTraffic>, Vec<Message>),
     /// A round has failed but a later one may succeed. Contains a note for the user.
     Gap(String),
     /// The requested number of measurement rounds has completed.

@@ -2,19 +2,20 @@
 //! node has made it.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::ReplayError;
 use longhaul_agent::protocol::{ReplayPhase, ReplayState};
+use longhaul_core::message::{Message, Role, labelled};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_network::timeline::{StepSwitch, Timeline, write_moment};
 use longhaul_report::replay::{
-    LostNode, ReplayRecord, SwitchTotals, replay_json, switch_line, switch_summary, totals_lines,
+    LostNode, ReplayRecord, SwitchSummary, SwitchTotals, replay_json, switch_summary, totals_lines,
 };
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent};
 use longhaul_testbed::{NodeFailure, OperationError, ReplayStart, Testbed};
@@ -35,6 +36,12 @@ pub trait ReplayFrontend {
 
     /// Shows events of the testbed, such as a node that has joined.
     fn show(&self, events: Vec<MonitorEvent>);
+
+    /// Shows a switch that all remaining nodes have made.
+    fn show_switch(&mut self, timeline: &Timeline, summary: &SwitchSummary) -> io::Result<()>;
+
+    /// Shows that a node does not respond.
+    fn show_outage(&mut self, line: String) -> io::Result<()>;
 }
 
 /// The reason for which a replay ended.
@@ -91,9 +98,17 @@ impl<'a> ReplayTracker<'a> {
         replay_json(self.timeline, &self.progress, results)
     }
 
-    /// Summarises the replay in a few lines.
-    pub fn lines(&self) -> Vec<String> {
-        totals_lines(self.timeline.names(), &self.progress, &self.totals)
+    /// Summarises the replay. The totals are the verdict, unless it `is_measured`.
+    pub fn messages(&self, is_measured: bool) -> Vec<Message> {
+        let mut lines =
+            totals_lines(self.timeline.names(), &self.progress, &self.totals).into_iter();
+        let role = if is_measured {
+            Role::Context
+        } else {
+            Role::Verdict
+        };
+        let totals = lines.next().map(|line| Message::new(role, line));
+        totals.into_iter().chain(labelled(lines)).collect()
     }
 
     /// Returns the time at which a signal stopped the replay, in nanoseconds since the Unix epoch.
@@ -116,9 +131,8 @@ impl<'a> ReplayTracker<'a> {
     pub fn run(
         &mut self,
         connected: &mut ConnectedTestbed,
-        frontend: &dyn ReplayFrontend,
+        frontend: &mut dyn ReplayFrontend,
         to_the_end: bool,
-        out: &mut dyn Write,
     ) -> Result<ReplayEndReason, ReplayError> {
         let mut switches = self.timeline.switches();
         let mut next = switches.next();
@@ -149,11 +163,13 @@ impl<'a> ReplayTracker<'a> {
                 }
                 continue;
             };
-            if !self.poll(testbed, switch.number, out)? {
+            if !self.poll(testbed, switch.number, frontend)? {
                 return Ok(ReplayEndReason::Stopped);
             }
             while let Some(switch) = next.filter(|switch| self.is_complete(*switch)) {
-                self.print_switch(switch, out)?;
+                if let Some(summary) = self.record_switch(switch) {
+                    frontend.show_switch(self.timeline, &summary)?;
+                }
                 next = switches.next();
             }
         }
@@ -188,7 +204,7 @@ impl<'a> ReplayTracker<'a> {
         &mut self,
         testbed: &mut dyn Testbed,
         from: u64,
-        out: &mut dyn Write,
+        frontend: &mut dyn ReplayFrontend,
     ) -> Result<bool, ReplayError> {
         let nodes = self.live_nodes();
         let mut newly_silent = Vec::new();
@@ -212,13 +228,11 @@ impl<'a> ReplayTracker<'a> {
             if testbed.is_lost(node) || waited.is_some_and(|waited| waited > TIMEOUT) {
                 let at = self.since_start(testbed);
                 let why = why.trim_end_matches('.').to_owned();
-                writeln!(
-                    out,
+                frontend.show_outage(format!(
                     "note: +{} node `{name}` is lost: {}; the replay continues on the other nodes",
                     write_moment(at),
                     OneLine(&why)
-                )?;
-                out.flush()?;
+                ))?;
                 self.progress.lost.insert(node, LostNode { at, why });
             } else if waited.is_none() {
                 self.unresponsive.insert(node, Instant::now());
@@ -227,8 +241,7 @@ impl<'a> ReplayTracker<'a> {
         }
         if !newly_silent.is_empty() {
             let error = OperationError::Nodes(newly_silent);
-            writeln!(out, "note: {error}; retrying for {TIMEOUT:?}")?;
-            out.flush()?;
+            frontend.show_outage(format!("note: {error}; retrying for {TIMEOUT:?}"))?;
         }
         if self.live_nodes().is_empty() {
             return Err(ReplayError::AllNodesLost);
@@ -251,16 +264,13 @@ impl<'a> ReplayTracker<'a> {
         })
     }
 
-    fn print_switch(&mut self, switch: StepSwitch, out: &mut dyn Write) -> Result<(), ReplayError> {
-        if let Some(summary) = switch_summary(switch, &self.progress) {
-            writeln!(out, "{}", switch_line(self.timeline, &summary))?;
-            out.flush()?;
-            self.totals.add(&summary);
-            if self.keeps_history {
-                self.progress.switches.push(summary);
-            }
+    fn record_switch(&mut self, switch: StepSwitch) -> Option<SwitchSummary> {
+        let summary = switch_summary(switch, &self.progress)?;
+        self.totals.add(&summary);
+        if self.keeps_history {
+            self.progress.switches.push(summary.clone());
         }
-        Ok(())
+        Some(summary)
     }
 }
 
@@ -292,7 +302,7 @@ mod tests {
             };
             tracker.update(0, state, switch.number);
             assert!(tracker.is_complete(switch));
-            tracker.print_switch(switch, &mut std::io::sink()).unwrap();
+            tracker.record_switch(switch).unwrap();
         }
         tracker
     }
@@ -314,7 +324,7 @@ mod tests {
         assert!(bounded.progress.switches.is_empty());
         assert_eq!(bounded.progress.stamps[0].len(), 1);
         assert!(bounded.failed());
-        assert!(bounded.lines()[0].starts_with("100 switches"));
-        assert_eq!(bounded.lines(), full.lines());
+        assert!(bounded.messages(false)[0].text.starts_with("100 switches"));
+        assert_eq!(bounded.messages(false), full.messages(false));
     }
 }

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -10,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{NetworkFileSettings, ReplayError, ReplayTracker};
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::message::{self, Message, Role};
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
@@ -20,12 +20,12 @@ use longhaul_report::path_tables::missing_lines;
 use longhaul_report::plot::{DelayTimeSeries, PathSeries, ProbePoint, converted, course};
 use longhaul_report::replay::{
     LabelledProbe, MeasurementConditions, StepResult, exclude_queued, judge, label, results_json,
-    results_lines, results_table, samples_csv,
+    results_messages, results_table, samples_csv,
 };
 use longhaul_report::result_files::missing_words;
 use longhaul_report::unverified_properties::with_unjudged;
 use longhaul_testbed::judgement::{
-    EmulationFaults, NetworkProperty, UnverifiedProperty, VerificationCoverage, caveats,
+    EmulationFaults, NetworkProperty, UnverifiedProperty, VerificationCoverage, caveat_messages,
     lost_as_intended_note,
 };
 use longhaul_testbed::lab::EffectiveTcpSettings;
@@ -65,8 +65,12 @@ pub struct MeasuredReplay<'a> {
 }
 
 impl MeasuredReplay<'_> {
-    /// Prints the result tables, writes the output directory, and returns the overall verdict.
-    pub fn conclude(&self, folder: &Path, out: &mut dyn Write) -> Result<Verdict, ReplayError> {
+    /// Adds the results to `messages`, then writes the output directory, and returns the verdict.
+    pub fn conclude(
+        &self,
+        folder: &Path,
+        messages: &mut Vec<Message>,
+    ) -> Result<Verdict, ReplayError> {
         let timeline = self.timeline;
         let clocks = &self.measurement.clocks;
         let progress = &self.tracker.progress;
@@ -97,18 +101,26 @@ impl MeasuredReplay<'_> {
             expect_every_path(last);
         }
         let table = results_table(timeline, &progress.switches, &results, SHOWN_SWITCHES);
-        write!(out, "{table}")?;
-        let (mut lines, verdict) = results_lines(&results, &labelled);
+        let (summary, verdict) = results_messages(&results, &labelled);
+        let role = if verdict == Verdict::Pass {
+            Role::Detail
+        } else {
+            Role::Result
+        };
+        messages.push(Message::new(role, table.trim_end()));
+        messages.extend(summary);
+
+        let mut lines = Vec::new();
         if let Some(at) = progress.cut_short.map(write_moment) {
-            lines.insert(
-                0,
-                format!("stopped early at +{at}: the results cover only the time before that"),
-            );
+            lines.push(format!(
+                "stopped early at +{at}: the results cover only the time before that"
+            ));
         }
         let silent = results
             .iter()
             .map(|result| result.comparison.lost_as_intended());
-        lines.extend(lost_as_intended_note(silent.max().unwrap_or_default()));
+        messages
+            .extend(lost_as_intended_note(silent.max().unwrap_or_default()).map(Message::detail));
         let unverified = self.unjudged(&results, &queued);
         lines.extend(UnverifiedProperty::line(&unverified));
         if !queued.is_empty() {
@@ -120,19 +132,17 @@ impl MeasuredReplay<'_> {
             .filter(|probe| probe.sample.sent_ns > late_ns)
             .count();
         if after > 0 {
-            lines.push(format!(
+            messages.push(Message::context(format!(
                 "note: {after} probes were sent after the replay ended and are excluded from the \
                  results"
-            ));
+            )));
         }
         lines.extend(missing_lines(timeline.names(), &missing));
-        lines.extend(caveats(self.measurement, self.faults));
-        for line in lines {
-            writeln!(out, "{line}")?;
-        }
+        messages.extend(message::labelled(lines));
+        messages.extend(caveat_messages(self.measurement, self.faults));
+
         let moved = self.write(folder, &all, &labelled, &results, &unverified)?;
-        write!(out, "{}", output_directory::moved_line(moved.as_deref()))?;
-        writeln!(out, "files: {}", folder.display())?;
+        messages.extend(output_directory::pointers(folder, moved.as_deref()));
         Ok(verdict)
     }
 

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use super::heat_map::node_name;
 use super::number_format::{counted, thousands};
 use super::path_tables::{align, empty_table, shortest, width};
+use longhaul_core::message::{self, Message, Role};
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{
     ImpairmentCheck, MeasuredFraction, MeasuredJitter, PathImpairmentCheck, RangeVerdict,
@@ -38,11 +39,23 @@ pub fn beyond_table(
     max_rows: usize,
     columns: usize,
 ) -> Option<String> {
-    let mut rows: Vec<ImpairmentRow> = check
-        .paths
-        .iter()
-        .flat_map(|path| path_rows(names, path))
-        .collect();
+    let rows = check.paths.iter().flat_map(|path| path_rows(names, path));
+    table(rows.collect(), max_rows, columns)
+}
+
+/// Like [`beyond_table`], with only the rows that are outside their range.
+pub(super) fn failure_table(
+    names: &[NodeName],
+    check: &ImpairmentCheck,
+    max_rows: usize,
+    columns: usize,
+) -> Option<String> {
+    let rows = check.paths.iter().flat_map(|path| path_rows(names, path));
+    let failed = rows.filter(|(own, _)| *own == rank(RangeVerdict::Outside));
+    table(failed.collect(), max_rows, columns)
+}
+
+fn table(mut rows: Vec<ImpairmentRow>, max_rows: usize, columns: usize) -> Option<String> {
     if rows.is_empty() {
         return None;
     }
@@ -89,15 +102,28 @@ fn render(rows: &[ImpairmentRow], dropped: &[usize]) -> String {
 /// Returns one summary line each for loss, duplicates, reordering and jitter, omitting those that
 /// were not configured.
 pub fn beyond_lines(check: &ImpairmentCheck) -> Vec<String> {
-    [
+    message::texts(beyond_messages(check))
+}
+
+/// Returns the [`beyond_lines`], of which those without any verdict are details.
+pub(super) fn beyond_messages(check: &ImpairmentCheck) -> Vec<Message> {
+    let shares = [
         ("loss", check.lost),
         ("duplicates", check.doubled),
         ("reordering", check.ahead),
-    ]
-    .into_iter()
-    .filter_map(|(what, found)| Some(share_line(what, &found?)))
-    .chain(jitter_line(check))
-    .collect()
+    ];
+    let mut messages = Vec::new();
+    for (what, found) in shares {
+        let Some(found) = found else { continue };
+        let role = match found.judgement {
+            RangeVerdict::Inside => Role::Result,
+            RangeVerdict::Outside => Role::Failure,
+            RangeVerdict::NotJudged { .. } => Role::Detail,
+        };
+        messages.push(Message::new(role, share_line(what, &found)));
+    }
+    messages.extend(jitter_line(check));
+    messages
 }
 
 fn share_line(what: &str, found: &MeasuredFraction) -> String {
@@ -112,7 +138,7 @@ fn share_line(what: &str, found: &MeasuredFraction) -> String {
     )
 }
 
-fn jitter_line(check: &ImpairmentCheck) -> Option<String> {
+fn jitter_line(check: &ImpairmentCheck) -> Option<Message> {
     let jitters: Vec<&MeasuredJitter> = check
         .paths
         .iter()
@@ -140,10 +166,16 @@ fn jitter_line(check: &ImpairmentCheck) -> Option<String> {
     .filter(|(count, _)| *count > 0)
     .map(|(count, what)| format!("{count} {what}"))
     .collect();
-    Some(format!(
-        "jitter on {}: {}",
-        counted(jitters.len(), "path"),
-        parts.join(", ")
+
+    let role = match (outside, inside) {
+        (0, 0) => Role::Detail,
+        (0, _) => Role::Result,
+        _ => Role::Failure,
+    };
+    let paths = counted(jitters.len(), "path");
+    Some(Message::new(
+        role,
+        format!("jitter on {paths}: {}", parts.join(", ")),
     ))
 }
 

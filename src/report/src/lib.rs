@@ -24,6 +24,8 @@ mod latex;
 pub mod link_results;
 pub mod matrix_tiles;
 pub mod measurement_rounds;
+#[doc(hidden)]
+pub mod measurement_summary;
 mod number_format;
 pub mod page;
 mod palette;

@@ -18,17 +18,21 @@ const MAX_LINES: usize = 24;
 /// Describes the verdict on each direction of each link, as in
 /// `link atlantic (eu → us): PASS: 2 senders share 99.8mbit of 100mbit; probes wait 99ms of 100ms`.
 pub fn link_lines(verdicts: &[LinkVerdict]) -> Vec<String> {
-    let is_long = verdicts.len() > MAX_LINES;
+    lines(verdicts, verdicts.len() > MAX_LINES)
+}
+
+/// Like [`link_lines`], but only counts the directions that are not wrong if `is_brief` is set.
+pub(crate) fn lines(verdicts: &[LinkVerdict], is_brief: bool) -> Vec<String> {
     let shown = verdicts
         .iter()
-        .filter(|verdict| !is_long || verdict.is_wrong());
+        .filter(|verdict| !is_brief || verdict.is_wrong());
     let mut lines: Vec<String> = shown
         .map(|verdict| {
             let LinkVerdict { link, from, to, .. } = verdict;
             OneLine(format!("link {link} ({from} → {to}): {}", outcome(verdict))).to_string()
         })
         .collect();
-    if is_long {
+    if is_brief {
         let mut counts = std::collections::BTreeMap::new();
         for verdict in verdicts.iter().filter(|verdict| !verdict.is_wrong()) {
             *counts.entry(verdict.found.as_ref().err()).or_insert(0usize) += 1;

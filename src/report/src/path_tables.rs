@@ -39,16 +39,28 @@ pub fn matrix_table(
     comparison: &DelayComparison,
     columns: usize,
 ) -> Option<String> {
+    fitted_matrix(names, comparison, columns, true)
+}
+
+/// Like [`matrix_table`], with the intended delays only if `shows_intended` is set.
+pub(super) fn fitted_matrix(
+    names: &[NodeName],
+    comparison: &DelayComparison,
+    columns: usize,
+    shows_intended: bool,
+) -> Option<String> {
     let mut tables = [2, 1]
-        .map(|decimals| pairs(names, comparison, decimals))
+        .map(|decimals| pairs(names, comparison, decimals, shows_intended))
         .into_iter();
     let table = tables.find(|table| width(table) <= columns)?;
+
+    let intended = if shows_intended { "intended/" } else { "" };
     let what = match comparison.basis {
         ComparisonBasis::OneWay => "one-way delay",
         ComparisonBasis::RoundTrip => "round-trip time",
     };
     Some(format!(
-        "{table}\n\nintended/measured {what}, median, in ms{}\n",
+        "{table}\n\n{intended}measured {what}, median, in ms{}\n",
         legend(comparison)
     ))
 }
@@ -61,14 +73,24 @@ pub(super) fn width(text: &str) -> usize {
         .unwrap_or(0)
 }
 
-fn pairs(names: &[NodeName], comparison: &DelayComparison, decimals: usize) -> String {
+fn pairs(
+    names: &[NodeName],
+    comparison: &DelayComparison,
+    decimals: usize,
+    shows_intended: bool,
+) -> String {
     let names = names
         .iter()
         .map(|name| short(name.as_str(), MAX_NAME_CHARS));
     let mut table = empty_table();
     table.set_header(["from\\to".to_owned()].into_iter().chain(names.clone()));
     for (from, name) in names.clone().enumerate() {
-        let cells = (0..names.len()).map(|to| pair_cell(comparison, (from, to), decimals));
+        let cells = (0..names.len()).map(|to| match find_path(comparison, from, to) {
+            None => "-".to_owned(),
+            Some(path) if path.is_cut() => "cut".to_owned(),
+            Some(path) if shows_intended => pair_cell(comparison, path, decimals),
+            Some(path) => measured_cell(comparison, path, decimals),
+        });
         table.add_row([name].into_iter().chain(cells));
     }
     align(&mut table, |column| column > 0);
@@ -82,14 +104,20 @@ fn find_path(comparison: &DelayComparison, from: usize, to: usize) -> Option<&Pa
     paths.get(index.ok()?)
 }
 
-fn pair_cell(comparison: &DelayComparison, (from, to): (usize, usize), decimals: usize) -> String {
-    let Some(path) = find_path(comparison, from, to) else {
-        return "-".to_owned();
-    };
-    let (intended, measured) = comparison.judged_ms(path);
+fn pair_cell(comparison: &DelayComparison, path: &PathResult, decimals: usize) -> String {
+    let (intended, _) = comparison.judged_ms(path);
+    let intended = intended_text(
+        !comparison.lacks(path) || is_known(comparison, path),
+        intended,
+    );
+    format!("{intended}/{}", measured_cell(comparison, path, decimals))
+}
+
+fn measured_cell(comparison: &DelayComparison, path: &PathResult, decimals: usize) -> String {
     if comparison.lacks(path) {
-        return intended_text(is_known(comparison, path), intended) + "/x";
+        return "x".to_owned();
     }
+    let (_, measured) = comparison.judged_ms(path);
     let measured = measured.map(|measured| format!("{measured:.decimals$}"));
     let (measured, mark) = match (path.verdict, measured) {
         (Verdict::NotMeasured, measured) => (measured.unwrap_or_default(), "~"),
@@ -97,7 +125,7 @@ fn pair_cell(comparison: &DelayComparison, (from, to): (usize, usize), decimals:
         (Verdict::Fail, Some(measured)) => (measured, "!"),
         (Verdict::Pass, Some(measured)) => (measured, ""),
     };
-    format!("{}/{measured}{mark}", shortest(intended))
+    measured + mark
 }
 
 /// Returns `true` if the path's intended delay is known.
@@ -156,9 +184,11 @@ fn legend(comparison: &DelayComparison) -> String {
     if !comparison.missing.is_empty() {
         text += "\nx not measured: one of the nodes is missing";
     }
-    if present
-        .any(|path| path.verdict != Verdict::NotMeasured && comparison.judged_ms(path).1.is_none())
-    {
+    if present.any(|path| {
+        path.verdict != Verdict::NotMeasured
+            && !path.is_cut()
+            && comparison.judged_ms(path).1.is_none()
+    }) {
         text += "\n? no probe arrived";
     }
     text
@@ -176,7 +206,23 @@ pub fn path_table(
     max_rows: usize,
     columns: usize,
 ) -> String {
-    let mut paths: Vec<&PathResult> = comparison.paths.iter().collect();
+    selected_path_table(
+        names,
+        comparison,
+        comparison.paths.iter().collect(),
+        max_rows,
+        columns,
+    )
+}
+
+/// Like [`path_table`], for some of the paths.
+pub(super) fn selected_path_table(
+    names: &[NodeName],
+    comparison: &DelayComparison,
+    mut paths: Vec<&PathResult>,
+    max_rows: usize,
+    columns: usize,
+) -> String {
     if paths.len() > max_rows {
         paths.sort_by_key(|path| std::cmp::Reverse(badness(path)));
     }
@@ -323,6 +369,7 @@ pub(super) fn tolerance_text(tolerance: Tolerance) -> String {
 fn verdict(comparison: &DelayComparison, path: &PathResult) -> &'static str {
     match path.verdict {
         _ if comparison.lacks(path) => "missing",
+        Verdict::Pass if path.is_cut() => "cut",
         Verdict::Pass => "pass",
         Verdict::NotMeasured if path.cause == Some(VerdictReason::TooFewProbes) => "not judged",
         Verdict::NotMeasured => "not measured",

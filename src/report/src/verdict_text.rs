@@ -82,7 +82,7 @@ fn count_with_cause(comparison: &DelayComparison, reason: VerdictReason) -> usiz
         .count()
 }
 
-fn verdict_text(
+pub(super) fn verdict_text(
     comparison: &DelayComparison,
     check: &ImpairmentCheck,
     links: &[LinkVerdict],
@@ -169,7 +169,7 @@ fn wrong_links(links: &[LinkVerdict]) -> String {
 }
 
 /// Returns a remark on a pass in which single probes miss the tolerance of the medians.
-fn long_tail(comparison: &DelayComparison) -> String {
+pub(super) fn long_tail(comparison: &DelayComparison) -> String {
     // Jitter that is intended is part of the error of single probes.
     let is_constant = comparison
         .paths
@@ -187,16 +187,24 @@ fn long_tail(comparison: &DelayComparison) -> String {
 /// Formats a pass as `PASS`, or as `PASS for delays; loss and jitter not judged, add --probes
 /// 1216`.
 fn partly_judged(comparison: &DelayComparison, undersampled: &[UndersampledImpairment]) -> String {
-    let Some(needed) = undersampled.iter().map(|entry| entry.probes).max() else {
-        return "PASS".to_owned();
-    };
-    let subjects = undersampled
-        .iter()
-        .map(|entry| entry.what)
-        .collect::<Vec<_>>()
-        .join(" and ");
-    let remedy = remedy(comparison, needed);
-    format!("PASS for delays; {subjects} not judged, {remedy}")
+    match undersampled_text(comparison, undersampled) {
+        Some(text) => format!("PASS for delays; {text}"),
+        None => "PASS".to_owned(),
+    }
+}
+
+/// Names the impairments that had too few probes, with the remedy.
+pub(super) fn undersampled_text(
+    comparison: &DelayComparison,
+    undersampled: &[UndersampledImpairment],
+) -> Option<String> {
+    let needed = undersampled.iter().map(|entry| entry.probes).max()?;
+    let subjects: Vec<_> = undersampled.iter().map(|entry| entry.what).collect();
+    Some(format!(
+        "{} not judged, {}",
+        subjects.join(" and "),
+        remedy(comparison, needed)
+    ))
 }
 
 /// Suggests how to get `needed` probes per path, and mentions how long that would take if it is

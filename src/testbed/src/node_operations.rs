@@ -83,10 +83,11 @@ fn rollback_summary(left: &[NodeFailure]) -> String {
 }
 
 fn others_cleared(cleared: usize, operations: usize) -> String {
+    tracing::debug!(operations, "cleared {cleared} nodes");
     match cleared {
         0 => "no node was cleared".to_owned(),
-        1 => format!("the other node was cleared ({operations} updates)"),
-        _ => format!("the other {cleared} nodes were cleared ({operations} updates)"),
+        1 => "the other node was cleared".to_owned(),
+        _ => format!("the other {cleared} nodes were cleared"),
     }
 }
 

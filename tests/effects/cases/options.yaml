@@ -363,7 +363,7 @@ subjects:
   - name: wrap
     exempt:
       --only --except --publish: change only connections; see tests/lab
-      --name --capture --quiet: leave the network as it is; see tests/lab/wrap.rs
+      --name --capture: leave the network as it is; see tests/lab/wrap.rs
       --force: protects the file of --capture, as that of `lab capture`
     samples: *path-options
     forms:
@@ -382,7 +382,7 @@ subjects:
         settings: A=a B=b
         samples: [A=c, B=c]
         run: longhaul heal > /dev/null; @ && longhaul status --json
-        keep: '^file .*|"(does|from|to|only|except)": .*|this ends at'
+        keep: '^file .*|"(does|from|to|only|except)": .*|ends after'
       hosts: {<<: *hosts, settings: A=a --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "A=web --containers=web,db"}
       cluster: {<<: *cluster, settings: A=a --kube}

@@ -25,12 +25,13 @@ const RULES: [Rule; 4] = [
     rules::skips,
     rules::unfinished,
 ];
-const PRODUCT_RULES: [Rule; 6] = [
+const PRODUCT_RULES: [Rule; 7] = [
     layers::experiment_layers,
     released::compat_imports,
     released::named_exports,
     rules::child_processes,
     rules::file_length,
+    rules::messages,
     rules::purity,
 ];
 
@@ -255,4 +256,11 @@ fn only_one_module_starts_processes() {
         "fn f() { scope.spawn(g); lab.status(); }",
         &[],
     );
+}
+
+#[test]
+fn commands_print_notes_through_the_console() {
+    let text = "fn f() { eprintln!(); }";
+    assert_eq!(rules::messages(&Source::new("src/cli/a.rs", text)).len(), 1);
+    assert_findings(rules::messages, "src/agent/a.rs", text, &[]);
 }

@@ -218,6 +218,24 @@ fn calls_itself_pure(source: &Source) -> bool {
     summary.contains("Performs no I/O") || lines.first().is_some_and(|line| line.contains("Pure"))
 }
 
+/// Keeps commands from bypassing `--quiet` and the merging of notes.
+pub(crate) fn messages(source: &Source) -> Vec<Finding> {
+    if !source.path.starts_with("src/cli/") {
+        return vec![];
+    }
+    let bypasses = [
+        "eprintln!",
+        "terminal::errors",
+        "(out, \"note: ",
+        "(out, \"warning: ",
+    ];
+    (1..)
+        .zip(source.text.lines())
+        .filter(|(_, line)| bypasses.iter().any(|call| line.contains(call)))
+        .map(|(number, _)| finding(source, number, "print through `longhaul_console::output`"))
+        .collect()
+}
+
 /// Requires skips to be reported by `longhaul_harness::skip`, as the test runner hides other
 /// output.
 pub(crate) fn skips(source: &Source) -> Vec<Finding> {

@@ -83,7 +83,7 @@ fn kept_by_objects(cluster: &Cluster) {
     );
     assert!(!exclusions.contains("10.244."), "{exclusions}");
 
-    let measured = cluster.longhaul("measure --kube --probes 5");
+    let measured = cluster.longhaul("measure --kube --probes 5 -v");
     assert!(measured.stdout.contains("6 paths, 30 probes"));
     // Other commands must not change delays that `NodeDelays` objects maintain.
     for other in ["apply", "verify", "replay --every 10m"] {

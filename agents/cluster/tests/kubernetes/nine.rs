@@ -44,7 +44,7 @@ fn all_paths_are_proved(cluster: &Cluster) {
     };
     apply();
     let again = apply();
-    assert!(again.contains("`kubernetes`: 0 updates"), "{again}");
+    assert!(again.contains("nothing had to change"), "{again}");
     cluster.longhaul("clear --kube").succeeded();
 }
 

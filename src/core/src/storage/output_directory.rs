@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::formats;
 use crate::log::OrLog;
+use crate::message::Message;
 use crate::remedy;
 use crate::sanitize::shown_path;
 
@@ -255,6 +256,14 @@ pub(super) fn free_name(folder: &Path, name: &OsStr, separator: &str) -> PathBuf
         }
         number += 1;
     }
+}
+
+/// Returns the lines that name an output folder, and the new place of its earlier content.
+#[doc(hidden)]
+pub fn pointers(folder: &Path, moved: Option<&Path>) -> Vec<Message> {
+    let mut lines: Vec<_> = moved_line(moved).lines().map(Message::pointer).collect();
+    lines.push(Message::pointer(format!("files: {}", folder.display())));
+    lines
 }
 
 /// Returns a message line that says where earlier results were moved, or an empty string if none

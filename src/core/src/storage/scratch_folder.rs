@@ -22,7 +22,7 @@ pub fn recreate(folder: &Path) -> io::Result<()> {
         fs::rename(folder, &moved)?;
         let _ = writeln!(
             terminal::errors(),
-            "note: {} is needed as a working folder; its content is now in {}",
+            "warning: {} is needed as a working folder; its content is now in {}",
             shown_path(folder),
             shown_path(&moved)
         );

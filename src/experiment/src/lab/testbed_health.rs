@@ -102,6 +102,10 @@ pub struct TestbedHealth {
     pub(crate) delays: Vec<String>,
 }
 
+/// The end of the caveat on late packets, by which reports recognise it in stored trials.
+pub(crate) const LATE_PACKETS_CAVEAT: &str =
+    "packets left the delay line more than a millisecond late.";
+
 /// A measured quantity in the `conduct` table, which records how closely a testbed followed the
 /// plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -216,9 +220,8 @@ impl TestbedHealth {
         if quantile_or_nan(&late, 0.99) > bound.as_millis_f64() {
             outcome.caveats.push(format!(
                 "The load generator fell behind its schedule: more than 1 % of the requests were \
-                 sent over {bound} late, which counts as latency. The machine was too busy for \
-                 this rate; lower timeScale (halving it roughly doubles the duration of each \
-                 trial)."
+                 sent over {bound} late, which counts as latency. The machine was too busy; lower \
+                 timeScale."
             ));
         }
         if unsent > 0 {
@@ -252,7 +255,7 @@ fn faults(steal: Option<f64>, emulation: EmulationCounters) -> impl Iterator<Ite
         (
             emulation.late as f64 > emulation.packets as f64 * MAX_LATE_PACKETS,
             format!(
-                "More than {} % of the packets left the delay line more than a millisecond late.",
+                "More than {} % of the {LATE_PACKETS_CAVEAT}",
                 percent(MAX_LATE_PACKETS)
             ),
         ),

@@ -185,7 +185,7 @@ impl PreparedTestbed {
             // Standard error may be closed.
             let _ = writeln!(
                 terminal::errors(),
-                "note: the plan replaces the existing delays of {testbed}"
+                "warning: the plan replaces the existing delays of {testbed}"
             );
         }
         self.awake = testbed.keep_awake()?;

@@ -212,6 +212,41 @@ fn other_claims(mut claims: Vec<&JudgedClaim>) -> Vec<Block> {
     blocks
 }
 
+/// Returns the lines that end the terminal's output: the main claim's result, or else the values.
+pub(super) fn closing_lines(
+    results: &RunResults,
+    main: &MainResults,
+    judged: &[JudgedClaim],
+) -> Vec<String> {
+    let label = if progress(results).is_some() {
+        "answer so far"
+    } else {
+        "answer"
+    };
+    let Some(index) = main_claim(judged) else {
+        return Vec::from_iter(
+            main.extremes()
+                .map(|values| format!("{label}: {}", OneLine(values))),
+        );
+    };
+
+    let mut others: Vec<&JudgedClaim> = judged.iter().collect();
+    let claim = others.remove(index);
+    let mut parts = vec![claim.verdict.word().to_owned()];
+    // Other verdicts are listed with their evidence, which can be long.
+    if claim.verdict.confirms() {
+        parts.push(OneLine(&claim.seen).to_string());
+    }
+    parts.extend(claim.needs.iter().map(|needs| format!("needs {needs}")));
+    if !others.is_empty() {
+        parts.push(format!("other claims: {}", verdict_counts(&others)));
+    }
+    vec![
+        format!("main claim: {}", OneLine(&claim.expected)),
+        format!("{label}: {}", parts.join("; ")),
+    ]
+}
+
 /// Returns lines that set the main claim beside its result, if it is from a publication. They also
 /// name every other claim that is refuted.
 pub(super) fn beside_source(judged: &[JudgedClaim]) -> Option<String> {

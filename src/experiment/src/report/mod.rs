@@ -14,6 +14,7 @@
 mod answer;
 mod bimodal_detection;
 mod caveats;
+mod claim_lines;
 mod claim_pictures;
 mod claims;
 mod delay_heat_maps;
@@ -81,6 +82,7 @@ use super::run::{
 use crate::kind_traits::{TrialRecord, TrialTables};
 use crate::plan::TrialId;
 use longhaul_core::formats::{VERDICTS, WithFormat};
+use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
@@ -274,6 +276,18 @@ impl Report {
     /// Formats a summary for a terminal that is `columns` wide.
     pub fn summary(&self, columns: Option<usize>) -> String {
         self.summary.text(columns)
+    }
+
+    /// Like [`Self::summary`], without the evidence of the claims that hold.
+    #[doc(hidden)]
+    pub fn brief(&self, columns: Option<usize>) -> Vec<Message> {
+        self.summary.brief(columns)
+    }
+
+    /// Returns the lines that answer the plan's question.
+    #[doc(hidden)]
+    pub fn answer(&self) -> Vec<Message> {
+        self.summary.answer.iter().map(Message::verdict).collect()
     }
 
     /// Leaves notes that the user has already seen out of the summary. The page keeps them.

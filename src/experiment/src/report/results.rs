@@ -16,7 +16,7 @@ use longhaul_report::number;
 use longhaul_report::statistics::{IntervalMethod, TrialValues, interval_words};
 
 use super::bimodal_detection::modes;
-use super::trial_biases::TrialBiases;
+use super::trial_biases::{TrialBiases, overload};
 
 /// The results of a possibly unfinished run.
 ///
@@ -42,6 +42,8 @@ pub struct RunMetadata {
     pub(super) selected_trial: Option<String>,
     /// A caveat if the machine was busy.
     busy: Option<String>,
+    /// True if other virtual machines took much of the CPU time.
+    has_steal: bool,
     /// The metrics that are wall-clock times even in a simulation.
     timed: BTreeSet<String>,
     pub(super) metadata: CampaignMetadata,
@@ -69,6 +71,8 @@ impl RunMetadata {
             left: record.and_then(|record| record["left"].as_u64()),
             selected_trial: None,
             busy: record.and_then(busy),
+            has_steal: record.and_then(|record| record["hostNoise"]["steal"].as_f64())
+                > Some(MAX_STEAL),
             timed,
             metadata,
             failed: Vec::new(),
@@ -351,13 +355,29 @@ impl RunResults<'_> {
             .chain(self.idle_axes())
     }
 
+    /// Returns `true` if the trials have seen enough late requests or packets to limit verdicts.
+    pub(super) fn has_overload(&self) -> bool {
+        let trials: Vec<_> = self.metadata.biases.values().collect();
+        overload(&trials).is_some()
+    }
+
     /// Returns a caveat if a busy machine may have changed any of `metrics`.
     pub(super) fn busy_caveat(&self, metrics: &[MetricDescription]) -> Option<String> {
-        let is_affected = TestbedKind::named(&self.description.testbed) == Some(TestbedKind::Lab)
-            || metrics
+        let metadata = &self.metadata;
+        let is_affected = if TestbedKind::named(&self.description.testbed) == Some(TestbedKind::Lab)
+        {
+            // The lab's own programs raise the load average, so it takes observed lateness too.
+            metadata.has_steal || self.has_overload()
+        } else {
+            metrics
                 .iter()
-                .any(|metric| self.metadata.timed.contains(&metric.name));
-        self.metadata.busy.as_ref().filter(|_| is_affected).cloned()
+                .any(|metric| metadata.timed.contains(&metric.name))
+        };
+        if is_affected {
+            metadata.busy.clone()
+        } else {
+            None
+        }
     }
 
     /// Describes the TCP settings with which the trials ran.

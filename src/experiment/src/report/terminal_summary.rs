@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::kind_traits::TrialRecord;
+use crate::lab::LATE_PACKETS_CAVEAT;
 use crate::plural::counted;
 use crate::run::list_trials;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::OneLine;
+use longhaul_core::terminal::hanging;
 use longhaul_report::page::PageTable;
 
 use super::answer;
 use super::caveats::progress;
+use super::claim_lines;
 use super::main_results::MainResults;
 use super::page_builder::versions;
 use super::results::RunResults;
@@ -20,9 +24,17 @@ use super::verdict::JudgedClaim;
 /// A summary with tables whose layout depends on the terminal's width.
 #[derive(Debug)]
 pub struct TerminalSummary {
-    before: String,
+    /// The name, the progress and the question.
+    head: String,
+    /// All claims with their evidence and conditions.
+    claims: String,
+    failures: Vec<String>,
     tables: Vec<TerminalTable>,
+    /// The legends, settings and caveats below the tables.
     after: String,
+    /// What the brief form shows below the tables.
+    brief: Vec<Message>,
+    pub(super) answer: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -34,16 +46,18 @@ struct TerminalTable {
 /// Spaces between columns.
 const GAP: usize = 2;
 
+/// Width of the indented names of a claim's fields, such as `expected:`.
+const FIELD_WIDTH: usize = 14;
+
 impl TerminalSummary {
     pub(super) fn add_failures(&mut self, lines: &[String]) {
-        self.before
-            .extend(lines.iter().flat_map(|line| [line, "\n"]));
-        self.before.push('\n');
+        self.failures.extend_from_slice(lines);
     }
 
     pub(super) fn add_note(&mut self, note: &str) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.after, "note: {}", OneLine(note));
+        self.brief.push(Message::note(OneLine(note)));
     }
 
     pub(super) fn remove_note(&mut self, note: &str) {
@@ -54,14 +68,54 @@ impl TerminalSummary {
 
     /// Formats the summary, splitting the tables to fit `columns` characters if that is given.
     pub fn text(&self, columns: Option<usize>) -> String {
+        let mut text = format!("{}{}\n", self.head, self.claims);
+        if !self.failures.is_empty() {
+            text += &(self.failures.join("\n") + "\n\n");
+        }
+        text + &self.format_tables(columns) + &self.after
+    }
+
+    /// Returns the question, the tables, a line for each claim that holds, and the limits.
+    pub(super) fn brief(&self, columns: Option<usize>) -> Vec<Message> {
+        let mut messages = vec![Message::result(wrapped(&self.head, columns) + "\n")];
+        if !self.tables.is_empty() {
+            messages.push(Message::result(self.format_tables(columns)));
+        }
+        for message in &self.brief {
+            messages.push(match message.role {
+                Role::Result => Message::result(wrapped(&message.text, columns)),
+                _ => message.clone(),
+            });
+        }
+        messages.extend(self.failures.iter().map(Message::result));
+        messages
+    }
+
+    fn format_tables(&self, columns: Option<usize>) -> String {
         let mut parts = Vec::new();
         for table in &self.tables {
             for part in table.parts(columns) {
                 parts.push(table.format(&part, columns));
             }
         }
-        format!("{}{}{}", self.before, parts.join("\n\n"), self.after)
+        parts.join("\n\n")
     }
+}
+
+/// Breaks the lines that are wider than the terminal between words.
+fn wrapped(text: &str, columns: Option<usize>) -> String {
+    let columns = columns.unwrap_or(usize::MAX);
+    let lines: Vec<String> = text
+        .lines()
+        .map(|line| match line.split_at_checked(FIELD_WIDTH) {
+            _ if line.chars().count() <= columns => line.to_owned(),
+            Some((field, value)) if field.starts_with(' ') => {
+                hanging(field, value, FIELD_WIDTH, columns)
+            }
+            _ => hanging("", line, 2, columns).trim_start().to_owned(),
+        })
+        .collect();
+    lines.join("\n")
 }
 
 impl TerminalTable {
@@ -98,7 +152,7 @@ impl TerminalTable {
             return vec![all];
         };
         // The first column may be broken into lines.
-        let available = available - widths[0].min(available / 2);
+        let available = available - widths[0].min(available / 3);
         let mut parts: Vec<Vec<usize>> = Vec::new();
         let mut used = 0;
         for column in all {
@@ -161,49 +215,25 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     }
     let main = MainResults::new(results);
     let _ = writeln!(text, "{}", OneLine(answer::question(results)));
+    let head = text;
+
+    let mut claims = String::new();
     if let Some(values) = answer::summary(results, &main, judged) {
-        let _ = writeln!(text, "\n{}", OneLine(values));
+        let _ = writeln!(claims, "\n{}", OneLine(values));
     }
     for claim in judged {
-        let sign = claim.verdict.sign();
-        let word = claim.verdict.word();
-        let id = claim
-            .id
-            .as_ref()
-            .map_or_else(String::new, |id| format!("{} ", OneLine(id)));
-        let _ = writeln!(text, "\n{sign} {word}: {id}{}", OneLine(&claim.says));
-        if let Some(source) = &claim.source {
-            let _ = writeln!(text, "  source:     {}", OneLine(source));
-        }
-        let _ = writeln!(text, "  expected:   {}", OneLine(&claim.expected));
-        let findings = answer::finding_lines(claim, &OneLine(&claim.seen).to_string());
-        let _ = writeln!(text, "  observed:   {}", findings.join("\n              "));
-        for assumption in &claim.assumes {
-            let _ = writeln!(
-                text,
-                "  assumes:    {}: {}",
-                assumption.name(),
-                assumption.meaning()
-            );
-        }
-        if let Some(caution) = &claim.caution {
-            let _ = writeln!(text, "  caution:    {}", OneLine(caution));
-        }
-        if let Some(needs) = &claim.needs {
-            let _ = writeln!(text, "  needs:      {needs}");
-        }
-        for ours in &claim.ours {
-            let _ = writeln!(text, "  our choice: {}", OneLine(ours));
-        }
-        if let Some(deviation) = &claim.deviation {
-            let _ = writeln!(text, "  deviation:  {}", OneLine(deviation));
-        }
+        let _ = writeln!(claims, "\n{}", claim_lines::full(claim));
     }
-    let before = text + "\n";
+
     let mut text = String::new();
     let tables: Vec<_> = main.tables().iter().map(TerminalTable::new).collect();
+    let mut brief = Vec::new();
     if !tables.is_empty() {
         let all = counted(results.description.metrics.len(), "metric");
+        brief.push(Message::result(format!(
+            "{}; report.html has {all}\n\n",
+            main.legend()
+        )));
         text = format!("\n\n{}; report.html has {all}\n", main.legend());
     }
     if judged.iter().any(answer::has_interval) {
@@ -231,10 +261,29 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     for caveat in results.caveats() {
         let _ = writeln!(text, "note: {}", OneLine(&caveat));
     }
+
+    brief.extend(judged.iter().map(claim_lines::brief).map(Message::result));
+    brief.extend(
+        claim_lines::limits(results, judged)
+            .into_iter()
+            .map(Message::note),
+    );
+    brief.extend(simulation_comparison::line(results).map(Message::result));
+    brief.extend(results.busy_caveat(&main.metrics).map(Message::note));
+    for caveat in results.caveats() {
+        // A millisecond is an absolute threshold, which says little by itself.
+        if !caveat.contains(LATE_PACKETS_CAVEAT) || results.has_overload() {
+            brief.push(Message::note(OneLine(caveat)));
+        }
+    }
     TerminalSummary {
-        before,
+        head,
+        claims,
+        failures: Vec::new(),
         tables,
         after: text,
+        brief,
+        answer: answer::closing_lines(results, &main, judged),
     }
 }
 
@@ -265,7 +314,11 @@ mod tests {
             row("moves", ""),
         ];
         let summary = TerminalSummary {
-            before: "before\n".to_owned(),
+            head: "before".to_owned(),
+            claims: String::new(),
+            failures: Vec::new(),
+            brief: Vec::new(),
+            answer: Vec::new(),
             tables: vec![TerminalTable { rows }],
             after: "\nafter\n".to_owned(),
         };

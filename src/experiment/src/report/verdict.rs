@@ -235,6 +235,18 @@ fn topologies(claim: &Claim, results: &RunResults) -> usize {
     }
 }
 
+/// Describes what the smallest sample behind any of the verdicts may have missed.
+pub(super) fn sample_caveat(results: &RunResults, judged: &[JudgedClaim]) -> Option<String> {
+    let claims = results.description.claims.iter().zip(judged);
+    claims
+        .filter(|(_, judged)| judged.may_miss.is_some())
+        .filter_map(|(claim, _)| {
+            may_miss(topologies(claim, results), results.description.repetitions)
+        })
+        .max_by(|(a, _), (b, _)| a.total_cmp(b))
+        .map(|(_, text)| text)
+}
+
 /// Returns the frequency of an outcome that the sample misses in 5 % of all runs, as a number and a
 /// sentence, unless it is rare.
 fn may_miss(topologies: usize, repetitions: u32) -> Option<(f64, String)> {

@@ -113,7 +113,7 @@ impl NodeSelection {
                     ..
                 } => {
                     // A closed standard error is not a reason to fail.
-                    let _ = writeln!(longhaul_core::terminal::errors(), "note: {caveat}");
+                    let _ = writeln!(longhaul_core::terminal::errors(), "warning: {caveat}");
                 }
                 _ => {}
             }

@@ -18,7 +18,7 @@ pub use dry_run::{plan_details, plan_json};
 pub use judge::{LabelledProbe, MeasurementConditions, StepResult, judge, label};
 #[doc(hidden)]
 pub use queued_probes::exclude_queued;
-pub use results::{results_json, results_lines, results_table, samples_csv};
+pub use results::{results_json, results_lines, results_messages, results_table, samples_csv};
 
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -140,6 +140,31 @@ pub fn switch_summary(switch: StepSwitch, record: &ReplayRecord) -> Option<Switc
 
 /// Formats the progress line for one switch to a new step.
 pub fn switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
+    let timing = format!(
+        ": {}, nodes switched within {} of each other, {} late, took {}",
+        counted(summary.operations, "update"),
+        millis(summary.skew),
+        millis(summary.late),
+        millis(summary.took)
+    );
+    switch_line_with(timeline, summary, &timing)
+}
+
+/// Like [`switch_line`], with the number of paths that the step changes instead of its timing.
+#[doc(hidden)]
+pub fn brief_switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
+    let step = timeline.steps().get(summary.step);
+    // The first step lists all impaired paths, whatever they had before.
+    let verb = if summary.step == 0 { "set" } else { "changed" };
+    let changes = match step.map_or(0, |step| step.paths.iter().count()) {
+        // The step may still change a downlink or a single port.
+        0 => String::new(),
+        count => format!(": {} {verb}", counted(count, "path")),
+    };
+    switch_line_with(timeline, summary, &changes)
+}
+
+fn switch_line_with(timeline: &Timeline, summary: &SwitchSummary, outcome: &str) -> String {
     let nodes = timeline.names().len() - summary.lost.len();
     let step = timeline.steps().get(summary.step);
     let name = step.map_or("", |step| step.name.as_str());
@@ -148,13 +173,7 @@ pub fn switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
     if summary.failed.len() == nodes {
         return format!("{head}: FAILED on all nodes: {}", summary.failed[0].1);
     }
-    let mut text = format!(
-        "{head}: {}, nodes switched within {} of each other, {} late, took {}",
-        counted(summary.operations, "update"),
-        millis(summary.skew),
-        millis(summary.late),
-        millis(summary.took)
-    );
+    let mut text = head + outcome;
     if let Some((_, why)) = summary.failed.first() {
         // Writing to a string cannot fail.
         let _ = write!(

@@ -10,6 +10,7 @@ use super::judge::{LabelledProbe, StepResult};
 use crate::number_format::{counted, number, thousands};
 use crate::path_tables::{align, empty_table};
 use crate::result_files::{DelayErrorStatistics, csv_field, sample_fields};
+use longhaul_core::message::{self, Message};
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{Evidence, Verdict};
 use longhaul_network::timeline::{Timeline, write_moment};
@@ -107,6 +108,16 @@ fn verdict_word(verdict: Option<Verdict>) -> &'static str {
 /// Returns summary lines and the overall verdict. A replay passes if no executed step failed or
 /// counts as not measured, no node is missing, and every path got a verdict at least once.
 pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec<String>, Verdict) {
+    let (messages, verdict) = results_messages(results, labelled);
+    (message::texts(messages), verdict)
+}
+
+/// Returns the [`results_lines`] with their roles.
+#[doc(hidden)]
+pub fn results_messages(
+    results: &[StepResult],
+    labelled: &[LabelledProbe],
+) -> (Vec<Message>, Verdict) {
     let [passed, failed, unmeasured] =
         [Verdict::Pass, Verdict::Fail, Verdict::NotMeasured].map(|verdict| {
             results
@@ -130,24 +141,24 @@ pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec
         Verdict::NotMeasured => "NOT MEASURED",
         Verdict::Pass => "PASS",
     };
-    let mut lines = vec![format!(
+    let mut lines = vec![Message::verdict(format!(
         "{word}: {passed} of {judged} judged switches within tolerance; {} sent",
         counted(labelled.len(), "probe"),
-    )];
+    ))];
     if unmeasured > 0 {
         let paths: usize = results.iter().map(|result| result.unmeasured).sum();
-        lines.push(format!(
+        lines.push(Message::failure(format!(
             "not measured after {} of {} switches ({} in total): this machine is too busy, or too \
              few probes arrived",
             thousands(unmeasured),
             thousands(results.len()),
             counted(paths, "path"),
-        ));
+        )));
     } else if unjudged > 0 {
-        lines.push(format!(
+        lines.push(Message::failure(format!(
             "not judged: {} had only probes that overlapped a step change; use longer steps or a shorter --interval",
             counted(unjudged, "path")
-        ));
+        )));
     }
     let overtaken: Vec<_> = labelled.iter().filter(|probe| probe.overtaken).collect();
     if !overtaken.is_empty() {
@@ -155,12 +166,12 @@ pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec
             .iter()
             .map(|probe| (probe.sample.from, probe.sample.to));
         let were = if overtaken.len() == 1 { "was" } else { "were" };
-        lines.push(format!(
+        lines.push(Message::context(format!(
             "note: {} {were} overtaken by later probes on {}, {} of them around a step change",
             counted(overtaken.len(), "probe"),
             counted(paths.collect::<BTreeSet<_>>().len(), "path"),
             thousands(overtaken.iter().filter(|probe| probe.straddles).count())
-        ));
+        )));
     }
     let unjudged: usize = results
         .iter()
@@ -175,10 +186,10 @@ pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec
         })
         .sum();
     if unjudged > 0 {
-        lines.push(format!(
+        lines.push(Message::from(format!(
             "note: in {unjudged} cases a path was not judged for a step, because no probe was \
              both sent and received during that step"
-        ));
+        )));
     }
     (lines, verdict)
 }

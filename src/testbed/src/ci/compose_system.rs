@@ -2,9 +2,10 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, ExitStatus};
 
 use longhaul_core::child::Start;
+use longhaul_core::message::{Message, Role};
 
 use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::TestbedError;
@@ -104,8 +105,13 @@ impl ComposeUnderTest {
 
     fn down(&self, frontend: &dyn JobFrontend) -> Result<(), TestbedError> {
         let mut command = self.compose.command(&["down"]);
-        frontend.prepare_tool(command.args(self.options.volumes.then_some("--volumes")));
-        let failure = match command.run_to_end() {
+        frontend.prepare_tool(
+            command.args(self.options.volumes.then_some("--volumes")),
+            "stopping the project",
+        );
+        let status = command.run_to_end();
+        frontend.finish_tool(status.as_ref().is_ok_and(ExitStatus::success));
+        let failure = match status {
             Ok(status) if status.success() => return Ok(()),
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),
@@ -220,8 +226,15 @@ impl SystemUnderTest for ComposeUnderTest {
     /// Clears the delays and, unless the project is kept, takes down what this job started.
     fn clean_up(&mut self, frontend: &dyn JobFrontend) -> Result<(), CiError> {
         let released = self.testbed.release();
-        for line in released.iter().flat_map(|report| &report.lines) {
-            frontend.print(line);
+        if let Ok(report) = &released {
+            let role = if report.is_success {
+                Role::Detail
+            } else {
+                Role::Failure
+            };
+            for line in &report.lines {
+                frontend.print(Message::new(role, line));
+            }
         }
         if !self.options.keep {
             self.restore(frontend).map_err(CiError::Down)?;

@@ -20,6 +20,7 @@ use crate::containers::ProjectReadiness;
 use crate::port::{MonitorEvent, UnresolvedDelays, mismatch};
 use crate::verification::{LiveSettings, MeasurementListener, measure_in_force};
 use longhaul_core::child::{Child, Start};
+use longhaul_core::message::Message;
 use longhaul_measure::{Tolerance, Verdict};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::{TableTimeline, write_moment};
@@ -127,7 +128,7 @@ impl<'a> Job<'a> {
         match (outcome, self.system.clean_up(self.frontend)) {
             (Ok(0), Err(error)) => Err(error),
             (outcome, Err(error)) => {
-                self.frontend.print(&format!("error: {error}"));
+                self.frontend.print(format!("error: {error}").into());
                 outcome
             }
             (outcome, Ok(())) => outcome,
@@ -149,18 +150,17 @@ impl<'a> Job<'a> {
         self.system.begin_test();
         let code = self.test()?;
         self.watch(true)?;
-        let objection = self.judge(&packets)?;
-        let hidden = if code == 0 {
-            self.hidden_failure()
-        } else {
-            None
+
+        let mut objections = self.judge(&packets)?.into_iter();
+        // A test that has failed keeps its own exit code.
+        let decisive = match code {
+            0 => self.hidden_failure().or_else(|| objections.next()),
+            _ => None,
         };
-        match hidden.or(objection) {
-            Some(objection) if code == 0 => return Err(objection.into()),
-            Some(objection) => self.frontend.print(&format!("note: {objection}")),
-            None => {}
+        for objection in objections {
+            self.frontend.print(Message::warning(objection));
         }
-        Ok(code)
+        decisive.map_or(Ok(code), |objection| Err(objection.into()))
     }
 
     /// Records and prints new gaps. Other events are printed once the test has started.
@@ -169,17 +169,17 @@ impl<'a> Job<'a> {
         for event in self.system.watch(is_final)? {
             match event {
                 MonitorEvent::Gap(gap) if has_started => {
-                    self.frontend.print(&format!("warning: {gap}"));
+                    self.frontend.print(Message::warning(&gap));
                     self.results.gaps.push(gap);
                 }
                 MonitorEvent::Gap(gap) => {
                     self.frontend
-                        .print(&format!("note: before the test: {gap}"));
+                        .print(format!("note: before the test: {gap}").into());
                     self.results.gaps_before_test.push(gap);
                 }
-                MonitorEvent::Note(note) if has_started => self.frontend.print(&note),
+                MonitorEvent::Note(note) if has_started => self.frontend.print(note.into()),
                 MonitorEvent::BlindSpot(note) if has_started => {
-                    self.frontend.print(&format!("note: {note}"));
+                    self.frontend.print(Message::note(&note));
                     self.results.blind_spot = Some(note);
                 }
                 MonitorEvent::Note(_) | MonitorEvent::BlindSpot(_) => {}
@@ -235,8 +235,12 @@ impl<'a> Job<'a> {
         let Some(mut command) = self.system.begin(&self.config.delays)? else {
             return Ok(());
         };
-        self.frontend.prepare_tool(&mut command);
-        let status = self.supervise(&mut command, |_, _| Ok(()))?;
+        self.frontend
+            .prepare_tool(&mut command, "starting the project");
+        let status = self.supervise(&mut command, |_, _| Ok(()));
+        self.frontend
+            .finish_tool(status.as_ref().is_ok_and(ExitStatus::success));
+        let status = status?;
         if status.success() {
             return Ok(());
         }
@@ -252,14 +256,14 @@ impl<'a> Job<'a> {
             ProjectReadiness::Waiting(why) => Ok(Some(why)),
             ProjectReadiness::Failed(why, log) => {
                 for line in log {
-                    self.frontend.print(&format!("  | {line}"));
+                    self.frontend.print(Message::failure(format!("  | {line}")));
                 }
                 Err(CiError::ServerFailed(why))
             }
             ProjectReadiness::Ready(notes) => {
                 for note in notes {
                     if self.notes.insert(note.clone()) {
-                        self.frontend.print(&note);
+                        self.frontend.print(note.into());
                     }
                 }
                 Ok(None)
@@ -276,7 +280,8 @@ impl<'a> Job<'a> {
                 return Err(CiError::NotReady { why, waited }.into());
             }
             if why != last {
-                self.frontend.print(&format!("waiting: {why}"));
+                self.frontend
+                    .print(Message::progress(format!("waiting: {why}")));
                 last = why;
             }
             let next = Instant::now() + HEALTH_INTERVAL;
@@ -305,7 +310,8 @@ impl<'a> Job<'a> {
             if names.len() < 2 {
                 self.frontend.print(
                     "note: fewer than two nodes are running, so there is no path to measure \
-                     before the test",
+                     before the test"
+                        .into(),
                 );
                 return Ok(());
             }
@@ -359,7 +365,7 @@ impl<'a> Job<'a> {
             {
                 let limit = humantime::format_duration(limit);
                 job.frontend
-                    .print(&format!("the test timed out after {limit}; stopping it"));
+                    .print(format!("the test timed out after {limit}; stopping it").into());
                 has_timed_out = true;
                 signal_child(child, Signal::SIGTERM);
             }
@@ -403,12 +409,15 @@ impl<'a> Job<'a> {
             switch,
             applied: Some(elapsed()),
         });
-        self.frontend.print(&format!(
-            "timeline: +{} step {} ({})",
-            write_moment(switch.at),
-            switch.step + 1,
-            next.place
-        ));
+        self.frontend.print(
+            format!(
+                "timeline: +{} step {} ({})",
+                write_moment(switch.at),
+                switch.step + 1,
+                next.place
+            )
+            .into(),
+        );
         Ok(())
     }
 
@@ -416,12 +425,12 @@ impl<'a> Job<'a> {
         self.results.faults = cursor.missed_outages();
         let rest = cursor.not_reached();
         if let Some(first) = rest.first() {
-            self.frontend.print(&format!(
+            self.frontend.print(format!(
                 "note: the test ended before step {} of {} of the timeline, which was due at +{}",
                 first.step + 1,
                 first.step + rest.len(),
                 write_moment(first.at)
-            ));
+            ).into());
         }
         self.results
             .steps

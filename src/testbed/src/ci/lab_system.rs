@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_SHARE: u32 = 20;
 
 /// The folder for the programs' logs, inside that of the results.
-const LOGS: &str = "lab-logs";
+pub const LAB_LOGS: &str = "lab-logs";
 
 /// A running lab with its delays and programs. Dropping it removes the lab.
 pub struct LabUnderTest {
@@ -142,7 +142,7 @@ impl SystemUnderTest for LabUnderTest {
 
     /// Saves the programs' logs, which are removed with the lab.
     fn clean_up(&mut self, _frontend: &dyn JobFrontend) -> Result<(), CiError> {
-        let Some(folder) = self.out.as_ref().map(|out| out.join(LOGS)) else {
+        let Some(folder) = self.out.as_ref().map(|out| out.join(LAB_LOGS)) else {
             return Ok(());
         };
         for log in self.logs.iter().filter(|log| log.exists()) {

@@ -20,7 +20,7 @@ use std::time::Duration;
 pub use self::compose_system::{ComposeOptions, ComposeUnderTest};
 pub use self::error::CiError;
 pub use self::job::{Job, JobConfig};
-pub use self::lab_system::LabUnderTest;
+pub use self::lab_system::{LAB_LOGS, LabUnderTest};
 pub use self::preparation::{assign_regions, check_program};
 pub use self::results::{JobResults, remove_earlier};
 pub use self::sudo::lost_environment;
@@ -29,18 +29,21 @@ use crate::containers::{ProjectReadiness, RepeatedRun};
 use crate::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
 use crate::verification::LiveMeasurement;
 use crate::{MeasureOptions, TestbedError};
+use longhaul_core::message::Message;
 use longhaul_matrix::DelayMatrix;
 
 /// The program that runs a job.
 pub trait JobFrontend {
-    /// Shows a status line.
-    fn print(&self, line: &str);
+    fn print(&self, message: Message);
 
     /// Waits up to `timeout` for a termination signal, and returns its number.
     fn wait_for_signal(&self, timeout: Duration) -> Option<u8>;
 
     /// Prepares a tool such as Compose, whose output must not mix with that of the test.
-    fn prepare_tool(&self, command: &mut Command);
+    fn prepare_tool(&self, command: &mut Command, step: &str);
+
+    /// Reports the end of the tool that was prepared last.
+    fn finish_tool(&self, is_success: bool);
 
     /// Returns a command that runs the test `argv`, and forwards signals to all its processes.
     fn test_command(&self, argv: &[OsString]) -> Command;

@@ -21,6 +21,7 @@ const JUNIT: &str = "junit.xml";
 const MEASUREMENT: &str = "measure.json";
 
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools)] // The findings are independent.
 pub struct JobResults {
     started: SystemTime,
     command: Vec<String>,
@@ -39,6 +40,8 @@ pub struct JobResults {
     /// The late packets of the test, or `None` if it has not finished.
     pub(super) lateness: Option<LatenessReport>,
     pub(super) requires_traffic: bool,
+    /// True if no packet was delayed during the test.
+    pub(super) lacks_packets: bool,
     pub warnings: Vec<String>,
     /// The reason why `gaps` may be incomplete.
     pub(super) blind_spot: Option<String>,
@@ -140,6 +143,7 @@ impl JobResults {
             faults: Vec::new(),
             lateness: None,
             requires_traffic: false,
+            lacks_packets: false,
             warnings: Vec::new(),
             test: None,
             exit_code: 2,
@@ -152,6 +156,47 @@ impl JobResults {
         match outcome {
             Ok(code) => self.exit_code = *code,
             Err(error) => self.error = Some(format!("{error:#}")),
+        }
+    }
+
+    /// Returns the last line of a job that has ended without an error of its own.
+    pub fn verdict(&self) -> String {
+        let Some(TestRun {
+            exit_code: Some(code),
+            duration,
+            has_timed_out,
+        }) = self.test
+        else {
+            return "INCOMPLETE: the job was interrupted".to_owned();
+        };
+        let outcome = match code {
+            _ if has_timed_out => "FAIL: the test timed out after".to_owned(),
+            0 => "PASS: the test passed in".to_owned(),
+            code => format!("FAIL: the test exited with code {code} after"),
+        };
+        format!(
+            "{outcome} {:.1} s; {}",
+            duration.as_secs_f64(),
+            self.main_finding()
+        )
+    }
+
+    /// Returns the most serious finding about the circumstances of the test.
+    fn main_finding(&self) -> &'static str {
+        if !self.gaps.is_empty() {
+            "delays were missing meanwhile"
+        } else if self.crashes.as_ref().is_some_and(|all| !all.is_empty()) {
+            "a server exited meanwhile"
+        } else if self.lacks_packets {
+            "it sent no packet over a delayed path"
+        } else if !self.is_proved {
+            "the delays were not measured"
+        } else if self.blind_spot.is_some() {
+            "the delays could not be watched fully"
+        } else if self.faults.iter().any(|fault| fault.affected == 0) {
+            "the delays held, but a fault affected nothing"
+        } else {
+            "the delays held"
         }
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::pluralize;
 use crate::MeasurementData;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::{self, Message, Role};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{ComparisonBasis, NodeClocks, ProbeReport, overtaken};
@@ -52,30 +53,40 @@ impl std::iter::Sum for EmulationFaults {
 
 /// Returns the caveats on a measurement, one line each; empty if there are none.
 pub fn caveats(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<String> {
+    message::texts(caveat_messages(measurement, faults))
+}
+
+/// Returns the [`caveats`] with their roles. Lateness that a verdict has survived is only context.
+#[doc(hidden)]
+pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<Message> {
     let reports = &measurement.reports;
     let refusal = reports
         .iter()
         .find_map(|report| report.first_refusal.as_deref());
     [
         (
+            Role::Note,
             faults.dropped,
             "packets were dropped unintentionally by the backend (netem or the delay line): this \
              is an emulation error"
                 .to_owned(),
         ),
         (
+            Role::Context,
             faults.late,
             "packets left the delay line more than 1 ms late, because its process had to wait for \
              a CPU"
                 .to_owned(),
         ),
         (
+            Role::Context,
             total(reports, |report| report.user_stamped),
             "probes were timestamped in user space, not by the kernel: measured delays are less \
              accurate"
                 .to_owned(),
         ),
         (
+            Role::Note,
             total(reports, |report| report.refused),
             format!(
                 "probes could not be sent: {}",
@@ -83,25 +94,28 @@ pub fn caveats(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<St
             ),
         ),
         (
+            Role::Context,
             overtaken(&measurement.collected.samples).len() as u64,
             "probes were overtaken by later probes on the same path, due to jitter, reordering, \
              or a reduced delay"
                 .to_owned(),
         ),
         (
+            Role::Note,
             measurement.apart.len() as u64,
             "paths are left out, as their containers have no network in common".to_owned(),
         ),
         (
+            Role::Note,
             measurement.collected.backwards,
             "packets arrived before they were sent: clocks are out of sync".to_owned(),
         ),
     ]
     .into_iter()
-    .filter(|(count, _)| *count > 0)
-    .map(|(count, what)| format!("note: {}", pluralize(count, &what)))
-    .chain(late_note(measurement))
-    .chain(agentless_note(measurement.addresses.len()))
+    .filter(|(_, count, _)| *count > 0)
+    .map(|(role, count, what)| Message::new(role, format!("note: {}", pluralize(count, &what))))
+    .chain(late_note(measurement).map(Message::context))
+    .chain(agentless_note(measurement.addresses.len()).map(Message::from))
     .chain(clock_notes(&measurement.clocks, &measurement.addresses))
     .collect()
 }
@@ -138,16 +152,15 @@ pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
 
 /// Returns notes on whether one-way or round-trip times are verified, and on the accuracy of
 /// one-way times.
-fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<String> {
+fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Message> {
     let NodeClocks::Apart(hosts) = clocks else {
         return Vec::new();
     };
     if clocks.basis() == ComparisonBasis::OneWay {
-        return vec![
+        return vec![Message::detail(
             "note: all hosts share one kernel and clock, so one-way delays are exact and the \
-             verdicts use them"
-                .to_owned(),
-        ];
+             verdicts use them",
+        )];
     }
     let agents = hosts
         .iter()
@@ -155,11 +168,10 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Stri
         .filter(|(node, _)| !addresses.contains(node));
     let agents = NodeClocks::from_hosts(agents.map(|(_, host)| host.clone()).collect());
     if !addresses.is_empty() && agents.basis() == ComparisonBasis::OneWay {
-        return vec![
+        return vec![Message::from(
             "note: a host without an agent cannot timestamp probes, so the verdicts use \
-             round-trip times"
-                .to_owned(),
-        ];
+             round-trip times",
+        )];
     }
     let known: Vec<usize> = (0..hosts.len())
         .filter(|host| hosts[*host].is_known())
@@ -174,14 +186,14 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Stri
         }
         None => "one-way delays are unreliable, as some clocks could not be read".to_owned(),
     };
-    let mut notes = vec![format!(
+    let mut notes = vec![Message::from(format!(
         "note: the hosts have separate clocks, so the verdicts use round-trip times; {known}"
-    )];
+    ))];
     let jumped = clocks.jumped().len();
     if jumped > 0 {
-        notes.push(format!(
+        notes.push(Message::from(format!(
             "note: the clocks of {jumped} hosts jumped during the measurement"
-        ));
+        )));
     }
     notes
 }
@@ -230,7 +242,7 @@ mod tests {
                 })
                 .to_vec(),
         );
-        clock_notes(&clocks, &BTreeSet::from([2])).remove(0)
+        clock_notes(&clocks, &BTreeSet::from([2])).remove(0).text
     }
 
     #[test]

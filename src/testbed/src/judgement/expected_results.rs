@@ -9,6 +9,7 @@ use super::verification_coverage::{
     NetworkProperty, PropertyOwner, UnverifiedProperty, VerificationCoverage,
 };
 use crate::{MeasureOptions, MeasurementData};
+use longhaul_core::message::{self, Message};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_matrix::DelayMatrix;
@@ -219,21 +220,48 @@ impl ExpectedResults {
         comparison: &DelayComparison,
         check: &ImpairmentCheck,
     ) -> Vec<UnverifiedProperty> {
+        let mut coverage = self.coverage_after(check);
+        coverage.ask_cut_delays(comparison);
+        coverage.unverified()
+    }
+
+    fn coverage_after(&self, check: &ImpairmentCheck) -> VerificationCoverage {
         let mut coverage = self.coverage.clone();
         let skipped = check.large.iter().filter(|path| !path.tried);
         coverage.ask_paths(
             NetworkProperty::LargePackets,
             skipped.map(|path| (path.from, path.to)),
         );
-        coverage.ask_cut_delays(comparison);
         coverage.cover_probed(&self.network, check);
         coverage.cover_rates(&self.network, &check.rates);
-        coverage.unverified()
+        coverage
     }
 
     /// Returns notes on the path properties that were not verified, and caveats on the measured
     /// values.
     pub fn notes(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<String> {
+        let mut notes = Vec::from_iter(UnverifiedProperty::line(&self.unjudged(comparison, check)));
+        notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
+        notes.extend(message::texts(self.caveats(comparison, check)));
+        notes
+    }
+
+    /// Returns the [`Self::notes`] with their roles, except those that only say that paths are cut.
+    #[doc(hidden)]
+    pub fn messages(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<Message> {
+        let unjudged = UnverifiedProperty::line(&self.coverage_after(check).unverified());
+        message::labelled(unjudged)
+            .chain(self.caveats(comparison, check))
+            .collect()
+    }
+
+    /// Returns `true` if `check` covers all that the network asks for besides delays.
+    #[doc(hidden)]
+    pub fn is_covered_by(&self, check: &ImpairmentCheck) -> bool {
+        self.coverage_after(check).unverified().is_empty()
+    }
+
+    fn caveats(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<Message> {
         let shifted = comparison
             .paths
             .iter()
@@ -249,32 +277,32 @@ impl ExpectedResults {
                 (!tolerance.allows(path.intended_median, chance)).then_some(chance)
             })
             .collect();
-        let mut notes = Vec::from_iter(UnverifiedProperty::line(&self.unjudged(comparison, check)));
-        notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
-        notes.extend(bounds_notes(&self.beyond, check));
+
+        let bounds = bounds_notes(&self.beyond, check);
+        let mut notes: Vec<_> = bounds.into_iter().map(Message::detail).collect();
         if shifted > 0 {
             let what = "paths are judged against the expected median";
             let paths = pluralize(shifted, what);
-            notes.push(format!(
+            notes.push(Message::context(format!(
                 "note: {paths}, which differs from the configured delay"
-            ));
+            )));
         }
         if let Some(widest) = wide.iter().max() {
             let paths = pluralize(wide.len() as u64, "paths with jitter");
             let widest = Span::from_micros(widest.as_nanos() / 1_000);
-            notes.push(format!(
+            notes.push(Message::from(format!(
                 "note: {paths}: the verdict allows up to {widest} of sampling error in the median \
-                 delay; raise --probes to reduce it (twice as many take about twice as long)"
-            ));
+                 delay; raise --probes to reduce it"
+            )));
         }
         if self.ordered > 0 {
-            notes.push(format!(
+            notes.push(Message::from(format!(
                 "note: a rate limit keeps packets in order, which reduces the jitter of closely \
                  spaced probes; to judge the jitter, raise --interval to {INDEPENDENT} times the \
                  jitter"
-            ));
+            )));
         }
-        notes.extend(self.crowding());
+        notes.extend(self.crowding().map(Message::from));
         notes
     }
 

@@ -6,23 +6,49 @@ use serde_json::{Value, json};
 
 use super::pluralize;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::topology::{Node, NodeName};
+use longhaul_core::units::Delay;
 use longhaul_tc::line::{CpuPriority, Lateness};
+
+/// Lateness up to this share of the shortest delay is within the default tolerance.
+const NEGLIGIBLE_PERCENT: u64 = 5;
 
 /// The lateness of one or more nodes, as commands show it.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct LatenessReport(pub(crate) Lateness);
+pub struct LatenessReport {
+    pub(crate) lateness: Lateness,
+    /// The shortest delay that the late packets are known to have had.
+    shortest_delay: Option<Delay>,
+}
 
 impl LatenessReport {
     pub fn from_statuses<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Self {
-        Self(statuses.into_iter().map(|status| status.lateness).sum())
+        let mut report = Self::default();
+        for status in statuses {
+            report.add(status.lateness, shortest_delay(status));
+        }
+        report
     }
 
-    /// Returns a note if a line was overloaded.
-    pub fn note(&self) -> Option<String> {
-        let lateness = &self.0;
+    fn add(&mut self, lateness: Lateness, delay: Option<Delay>) {
+        self.lateness = self.lateness + lateness;
+        self.shortest_delay = self.shortest_delay.into_iter().chain(delay).min();
+    }
+
+    /// Returns a note if a line was overloaded. It is a detail if the delays dwarf the lateness.
+    pub fn note(&self) -> Option<Message> {
+        let negligible =
+            self.shortest_delay.unwrap_or(Delay::ZERO).as_nanos() / 100 * NEGLIGIBLE_PERCENT;
+        let matters = self.lateness.dropped > 0 || self.lateness.mean().as_nanos() > negligible;
+        let role = if matters { Role::Note } else { Role::Detail };
+        Some(Message::new(role, self.text()?))
+    }
+
+    fn text(&self) -> Option<String> {
+        let lateness = &self.lateness;
         let mut findings = Vec::new();
-        let mut remedies = vec![priority_remedy(lateness.priority)];
+        let mut remedy = priority_remedy(lateness.priority);
         if lateness.overloads > 0 {
             findings.push(format!(
                 "{} of {} packets were late, by {:.1} ms on average and {:.1} ms at most",
@@ -34,19 +60,18 @@ impl LatenessReport {
         }
         if lateness.dropped > 0 {
             findings.push(pluralize(lateness.dropped, "packets were lost by mistake"));
-            remedies.push("against the losses, set a rate or raise net.core.rmem_max");
+            remedy = "set a rate, raise net.core.rmem_max, or reduce the load";
         }
         (!findings.is_empty()).then(|| {
             format!(
-                "note: the emulation could not keep up: {}; {}",
-                findings.join(", and "),
-                remedies.join("; ")
+                "note: the emulation could not keep up: {}; {remedy}",
+                findings.join(", and ")
             )
         })
     }
 
     pub fn document(&self) -> Value {
-        let lateness = &self.0;
+        let lateness = &self.lateness;
         json!({
             "packets": lateness.packets,
             "late": lateness.late,
@@ -54,24 +79,32 @@ impl LatenessReport {
             "max_ms": lateness.max.as_millis_f64(),
             "dropped": lateness.dropped,
             "priority": lateness.priority,
-            "note": self.note(),
+            "note": self.text(),
         })
     }
 }
 
+/// Returns the shortest delay of a node's paths, with and without the changes of `set`.
+fn shortest_delay(status: &NodeStatus) -> Option<Delay> {
+    // Earlier steps of a timeline may have had any delay.
+    if status.replay.is_some() {
+        return Some(Delay::ZERO);
+    }
+    let paths = status
+        .row
+        .paths
+        .iter()
+        .chain(&status.row.as_applied().paths);
+    paths.map(|path| path.impairment.collapsed().delay).min()
+}
+
 fn priority_remedy(priority: Option<CpuPriority>) -> &'static str {
     match priority {
-        Some(CpuPriority::Normal) => {
-            "give the delay line CPU priority with root, CAP_SYS_NICE or `ulimit -r 1`, start busy \
-             programs with `chrt --idle 0`, or reduce the load"
-        }
+        Some(CpuPriority::Normal) => "run as root, or reduce the load",
         Some(CpuPriority::Raised) => {
-            "give longhaul's cgroup more CPU weight (in a cluster, the agents' CPU requests), or \
-             reduce the load"
+            "give longhaul more CPU weight (a pod's CPU request), or reduce the load"
         }
-        Some(CpuPriority::RealTime) | None => {
-            "send less traffic, or use more CPUs (each line uses only one)"
-        }
+        Some(CpuPriority::RealTime) | None => "send less traffic, or use more CPUs",
     }
 }
 
@@ -79,27 +112,28 @@ fn priority_remedy(priority: Option<CpuPriority>) -> &'static str {
 #[derive(Debug, Default)]
 pub(crate) struct LatenessLedger {
     last: BTreeMap<NodeName, Lateness>,
-    total: Lateness,
+    total: LatenessReport,
 }
 
 impl LatenessLedger {
     pub(crate) fn observe(&mut self, nodes: &[Node], statuses: &[Result<NodeStatus, String>]) {
         for (node, status) in nodes.iter().zip(statuses) {
             if let Ok(status) = status {
-                self.record(&node.name, status.lateness);
+                self.record(&node.name, status.lateness, shortest_delay(status));
             }
         }
     }
 
-    fn record(&mut self, node: &NodeName, current: Lateness) {
+    fn record(&mut self, node: &NodeName, current: Lateness, delay: Option<Delay>) {
         let before = self.last.insert(node.clone(), current);
         // A new agent counts from 0.
         let before = before.filter(|before| before.packets <= current.packets);
-        self.total = self.total + current.since(before.unwrap_or_default());
+        self.total
+            .add(current.since(before.unwrap_or_default()), delay);
     }
 
     pub(crate) fn take(&mut self) -> LatenessReport {
-        LatenessReport(std::mem::take(&mut self.total))
+        std::mem::take(&mut self.total)
     }
 }
 
@@ -120,15 +154,42 @@ mod tests {
         }
     }
 
+    fn report(lateness: Lateness, delay_ms: u64) -> LatenessReport {
+        LatenessReport {
+            lateness,
+            shortest_delay: Some(Delay::from_millis(delay_ms)),
+        }
+    }
+
+    #[test]
+    fn lateness_is_judged_against_the_shortest_delay() {
+        let late = lateness(30, 1);
+        let lossy = Lateness { dropped: 1, ..late };
+        let mut mixed = report(late, 500);
+        mixed.add(Lateness::default(), Some(Delay::from_millis(2)));
+        for (report, role) in [
+            (report(late, 250), Role::Detail),
+            (report(late, 249), Role::Note),
+            (report(lossy, 500), Role::Note),
+            (mixed, Role::Note),
+        ] {
+            assert_eq!(
+                report.note().map(|note| note.role),
+                Some(role),
+                "{report:?}"
+            );
+            assert!(report.document()["note"].is_string());
+        }
+    }
+
     #[test]
     fn note_needs_an_overload_or_a_drop() {
-        assert_eq!(LatenessReport(lateness(30, 0)).note(), None);
+        assert_eq!(report(lateness(30, 0), 10).text(), None);
         assert_eq!(
-            LatenessReport(lateness(30, 1)).note().as_deref(),
+            report(lateness(30, 1), 10).text().as_deref(),
             Some(
                 "note: the emulation could not keep up: 30 of 120 packets were late, by 12.5 ms on \
-                 average and 80.0 ms at most; send less traffic, or use more CPUs (each line \
-                 uses only one)"
+                 average and 80.0 ms at most; send less traffic, or use more CPUs"
             )
         );
         let unprivileged = Lateness {
@@ -136,10 +197,10 @@ mod tests {
             priority: Some(CpuPriority::Normal),
             ..Lateness::default()
         };
-        let note = LatenessReport(lateness(30, 0) + unprivileged)
-            .note()
+        let note = report(lateness(30, 0) + unprivileged, 10)
+            .text()
             .unwrap_or_default();
-        for part in [": 1 packet was lost by mistake; ", "ulimit -r", "rmem_max"] {
+        for part in [": 1 packet was lost by mistake; ", "rmem_max"] {
             assert!(note.contains(part), "{note}");
         }
     }
@@ -148,11 +209,11 @@ mod tests {
     fn ledger_counts_each_packet_once_across_restarts() {
         let node = NodeName::numbered(1);
         let mut ledger = LatenessLedger::default();
-        ledger.record(&node, lateness(100, 1));
-        assert_eq!(ledger.take().0, lateness(100, 1));
+        ledger.record(&node, lateness(100, 1), None);
+        assert_eq!(ledger.take().lateness, lateness(100, 1));
         for current in [lateness(130, 2), lateness(130, 2), lateness(5, 0)] {
-            ledger.record(&node, current);
+            ledger.record(&node, current, None);
         }
-        assert_eq!(ledger.take().0, lateness(35, 1));
+        assert_eq!(ledger.take().lateness, lateness(35, 1));
     }
 }

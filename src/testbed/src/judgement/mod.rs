@@ -12,7 +12,7 @@ mod testbed_status;
 mod verification_coverage;
 
 pub(crate) use caveats::agentless_note;
-pub use caveats::{EmulationFaults, caveats, drops_note};
+pub use caveats::{EmulationFaults, caveat_messages, caveats, drops_note};
 
 pub use expected_results::{ExpectedResults, lost_as_intended_note};
 pub(crate) use lateness::LatenessLedger;

@@ -8,13 +8,14 @@ use super::Lab;
 use crate::judgement::LatenessReport;
 use crate::{Testbed, TestbedError};
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 
 /// Maximum time by which the query delays the end of a lab.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the note on the late packets of lab `name`, if one is due. It neither fails nor waits
 /// for long, as a broken lab must still end.
-pub fn final_lateness_note(name: &str) -> Option<String> {
+pub fn final_lateness_note(name: &str) -> Option<Message> {
     let (sender, receiver) = mpsc::channel();
     let lab = name.to_owned();
     // A thread that gets no response ends with the lab.
@@ -25,7 +26,7 @@ pub fn final_lateness_note(name: &str) -> Option<String> {
         return Some(format!(
             "note: late packets were not counted, as the agents did not all respond within {} s",
             TIMEOUT.as_secs()
-        ));
+        ).into());
     };
     report.or_log("cannot count the late packets")?.note()
 }

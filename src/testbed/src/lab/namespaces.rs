@@ -215,7 +215,7 @@ pub fn name_host(name: &str) {
             let reason = diagnose(error, &SystemSettings::read()).one_line();
             let _ = writeln!(
                 io::stderr(),
-                "note: cannot set the node's host name, so it keeps the machine's: {reason}"
+                "warning: cannot set the node's host name, so it keeps the machine's: {reason}"
             );
         }
     }

@@ -8,10 +8,11 @@ use ipnet::IpNet;
 use super::pacing::Pacing;
 use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
 use super::{Measurement, MeasurementListener, RealDelays};
-use crate::judgement::{ExpectedResults, TestbedStatus, caveats, drops_note};
+use crate::judgement::{ExpectedResults, TestbedStatus, caveat_messages, drops_note};
 use crate::port::ConnectedTestbed;
 use crate::{ErrorKind, MeasureOptions, MeasurementData, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
@@ -44,10 +45,10 @@ pub struct LiveMeasurement {
     /// The statuses after the measurement.
     pub later_statuses: Vec<NodeStatus>,
     /// Notes that qualify the verdict.
-    pub notes: Vec<String>,
+    pub notes: Vec<Message>,
     /// Notes on what was left out or not judged, which rarely differ from one measurement to the
     /// next.
-    pub details: Vec<String>,
+    pub details: Vec<Message>,
 }
 
 impl LiveMeasurement {
@@ -134,16 +135,19 @@ pub fn measure_in_force(
     if (settings.listener.is_interrupted)() {
         comparison = comparison.cut_short();
     }
-    let mut notes = caveats(&measurement.measured, measurement.faults);
-    notes.extend(judge.notes(&comparison, testbed.has_real_network()));
+    let mut notes = caveat_messages(&measurement.measured, measurement.faults);
+    notes.extend(real.note());
+    notes.extend(labelled(
+        judge.notes(&comparison, testbed.has_real_network()),
+    ));
     if comparison.verdict != Verdict::Pass {
-        notes.extend(pacing.crowding_note(options));
+        notes.extend(labelled(pacing.crowding_note(options)));
     }
     for (node, why) in &status.absent {
         comparison.verdict = Verdict::Fail;
-        notes.push(format!("missing: `{node}`: {why}"));
+        notes.push(format!("missing: `{node}`: {why}").into());
     }
-    let mut details = Vec::from_iter(drops_note(&measurement.known.statuses));
+    let mut details = Vec::from_iter(drops_note(&measurement.known.statuses).map(Message::context));
     let other_networks = super::other_networks::check(
         testbed.testbed(),
         Some(&measurement.known),
@@ -155,13 +159,19 @@ pub fn measure_in_force(
     } else {
         notes.extend(other_networks);
     }
-    details.extend(status.notes);
-    details.extend(unknown_state_notes(testbed.nodes(), &before.statuses));
+    details.extend(labelled(status.notes));
+    details.extend(labelled(unknown_state_notes(
+        testbed.nodes(),
+        &before.statuses,
+    )));
     let stopped = status.stopped.iter();
-    details.extend(stopped.map(|(node, why)| format!("note: `{node}` is left out: {why}")));
-    details.extend(expected.notes(&comparison, &check));
+    details
+        .extend(stopped.map(|(node, why)| Message::note(format!("`{node}` is left out: {why}"))));
+    details.extend(expected.messages(&comparison, &check));
     if !has_delays && judge.judges_delays {
-        details.push("note: no delays are applied, so the paths are compared with 0 ms".to_owned());
+        notes.push(Message::note(
+            "no delays are applied, so the paths are compared with 0 ms",
+        ));
     }
     let mut raw = measurement.measured;
     // The agent of a container outlives its network, and would report the probes as lost.
@@ -304,7 +314,7 @@ impl LiveJudge<'_> {
 
     /// Returns notes on what was judged, and on likely causes of failures.
     fn notes(&self, comparison: &DelayComparison, has_real_network: bool) -> Vec<String> {
-        let mut notes = Vec::from_iter(self.real.note());
+        let mut notes = Vec::new();
         if !self.judges_delays {
             notes.push("note: no delays are applied, so only reachability is judged".to_owned());
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::hosts::layout::first_items;
 use crate::judgement::TestbedStatus;
 use crate::{Testbed, TestbedError, ping};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_measure::{DelayComparison, Verdict};
@@ -48,7 +49,7 @@ pub(super) fn check(
     status: Option<&TestbedStatus>,
     comparison: &mut DelayComparison,
     ipv6: bool,
-) -> Result<Vec<String>, TestbedError> {
+) -> Result<Vec<Message>, TestbedError> {
     if testbed.layout().is_none() || comparison.interrupted {
         return Ok(Vec::new());
     }
@@ -82,7 +83,7 @@ pub(super) fn check(
     let replies = ping::run(testbed, &addresses, longest);
     if current_rows(testbed)? != rows {
         return Ok(vec![
-            "other networks: not judged, as the hosts or their delays changed meanwhile".to_owned(),
+            "other networks: not judged, as the hosts or their delays changed meanwhile".into(),
         ]);
     }
     let replies = replies?;
@@ -122,10 +123,10 @@ pub(super) fn check(
         comparison.verdict = Verdict::Fail;
     }
     let confirmed = targets.len() - bypassed.len() - silent.len() - forwarded.len();
-    let mut notes = vec![format!(
+    let mut notes = vec![Message::context(format!(
         "other networks: {confirmed} of {} round trips to further addresses have at least their delays",
         targets.len()
-    )];
+    ))];
     for (heading, paths) in [
         (
             "FAIL: round trips that bypass the delays (for a tunnel, use --interface)",
@@ -142,7 +143,7 @@ pub(super) fn check(
         ),
     ] {
         if !paths.is_empty() {
-            notes.push(format!("{heading}: {}", first_items(paths)));
+            notes.push(format!("{heading}: {}", first_items(paths)).into());
         }
     }
     Ok(notes)

@@ -16,6 +16,7 @@ use crate::lab::registry::{check_root, make_root, remove_root, root};
 use crate::port::ConnectedTestbed;
 use crate::{MeasureOptions, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::Message;
 use longhaul_core::storage;
 use longhaul_core::topology::Node;
 use longhaul_core::units::{Rtt, Span};
@@ -162,13 +163,13 @@ impl RealDelays {
         )
     }
 
-    pub fn note(&self) -> Option<String> {
+    pub fn note(&self) -> Option<Message> {
         let longest = self.samples.iter().filter_map(|sample| sample.rtt).max()?;
-        Some(format!(
+        Some(Message::context(format!(
             "note: the hosts' own latency, measured before the delays were applied, is subtracted \
              (round trips of up to {:.1} ms)",
             longest.as_millis_f64()
-        ))
+        )))
     }
 }
 

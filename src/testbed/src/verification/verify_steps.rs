@@ -10,6 +10,7 @@ use crate::judgement::TestbedStatus;
 use crate::port::{ConnectedTestbed, mismatch};
 use crate::{ErrorKind, MeasureOptions, MeasurementData, Testbed, TestbedError};
 use longhaul_agent::protocol::ApplyOutcome;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
@@ -47,7 +48,7 @@ pub struct VerifyOutcome {
     pub base: DelayComparison,
     pub outcome: MeasurementOutcome,
     /// Remarks on the baseline, and on nodes that were not measured.
-    pub notes: Vec<String>,
+    pub notes: Vec<Message>,
 }
 
 /// Locks the nodes until the connection ends, and fails if one of them has delays already.
@@ -85,7 +86,7 @@ pub fn verify<E: From<TestbedError>>(
     before_measuring()?;
     let mut outcome = measure_delays(testbed.testbed(), intended, settings, &bare)?;
     let status = testbed.survey()?;
-    let mut notes = status.notes;
+    let mut notes: Vec<_> = labelled(status.notes).collect();
     notes.extend(bare.real.note());
     notes.extend(super::other_networks::check(
         testbed.testbed(),
@@ -99,14 +100,14 @@ pub fn verify<E: From<TestbedError>>(
             tolerance: settings.tolerance,
             is_interval_fixed: settings.is_interval_fixed,
         };
-        notes.extend(pacing.crowding_note(MeasureOptions {
+        notes.extend(labelled(pacing.crowding_note(MeasureOptions {
             interval: outcome.interval,
             ..settings.probes
-        }));
+        })));
     }
     for (node, why) in status.absent {
         outcome.comparison.verdict = Verdict::Fail;
-        notes.push(format!("missing: `{node}`: {why}"));
+        notes.push(format!("missing: `{node}`: {why}").into());
     }
     let samples = &bare.measurement.collected.samples;
     Ok(Some(VerifyOutcome {

@@ -147,6 +147,18 @@ impl super::outcome::RunComparison {
 }
 
 impl MetricComparison {
+    /// Returns `true` if the row has no verdict, although its mean is beyond the tolerance.
+    #[doc(hidden)]
+    pub fn is_suspect(&self) -> bool {
+        let (Some(before), Some(after), Some(tolerance)) =
+            (self.before, self.after, self.tolerance)
+        else {
+            return false;
+        };
+        // The sign of the tolerance is the direction in which the metric gets worse.
+        !self.has_verdict() && (after - before - tolerance) * tolerance.signum() > 0.0
+    }
+
     fn has_verdict(&self) -> bool {
         !matches!(self.change, ChangeVerdict::Worse | ChangeVerdict::Unclear)
     }

@@ -26,7 +26,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    pub(super) fn confirms(self) -> bool {
+    pub(crate) fn confirms(self) -> bool {
         matches!(self, Self::Held | Self::Exceeded)
     }
 

@@ -139,3 +139,30 @@ fn caveats_appear_in_page_and_summary() {
         "{items:?}"
     );
 }
+
+#[test]
+fn load_average_alone_does_not_make_a_lab_busy() {
+    for (late, is_busy) in [(0, false), (50, true)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        run_sweep("", 1, folder.path());
+        let noise = r#"{"hostNoise": {"load1": 9.0, "steal": 0.0}, "machine": {"cpus": 2}}"#;
+        fs::write(folder.path().join("run.json"), noise).expect("written");
+        let trial = folder.path().join("trials/p0-t0-r0-s0");
+        let conduct = format!("what,value\nrequests,100\nrequests_late,{late}\n");
+        fs::write(trial.join("conduct.csv"), conduct).expect("written");
+        let record = fs::read_to_string(trial.join("trial.json")).expect("a trial");
+        let record = record.replace(r#""tables": ["#, r#""tables": ["conduct","#);
+        fs::write(trial.join("trial.json"), record).expect("written");
+
+        let (directory, mut description) = RunDirectory::existing(folder.path()).expect("a run");
+        description.testbed = "lab".to_owned();
+        let summary = longhaul_experiment::report::make(&directory, &description)
+            .expect("a report")
+            .summary(None);
+        assert_eq!(
+            summary.contains("The machine was busy"),
+            is_busy,
+            "{summary}"
+        );
+    }
+}

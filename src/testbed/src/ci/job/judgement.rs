@@ -4,6 +4,7 @@ use super::Job;
 use crate::ci::CiError;
 use crate::containers::is_compose;
 use crate::evidence::EffectUnit;
+use longhaul_core::message::Message;
 
 const NO_PACKETS: &str = "no packet was delayed during the test";
 
@@ -18,14 +19,14 @@ impl Job<'_> {
         }
     }
 
-    /// Reports the evidence, and returns the reason why the test proves nothing, if there is one.
-    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Option<CiError>, CiError> {
+    /// Reports the evidence, and returns the reasons why the test proves nothing.
+    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Vec<CiError>, CiError> {
         let mut faults = self.system.target().evidence()?.unwrap_or_default().faults;
         faults.append(&mut self.results.faults);
         let mut unused = Vec::new();
         for record in &faults {
             if record.affected > 0 {
-                self.frontend.print(&record.to_string());
+                self.frontend.print(Message::result(record.to_string()));
             } else {
                 self.warn(format!("{record}; {}", record.advice()));
                 unused.push(record.to_string());
@@ -38,16 +39,17 @@ impl Job<'_> {
             && !packets_before.is_empty()
             && packets_before == self.delayed_packets()?
         {
+            self.results.lacks_packets = true;
             let advice = self.system.advice_without_packets();
             self.frontend
-                .print(&format!("note: {NO_PACKETS}; {advice}"));
+                .print(Message::warning(format!("{NO_PACKETS}; {advice}")));
             if unused.is_empty() {
                 unused.push(NO_PACKETS.to_owned());
             }
         }
         let lateness = self.system.target().take_lateness_now();
         if let Some(note) = lateness.note() {
-            self.frontend.print(&note);
+            self.frontend.print(note);
         }
         self.results.lateness = Some(lateness);
         self.results.faults = faults;
@@ -73,12 +75,11 @@ impl Job<'_> {
                 first: first.clone(),
                 others: others.len(),
             });
-        Ok(hiding
-            .into_iter()
-            .next()
-            .map(CiError::RepeatedRun)
-            .or_else(|| self.objection())
-            .or(no_traffic))
+        let repeated = hiding.into_iter().map(CiError::RepeatedRun);
+        Ok(repeated
+            .chain(self.objections())
+            .chain(no_traffic)
+            .collect())
     }
 
     /// Checks a test that has passed against the engine's record of its container. A script gets
@@ -93,23 +94,27 @@ impl Job<'_> {
     }
 
     fn warn(&mut self, warning: String) {
-        self.frontend.print(&format!("warning: {warning}"));
+        self.frontend.print(Message::warning(&warning));
         self.results.warnings.push(warning);
     }
 
-    fn objection(&self) -> Option<CiError> {
+    fn objections(&self) -> Vec<CiError> {
+        let mut objections = Vec::new();
         if let [first, others @ ..] = self.results.gaps.as_slice() {
-            return Some(CiError::Gaps {
+            objections.push(CiError::Gaps {
                 first: first.clone(),
                 others: others.len(),
             });
         }
         if let Some([first, others @ ..]) = self.system.crashes().as_deref() {
-            return Some(CiError::Crashes {
+            objections.push(CiError::Crashes {
                 first: first.clone(),
                 others: others.len(),
             });
         }
-        (self.max_nodes < 2).then_some(CiError::NothingDelayed)
+        if self.max_nodes < 2 {
+            objections.push(CiError::NothingDelayed);
+        }
+        objections
     }
 }

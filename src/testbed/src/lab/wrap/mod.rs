@@ -266,13 +266,10 @@ impl WrappedNetwork {
             scope.spawn(move || {
                 let mut reported = BTreeSet::new();
                 let mut earlier: Vec<u16> = Vec::new();
-                let mut has_exited = false;
-                while !has_exited {
-                    has_exited =
-                        exited.recv_timeout(UNVISITED_TIME) != Err(RecvTimeoutError::Timeout);
+                while exited.recv_timeout(UNVISITED_TIME) == Err(RecvTimeoutError::Timeout) {
                     let ports = relays.unvisited_ports(&lock(activity));
                     for port in &ports {
-                        if (has_exited || earlier.contains(port)) && reported.insert(*port) {
+                        if earlier.contains(port) && reported.insert(*port) {
                             on_unvisited(*port);
                         }
                     }

@@ -43,8 +43,9 @@ impl WrapSummary {
         named: &[ProtocolPorts],
     ) -> Self {
         let [client, router] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
-        let LatenessReport(mut lateness) = LatenessReport::from_statuses(statuses);
-        lateness = lateness.in_series(activity.lateness);
+        let mut report = LatenessReport::from_statuses(statuses);
+        let lateness = &mut report.lateness;
+        *lateness = lateness.in_series(activity.lateness);
         // The backends' counts include the drops of their devices, but do not outlast `clear`.
         lateness.dropped = lateness.dropped.max(client.dropped + router.dropped) + activity.dropped;
         let mut carried: BTreeMap<ProtocolPorts, u64> = BTreeMap::new();
@@ -76,7 +77,7 @@ impl WrapSummary {
                 .filter(|address| !selection.selects(*address))
                 .map(service_of)
                 .collect(),
-            lateness: LatenessReport(lateness),
+            lateness: report,
             warnings: unused
                 .iter()
                 .map(|selector| format!("{selector} met no packet"))

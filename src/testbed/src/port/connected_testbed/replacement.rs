@@ -48,12 +48,11 @@ impl ConnectedTestbed {
         RealDelays::forget(self);
         let mut report = OperationReport::success(self.cleared_line(operations));
         report.is_success = remainder.is_none();
-        let removed = removed.map(|removed| format!("removed: {removed}"));
-        report.lines.extend(
-            remainder
-                .map(|remainder| format!("FAIL: {remainder}"))
-                .or(removed),
-        );
+        match (remainder, removed) {
+            (Some(remainder), _) => report.lines.push(format!("FAIL: {remainder}")),
+            (None, Some(removed)) => report.lines.insert(0, format!("removed: {removed}")),
+            (None, None) => {}
+        }
         report
             .lines
             .extend(rejections.iter().map(|note| format!("note: {note}")));
@@ -106,6 +105,10 @@ impl ConnectedTestbed {
     }
 
     fn cleared_line(&self, operations: usize) -> String {
-        format!("cleared {self}: {}", writes(operations))
+        tracing::debug!("clearing took {}", writes(operations));
+        match operations {
+            0 => format!("cleared {self}: there was nothing to remove"),
+            _ => format!("cleared {self}"),
+        }
     }
 }
