@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use longhaul_core::message::Role;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role, labelled};
 use longhaul_core::program::time;
@@ -120,7 +121,8 @@ fn watch(
     print_events(testbed.watch_now()?);
     // The agents may have counts from earlier commands.
     testbed.take_lateness();
-    output::print(out, ["press Ctrl-C to remove the delays"])?;
+    // Even a quiet command must say why it does not return.
+    output::print(out, [Message::new(Role::Note, "press Ctrl-C to remove the delays")])?;
     out.flush()?;
     while signals.wait(TICK).is_none() {
         print_events(testbed.watch()?);

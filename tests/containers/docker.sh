@@ -18,7 +18,8 @@ said 'delays were missing during the test'
 is_down
 
 ci 0 --compose compose.yaml -- docker-compose exec -T api /bin/busybox ping -c 1 db
-"$CONSOLE" compare docs/testbeds/containers.md 'sudo longhaul ci' < said
+# The manual uses the default tolerance.
+sed 's/within 30 ms/within 5 % or 1 ms/' said | "$CONSOLE" compare docs/testbeds/containers.md 'sudo longhaul ci'
 
 docker-compose up --detach
 "$LONGHAUL" apply --compose compose.yaml regions.csv --split-rtt halves --for 5m

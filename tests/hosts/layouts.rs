@@ -23,12 +23,13 @@ fn check_paths(layout: Layout, count: usize, first_addresses: &[&str]) {
             (1, last, APPLIED_MS),
         ];
 
-        let printed = site.run(&format!("apply net.csv --for 20m --hosts {hosts}"), 0);
+        let printed = site.run(&format!("apply -v net.csv --for 20m --hosts {hosts}"), 0);
         for address in first_addresses {
             assert_line(&printed, &["h1: ", address]);
         }
         for bridge in ["172.17.0.1 on", "172.18.0.1 on"] {
-            assert!(!printed.contains(bridge), "{printed}");
+            let mut lines = printed.lines().filter(|line| !line.contains(" DEBUG "));
+            assert!(!lines.any(|line| line.contains(bridge)), "{printed}");
         }
         if is_user_mode_linux() {
             let qdiscs = site.qdiscs(0);

@@ -121,7 +121,7 @@ fn detached_delays_can_be_managed_until_they_expire() {
         let set = |args: &[&str]| {
             let (text, _) =
                 fixture.run_expecting(&[&["set", "--hosts", "edge.yaml"], args].concat(), 0);
-            assert!(text.contains("set on testbed `edge`: "), "{text}");
+            assert!(text.contains("set on testbed `edge`"), "{text}");
             let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 0);
             table
         };
@@ -276,7 +276,7 @@ fn verify_writes_results_and_cleans_up() {
         );
         let (_, error) = fixture.run_expecting(&verify, 2);
         assert!(
-            error.starts_with("error: host `n1` already has delays; remove them with"),
+            error.contains("\nerror: host `n1` already has delays; remove them with"),
             "{error}"
         );
         fixture.run_expecting(&["clear", "--hosts", "edge.yaml"], 0);
@@ -291,7 +291,7 @@ fn hosts_with_separate_clocks_measure_round_trips() {
         fixture.write("net.csv", "0,60\n10,0\n");
         let (text, _) = fixture.run_expecting(
             &[
-                "verify",
+                "verify", "-v",
                 "--hosts",
                 "edge.yaml",
                 "net.csv",

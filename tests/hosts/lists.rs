@@ -29,7 +29,7 @@ fn piped_file_puts_hosts_in_regions() {
         );
         let printed = run(
             &fixture,
-            "cat list | $0 apply --hosts /dev/stdin aws:all --for 5m",
+            "cat list | $0 apply -v --hosts /dev/stdin aws:all --for 5m",
             0,
         );
         assert!(printed.contains("eth0"), "{printed}");

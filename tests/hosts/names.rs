@@ -59,7 +59,7 @@ fn set_and_partition_need_no_matrix() {
         let before = fixture.network_state(0);
         let printed = run(
             &fixture,
-            "set --hosts web1,db1 web1 db1 --delay 50ms --for 10m",
+            "set -v --hosts web1,db1 web1 db1 --delay 50ms --for 10m",
             0,
         );
         assert!(

@@ -42,10 +42,7 @@ fn interface_option_narrows_later_commands_too() {
         site.wait_until_clean();
         // The choice ends with the change.
         let printed = site.run("set h1 h2 --delay 50ms --hosts h1,h2", 0);
-        // The addresses go to standard error, and come first in a terminal.
-        let (changes, addresses) = printed.split_at(printed.find("h1: ").unwrap());
-        let in_order = format!("{addresses}{changes}");
-        manual::assert_shown("docs/testbeds/hosts.md", "longhaul set", &in_order);
+        manual::assert_shown("docs/testbeds/hosts.md", "longhaul set", &printed);
         site.assert_pairs(&[(0, 1, 50.0)]);
     });
 }
@@ -107,7 +104,7 @@ fn proofs_cover_every_impaired_network() {
 }
 
 fn assert_proofs(site: &Site, code: i32) {
-    let options = "--hosts h1,h2 --probes 5 --tolerance 0%,45ms";
+    let options = "-v --hosts h1,h2 --probes 5 --tolerance 0%,45ms";
     let verified = site.run(&format!("verify net.csv --out v{code} {options}"), code);
     site.run("apply net.csv --for 10m --hosts h1,h2", 0);
     let measured = site.run(&format!("measure {options}"), code);

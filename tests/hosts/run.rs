@@ -71,7 +71,7 @@ fn trials_run_on_hosts() {
             fixture.on(host, &format!("sh -e {}", fixture.path("tcp.sh").display()));
         }
         let (summary, _) =
-            fixture.run_expecting(&[&run("balancing.yaml")[..], &["one"]].concat(), 0);
+            fixture.run_expecting(&[&run("balancing.yaml")[..], &["one", "-v"]].concat(), 0);
         let tcp = "reno, send buffer up to 1MB, receive buffer up to 3MB on n1, n3; \
                    reno, send buffer up to 2MB, receive buffer up to 3MB on n2 (1 trial)";
         assert!(summary.contains(tcp), "{summary}");

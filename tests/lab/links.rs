@@ -279,7 +279,7 @@ fn set_command_prints_link_and_rate_changes() {
     );
     user.succeed(&["set", "a", "--up", "8mbit"]);
     user.succeed(&["set", "a", "--queue", "20ms"]);
-    let status = user.succeed(&["status"]);
+    let status = user.succeed(&["status", "-v"]);
     let (_, by_hand) = status.split_once("manual overrides").unwrap();
     for link in ["uplink 8mbit queue 20ms", "a: downlink 4mbit queue 20ms"] {
         assert!(by_hand.contains(link), "{status}");

@@ -139,7 +139,7 @@ fn verify_judges_each_link_or_gives_the_reason() {
         0,
     );
     // The rate counts whole packets, so its last digit depends on when the window starts.
-    let core = ["5mbit", "4.99mbit"].map(|rate| {
+    let core = ["4.99mbit", "5mbit", "5.01mbit"].map(|rate| {
         format!("link core (s1 → s2): PASS: 2 senders get {rate} of 5mbit; queue delay is 10")
     });
     assert!(core.iter().any(|line| text.contains(line)), "{text}");

@@ -533,7 +533,7 @@ fn settings_are_swept_and_repeated() {
 #[test]
 fn doctor_reports_kernel() {
     let user = users().pop().unwrap();
-    let [found, _] = run(&user, &["doctor"], 0);
+    let [found, _] = run(&user, &["doctor", "-v"], 0);
     assert!(found.contains("\nvirtual time uses Linux "), "{found}");
     let output = user
         .command(&["doctor", "--json"])

@@ -29,6 +29,7 @@ pub(super) fn print(
     write_results(summary, &mut text)?;
     let mut messages = vec![Message::result(text.trim_end())];
     let has_passed = judge(summary, args, &mut messages);
+    messages.extend(failures(summary));
 
     let label = match args.at_least {
         _ if !has_kept_schedule(summary, args) => "FAIL: requests were not sent on time; ",
@@ -53,15 +54,6 @@ fn write_results(summary: &LoadSummary, out: &mut String) -> fmt::Result {
         .map(|(name, count)| format!("{count} {name}"))
         .collect();
     writeln!(out, "{} requests: {}", summary.requests, endings.join(", "))?;
-    for (status, count) in &summary.statuses {
-        if !(200..300).contains(status) {
-            let known = StatusCode::from_u16(*status).ok();
-            let reason = known
-                .and_then(|status| status.canonical_reason())
-                .unwrap_or_default();
-            writeln!(out, "{count} × status {status} {reason}")?;
-        }
-    }
     let mut latencies = table(["", "P50", "P90", "P99", "P99.9", "MAX"]);
     for (name, quantiles) in [
         ("latency", summary.latency),
@@ -95,10 +87,24 @@ fn write_results(summary: &LoadSummary, out: &mut String) -> fmt::Result {
         }
         writeln!(out, "{}", instances.trim_fmt())?;
     }
-    for (what, count) in summary.failures.iter().take(5) {
-        writeln!(out, "{count} × {}", OneLine(what))?;
-    }
     Ok(())
+}
+
+/// Counts the unsuccessful requests by their cause.
+fn failures(summary: &LoadSummary) -> Vec<Message> {
+    let mut lines = Vec::new();
+    for (status, count) in &summary.statuses {
+        if !(200..300).contains(status) {
+            let known = StatusCode::from_u16(*status).ok();
+            let reason = known.and_then(|status| status.canonical_reason()).unwrap_or_default();
+            lines.push(format!("{count} × status {status} {reason}"));
+        }
+    }
+
+    for (what, count) in summary.failures.iter().take(5) {
+        lines.push(format!("{count} × {}", OneLine(what)));
+    }
+    lines.into_iter().map(Message::failure).collect()
 }
 
 fn kinds(figures: &[RequestKindStats]) -> comfy_table::Table {

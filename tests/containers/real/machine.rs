@@ -129,7 +129,7 @@ fn check_machine(project: &Project, server: &TcpListener) {
     pass(&accepted, &client);
     longhaul(project, "heal");
     longhaul(project, "set host db --delay 35ms");
-    let status = longhaul(project, "status");
+    let status = longhaul(project, "status -v");
     assert!(
         status.contains("host → db") && !status.contains("db → host"),
         "{status}"

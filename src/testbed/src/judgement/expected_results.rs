@@ -267,6 +267,10 @@ impl ExpectedResults {
             .iter()
             .filter(|path| path.intended != path.intended_median)
             .count() as u64;
+        let has_large_shift = comparison.paths.iter().any(|path| {
+            let shift = path.intended.as_nanos().abs_diff(path.intended_median.as_nanos());
+            !comparison.tolerance.allows(path.intended, Span::from_nanos(shift))
+        });
         // The sampling errors of the medians that exceed the tolerance.
         let tolerance = &comparison.tolerance;
         let wide: Vec<_> = comparison
@@ -283,9 +287,13 @@ impl ExpectedResults {
         if shifted > 0 {
             let what = "paths are judged against the expected median";
             let paths = pluralize(shifted, what);
-            notes.push(Message::context(format!(
-                "note: {paths}, which differs from the configured delay"
-            )));
+            let note = format!("note: {paths}, which differs from the configured delay");
+            // Without the note, the grid would then contradict a passing verdict.
+            notes.push(if has_large_shift {
+                Message::from(note)
+            } else {
+                Message::context(note)
+            });
         }
         if let Some(widest) = wide.iter().max() {
             let paths = pluralize(wide.len() as u64, "paths with jitter");
