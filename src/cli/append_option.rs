@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use clap::Args;
 
 use longhaul_console::output;
-use longhaul_replay::{PathSample, TraceRecorder};
+use longhaul_watch::{PathSample, TraceRecorder};
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct AppendArgs {

@@ -17,17 +17,18 @@ use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{IntendedNetwork, NetworkChanges};
 use longhaul_testbed::backends_in_words;
-use longhaul_testbed::judgement::queue_note;
-use longhaul_testbed::lab::unapplied_tcp_note;
+use longhaul_testbed::effective_tcp::unapplied_tcp_note;
 use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, DelayExpiry, MonitorEvent, TestbedSelection,
     UnresolvedDelays, this_command, writes,
 };
-use longhaul_testbed::supervision::SignalQueue;
-use longhaul_testbed::verification::{RealDelays, apply_intended};
+use longhaul_testbed::real_delays::RealDelays;
+use longhaul_verify::apply_intended;
+use longhaul_verify::judgement::queue_note;
 
 /// Size in bytes at which an object no longer fits into the annotation where `kubectl apply` stores
 /// it.

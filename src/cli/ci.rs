@@ -19,23 +19,23 @@ use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
 use longhaul_console::output;
 use longhaul_console::tool_output::ToolOutput;
+use longhaul_containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_core::child::unblocked;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
-use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
-use longhaul_matrix::DelayMatrix;
-use longhaul_network::intended::{IntendedNetwork, LookupNode};
-use longhaul_testbed::MeasureOptions;
-use longhaul_testbed::ci::{
+use longhaul_jobs::ci::{
     ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LAB_LOGS,
     LabUnderTest, assign_regions, check_program, lost_environment, remove_earlier,
 };
-use longhaul_testbed::containers::{ComposeCli, ComposeFiles, JobSocket};
-use longhaul_testbed::lab::temporary_name;
+use longhaul_jobs::supervision::{SignalQueue, process_tree};
+use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_matrix::DelayMatrix;
+use longhaul_netns::temporary_name;
+use longhaul_network::intended::{IntendedNetwork, LookupNode};
+use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
-use longhaul_testbed::supervision::{SignalQueue, process_tree};
-use longhaul_testbed::verification::LiveMeasurement;
+use longhaul_verify::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
 const COMPOSE_OPTIONS: [&str; 12] = [

@@ -14,12 +14,12 @@ use super::terminal::{self, hanging};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
+use longhaul_jobs::wrap::Reach;
+use longhaul_netns::LabFeatures;
 use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};
 use longhaul_tc::abilities;
 use longhaul_tc::line::CpuPriority;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::lab::wrap::Reach;
-use longhaul_testbed::lab::{self, LabFeatures};
 use longhaul_uml::{Kernel, UmlError};
 
 /// Check what works on this machine, and suggest fixes.
@@ -37,7 +37,7 @@ pub(super) struct DoctorArgs {
 }
 
 pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let lab = lab::preflight();
+    let lab = longhaul_netns::preflight();
     let features = lab.as_ref().ok();
     let abilities = abilities::probe();
     let priority = CpuPriority::available();

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 
-use longhaul_core::message::Role;
 use longhaul_console::output;
-use longhaul_core::message::{Message, Role, labelled};
+use longhaul_core::message::Role;
+use longhaul_core::message::{Message, labelled};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
-use longhaul_testbed::supervision::SignalQueue;
 
 /// Interval between checks for signals.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -122,7 +122,13 @@ fn watch(
     // The agents may have counts from earlier commands.
     testbed.take_lateness();
     // Even a quiet command must say why it does not return.
-    output::print(out, [Message::new(Role::Note, "press Ctrl-C to remove the delays")])?;
+    output::print(
+        out,
+        [Message::new(
+            Role::Note,
+            "press Ctrl-C to remove the delays",
+        )],
+    )?;
     out.flush()?;
     while signals.wait(TICK).is_none() {
         print_events(testbed.watch()?);

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use super::signal_handler::{EndEarly, FirstSignalSlot};
 use longhaul_console::output;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_testbed::port::TestbedConnector;
-use longhaul_testbed::supervision::SignalQueue;
 
 /// Interval between requests to stop a measurement. The request is repeated because the measurement
 /// may not have started yet.

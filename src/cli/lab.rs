@@ -14,8 +14,8 @@ use super::lab_programs::{self, ProgramsArgs};
 use super::output_formatting::{self, json_instead};
 use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_netns::{Lab, LabInfo};
 use longhaul_testbed::enclosing_job;
-use longhaul_testbed::lab::{self, Lab, LabInfo};
 
 /// Manage emulated nodes on this machine (up, exec, down, ...).
 #[derive(Debug, Args)]
@@ -152,7 +152,7 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
 fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let labs: Vec<Lab> = match args.lab.name() {
         Some(name) => vec![Lab::connect(name)?],
-        None => lab::living()
+        None => longhaul_netns::living()
             .iter()
             .filter_map(|name| Lab::connect(name).ok())
             .collect(),
@@ -160,7 +160,7 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if json_instead(&args.json, out, formats::LABS, || {
         let labs: Vec<Value> = labs.iter().map(|lab| document(lab.info())).collect();
         let mut list = json!({ "labs": labs });
-        if let Some(name) = lab::enclosing_lab() {
+        if let Some(name) = longhaul_testbed::node_marker::enclosing_lab() {
             list["enclosing"] = name.into();
         }
         if let Some(name) = enclosing_job::lab() {
@@ -204,17 +204,22 @@ fn document(lab: &LabInfo) -> Value {
 
 fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let names = match (args.all, args.lab.name()) {
-        (true, _) => lab::living(),
+        (true, _) => longhaul_netns::living(),
         (false, Some(name)) => vec![name.to_owned()],
-        (false, None) if lab::living().is_empty() => {
+        (false, None) if longhaul_netns::living().is_empty() => {
             anyhow::bail!(
                 "no lab is running, so there is nothing to stop; a lab that was started with sudo needs sudo here too"
             )
         }
-        (false, None) => vec![lab::find_except_wrappers(None)?.info().name.clone()],
+        (false, None) => vec![
+            longhaul_netns::find_except_wrappers(None)?
+                .info()
+                .name
+                .clone(),
+        ],
     };
     for name in names {
-        output::eprint(lab::final_lateness_note(&name));
+        output::eprint(longhaul_netns::final_lateness_note(&name));
         Lab::connect(&name)?.stop()?;
         output::print(out, [format!("lab `{name}` is down")])?;
     }

@@ -16,9 +16,8 @@ use longhaul_console::output;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
-use longhaul_testbed::lab;
-use longhaul_testbed::lab::capture::{Capture, FILE_HEADER};
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_jobs::supervision::SignalQueue;
+use longhaul_netns::capture::{Capture, FILE_HEADER};
 
 /// Interval between checks for the end of the capture.
 const TICK: Duration = Duration::from_millis(50);
@@ -60,7 +59,7 @@ impl CaptureArgs {
 }
 
 pub(super) fn run(args: &CaptureArgs) -> anyhow::Result<ExitCode> {
-    let mut lab = lab::find_running(args.name.as_deref())?;
+    let mut lab = longhaul_netns::find_running(args.name.as_deref())?;
     let mut capture = Capture::start(&mut lab, &args.node)?;
     let mut out = args.open()?;
     let signals = SignalQueue::take()?;

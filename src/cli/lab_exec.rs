@@ -11,7 +11,7 @@ use clap::Args;
 use super::shell_completion;
 use longhaul_console::output;
 use longhaul_core::remedy;
-use longhaul_testbed::lab::{self, exec};
+use longhaul_netns::exec;
 
 #[derive(Debug, Args)]
 pub(super) struct ExecArgs {
@@ -47,7 +47,7 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
     let mut command = Command::new(program);
     command.args(arguments);
     let (account, relay) = exec::enter_node(
-        lab::find_running(args.name.as_deref())?,
+        longhaul_netns::find_running(args.name.as_deref())?,
         &args.node,
         args.user.as_deref(),
         &mut command,

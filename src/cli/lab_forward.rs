@@ -12,8 +12,8 @@ use super::testbed_selection::{is_in_compose_job, select_local};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
-use longhaul_testbed::lab;
-use longhaul_testbed::lab::port_forward::{self, PortForward};
+use longhaul_netns::port_forward;
+use longhaul_netns::port_forward::PortForward;
 
 #[derive(Debug, Args)]
 pub(super) struct ForwardArgs {
@@ -53,7 +53,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             std::thread::sleep(std::time::Duration::from_secs(1));
         }
     }
-    let mut lab = lab::find_running(args.name.as_deref())?;
+    let mut lab = longhaul_netns::find_running(args.name.as_deref())?;
     let name = lab.info().name.clone();
     let forwards = port_forward::start(&mut lab, &args.ports, from, print_error)?;
     let is_delayed = from.is_some() || port_forward::impairs_loopback(&lab);

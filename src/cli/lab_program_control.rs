@@ -9,8 +9,8 @@ use clap::{Args, Subcommand};
 use super::shell_completion;
 use super::testbed_selection::is_in_compose_job;
 use longhaul_console::output;
-use longhaul_testbed::lab;
-use longhaul_testbed::lab::program_control::{self, ProgramAction};
+use longhaul_netns::program_control;
+use longhaul_netns::program_control::ProgramAction;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ProgramControlCommand {
@@ -82,7 +82,7 @@ pub(super) fn run(
          `unpause` or `restart`"
     );
 
-    let mut lab = lab::find_running(args.name.as_deref())?;
+    let mut lab = longhaul_netns::find_running(args.name.as_deref())?;
     let name = &lab.info().name;
     if *name == args.program {
         let programs = program_control::list(name)?;

@@ -18,8 +18,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_kinds::programs::lab_supervisor::{
     self, LabProgramsError, ProgramFileLifetime, ProgramsSection,
 };
-use longhaul_testbed::lab;
-use longhaul_testbed::lab::program_control::{self, ProgramState, ProgramStatus};
+use longhaul_netns::program_control;
+use longhaul_netns::program_control::{ProgramState, ProgramStatus};
 
 /// Number of lines of each log that are shown if the programs fail to start.
 const LOG_LINES: usize = 20;
@@ -98,7 +98,7 @@ fn program_json(program: &ProgramStatus) -> serde_json::Value {
 
 /// Runs `longhaul lab programs`.
 pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let lab = lab::find_running(args.lab.name())?;
+    let lab = longhaul_netns::find_running(args.lab.name())?;
     let name = &lab.info().name;
     let programs = program_control::list(name)?;
     if json_instead(&args.json, out, formats::LAB_PROGRAMS, || {

@@ -15,11 +15,12 @@ use longhaul_core::message::Message;
 use longhaul_core::program::time;
 use longhaul_core::storage::output_directory;
 use longhaul_core::units::Span;
+use longhaul_jobs::supervision;
+use longhaul_jobs::supervision::{CommandOutcome, LabCommandOptions};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
-use longhaul_testbed::judgement::LatenessReport;
-use longhaul_testbed::lab::{LabHealthChecker, temporary_name};
+use longhaul_netns::{LabHealthChecker, temporary_name};
+use longhaul_testbed::lateness::LatenessReport;
 use longhaul_testbed::port::ConnectedTestbed;
-use longhaul_testbed::supervision::{self, CommandOutcome, LabCommandOptions};
 use longhaul_uml::{OUT, copy_tree, is_inside};
 
 /// Subdirectory of the results directory. It receives any files that a command in virtual time

@@ -9,11 +9,11 @@ use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role, labelled};
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
-use longhaul_testbed::judgement::queue_note;
-use longhaul_testbed::lab::{self, EffectiveTcpSettings, HostNetworkAccess, Lab, LabOptions};
-use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{Testbed, backends_in_words};
+use longhaul_verify::apply_intended;
+use longhaul_verify::judgement::queue_note;
 
 /// The options that describe a new lab.
 #[derive(Debug, Args)]
@@ -61,7 +61,7 @@ pub(super) fn bring_up(
 ) -> anyhow::Result<(Lab, String, Vec<Message>)> {
     let matrix = intended.matrix();
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
-    let nesting = lab::check_nesting(is_for_test)?;
+    let nesting = longhaul_netns::check_nesting(is_for_test)?;
     let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
     let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
@@ -92,13 +92,13 @@ pub(super) fn bring_up(
         beyond.map(|beyond| Message::result(format!("other impairments: {beyond}"))),
     );
     messages.extend(
-        EffectiveTcpSettings::from_lab(name).map(|tcp| Message::detail(format!("TCP: {tcp}"))),
+        longhaul_netns::lab_tcp_settings(name).map(|tcp| Message::detail(format!("TCP: {tcp}"))),
     );
 
     let mut notes = Vec::from_iter(nesting);
     notes.extend(intended.notes());
     notes.extend(queue_note(intended));
-    notes.extend(lab::name_notes());
+    notes.extend(longhaul_netns::name_notes());
     if wants_awake && !keep_awake {
         notes.push(
             "note: the CPUs are not kept awake, because busy-waiting would use up the cgroup's \

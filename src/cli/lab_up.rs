@@ -17,15 +17,15 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, texts};
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
-use longhaul_testbed::TestbedError;
-use longhaul_testbed::lab::LabProblem;
-use longhaul_testbed::lab::addressing::host_names;
-use longhaul_testbed::lab::exec::SignalForwarder;
-use longhaul_testbed::lab::{
-    Lab, LabHealthChecker, LabInfo, final_lateness_note, program_control, temporary_name,
+use longhaul_netns::addressing::host_names;
+use longhaul_netns::exec::SignalForwarder;
+use longhaul_netns::{
+    Lab, LabHealthChecker, LabInfo, LabProblem, final_lateness_note, program_control,
+    temporary_name,
 };
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_testbed::TestbedError;
 
 #[derive(Debug, Args)]
 pub(super) struct UpArgs {

@@ -32,8 +32,8 @@ use longhaul_dataplane::workload::load::{
     RequestSource, RequestTrace, RequestWeights, summarise, write_csv,
 };
 use longhaul_dataplane::workload::{ArrivalProcess, RequestRate};
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_policies::balance::Qos;
-use longhaul_testbed::supervision::SignalQueue;
 
 /// Maximum number of requests in one run, since a record of each is kept in memory.
 const MAX_REQUESTS: f64 = 2e7;

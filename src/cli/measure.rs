@@ -22,12 +22,10 @@ use longhaul_core::formats;
 use longhaul_core::message::Message;
 use longhaul_core::storage;
 use longhaul_core::units::Delay;
-use longhaul_replay::PathSample;
 use longhaul_report::result_files::{medians_csv, missing_words, result_json};
 use longhaul_report::unverified_properties::with_unjudged;
-use longhaul_testbed::verification::{
-    LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force,
-};
+use longhaul_verify::{LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force};
+use longhaul_watch::PathSample;
 
 /// Default of `--tolerance`.
 const TOLERANCE: &str = "5%,1ms";

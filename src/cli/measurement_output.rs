@@ -6,7 +6,7 @@ use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::terminal;
 use longhaul_report::measurement_summary::MeasurementSummary;
-use longhaul_testbed::verification::LiveMeasurement;
+use longhaul_verify::LiveMeasurement;
 
 /// The parts of a measurement's output, between which commands put their own.
 pub(super) struct MeasurementOutput {

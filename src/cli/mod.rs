@@ -80,13 +80,14 @@ use longhaul_bench as bench;
 use longhaul_console::{json_option, output, progress};
 use longhaul_core::message::Message;
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
+use longhaul_jobs::supervision::process_tree;
 use longhaul_kinds::programs::lab_supervisor;
-use longhaul_testbed::supervision::process_tree;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use longhaul_agent::awake;
 use longhaul_agent::entry_points as agent;
 use longhaul_agent::process_control::keep_freed_memory;
+use longhaul_containers::container_watcher;
 use longhaul_core::program;
 use longhaul_core::program::finish;
 use longhaul_core::sanitize::is_terminal_control;
@@ -96,11 +97,9 @@ use longhaul_dataplane::workload::service::command as service;
 use longhaul_experiment::campaign::engine::pod_shard_runner;
 use longhaul_experiment::execute::virtual_time as virtual_trial;
 use longhaul_manager::{ManagerArgs, manage};
-use longhaul_testbed::containers::container_watcher;
-use longhaul_testbed::lab::program::{HOLD_COMMAND, STEWARD_COMMAND, hold_main, serve};
-use longhaul_testbed::lab::{
-    AGENT_COMMAND, HOLDER_COMMAND, UPLINK_COMMAND, holder_main, uplink_main,
-};
+use longhaul_netns::program::{HOLD_COMMAND, hold_main, serve};
+use longhaul_netns::{AGENT_COMMAND, HOLDER_COMMAND, UPLINK_COMMAND, holder_main, uplink_main};
+use longhaul_testbed::port::program_launcher::STEWARD_COMMAND;
 
 pub use custom_policies::Commands;
 pub use longhaul_agent::entry_points::command as agent_command;
@@ -199,7 +198,7 @@ pub fn main() -> ExitCode {
     // Internal subcommands with which the program re-executes itself; they are hidden from users.
     match command {
         Some(HOLDER_COMMAND) => return exit_code(holder_main(&agent::rescue)),
-        Some(container_watcher::COMMAND) => return container_watcher::main(),
+        Some(longhaul_sessions::follower::COMMAND) => return container_watcher::main(),
         Some(process_tree::COMMAND) => {
             return finish(|_| Ok(process_tree::main(&arguments[2..])?.into()));
         }

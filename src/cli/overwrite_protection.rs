@@ -10,9 +10,9 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage::{self, overwrite_policy};
+use longhaul_netns::capture;
 use longhaul_report::plot::{ENDINGS, converted, png};
 use longhaul_rescheduler::traffic;
-use longhaul_testbed::lab::capture;
 use overwrite_policy::OutputKind;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the

@@ -9,7 +9,7 @@ use clap::Args;
 use super::kube::KubeMatrixArgs;
 use super::testbed_selection::RemoteTestbedArgs;
 use longhaul_agent::panic_command::{PanicArgs, run};
-use longhaul_testbed::hosts::CleanupOutcome;
+use longhaul_testbed::port::CleanupOutcome;
 
 /// Emergency cleanup: remove longhaul's delays, filters and devices.
 #[derive(Debug, Args)]
@@ -44,7 +44,7 @@ pub(super) fn run_everywhere(
         .transpose()?;
     let Some(report) = sweep.flatten() else {
         let code = run(&args.here, out)?;
-        let labs = longhaul_testbed::lab::living();
+        let labs = longhaul_netns::living();
         if !labs.is_empty() {
             let labs = labs.join(", ");
             writeln!(

@@ -19,9 +19,9 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::units::Span;
+use longhaul_netns::wrapper_lab::{CLIENT, is_wrapper};
 use longhaul_network::intended::{Partition, RuleChange, Rules};
 use longhaul_shaping::{Protocol, ProtocolPorts};
-use longhaul_testbed::lab::wrap::{CLIENT, is_wrapper};
 use longhaul_testbed::port::{CutState, PartitionCheck, RuleEditOutcome};
 
 /// Maximum number of paths that one line names.

@@ -4,12 +4,12 @@ use anyhow::ensure;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
 use super::unused_inputs;
+use longhaul_netns::wrapper_lab::{CLIENT, SERVER};
 use longhaul_network::intended::{
     AccessProfile, DelayChange, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone,
     RuleChange, RuleField,
 };
 use longhaul_shaping::QueueConfig;
-use longhaul_testbed::lab::wrap::{CLIENT, SERVER};
 
 /// The command must have a group `change`, which allows several options.
 #[derive(Debug, Args)]

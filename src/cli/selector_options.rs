@@ -4,9 +4,10 @@ use anyhow::ensure;
 use clap::Args;
 
 use longhaul_console::output;
+use longhaul_jobs::wrap::{PublishedPort, SavedSelection};
+use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
-use longhaul_testbed::lab::wrap::{PublishedPort, SavedSelection, is_wrapper};
 use longhaul_testbed::port::ConnectedTestbed;
 
 #[derive(Debug, Args)]

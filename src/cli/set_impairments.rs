@@ -22,14 +22,14 @@ use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_formats::{ReadOptions, read_bytes};
+use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{
     IntendedNetwork, LinkState, PathChanges, PathOverride, PathRule, RULE_FIELDS, Regions,
     RuleChange, link_notes,
 };
 use longhaul_shaping::{PathImpairments, Row, Topology};
-use longhaul_testbed::judgement::queue_note_of;
-use longhaul_testbed::lab::wrap::is_wrapper;
 use longhaul_testbed::port::{ConnectedTestbed, RuleEditOutcome, writes};
+use longhaul_verify::judgement::queue_note_of;
 
 /// Maximum number of paths printed individually.
 const SHOWN_PATHS: usize = 12;

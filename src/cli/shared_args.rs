@@ -23,7 +23,7 @@ use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork, LookupNo
 use longhaul_shaping::{BackendChoice, BackendChoiceError};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::port::BackendChoices;
-use longhaul_testbed::verification::default_probes;
+use longhaul_verify::default_probes;
 
 /// Reads a file as text, in any of the encodings supported for tables.
 pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {

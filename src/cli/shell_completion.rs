@@ -8,9 +8,9 @@ use clap_complete::engine::{
 };
 use clap_complete::{CompleteEnv, Shell};
 
+use longhaul_netns::{Lab, living};
 use longhaul_policies::placement;
 use longhaul_testbed::Testbed;
-use longhaul_testbed::lab::{Lab, living};
 
 /// Environment variable that a shell sets to request completions.
 const VARIABLE: &str = "LONGHAUL_COMPLETE";

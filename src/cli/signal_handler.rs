@@ -6,7 +6,7 @@ use std::thread;
 
 use anyhow::Context;
 
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_jobs::supervision::SignalQueue;
 
 /// Hands a [`SignalQueue`] over to a handler thread.
 pub(super) trait EndEarly {

@@ -24,8 +24,9 @@ use longhaul_core::topology::Node;
 use longhaul_network::intended::{NameScope, PathOverride, Rules};
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::RowPath;
-use longhaul_testbed::judgement::{LatenessReport, drops_note, link_lines};
+use longhaul_testbed::lateness::LatenessReport;
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, NodeListing};
+use longhaul_verify::judgement::{drops_note, link_lines};
 
 /// Maximum number of `set` rules in the text. The output of `--json` lists all of them.
 const SHOWN_RULES: usize = 12;

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::set_impairments::LinkOverride;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_shaping::Topology;
-use longhaul_testbed::judgement::shared_link_lines;
-use longhaul_testbed::lab::LinkUsage;
+use longhaul_testbed::link_counters::LinkUsage;
 use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_verify::judgement::shared_link_lines;
 
 /// Maximum number of directions that are printed. The output of `--json` lists all of them.
 const SHOWN: usize = 40;

@@ -9,16 +9,17 @@ use clap::{Arg, Args};
 use super::kube::{KubeArgs, KubeMatrixArgs};
 use super::shell_completion;
 use longhaul_console::output;
+use longhaul_containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::plan::TestbedKind as PlanTestbed;
+use longhaul_hosts::InventorySelection;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
-use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
+use longhaul_netns::{LabSelector, living};
+use longhaul_sessions::inventory::{Inventory, is_interface_name};
 use longhaul_testbed::enclosing_job;
-use longhaul_testbed::hosts::InventorySelection;
-use longhaul_testbed::inventory::{Inventory, is_interface_name};
-use longhaul_testbed::lab::{LAB_VARIABLE, LabSelector, living};
+use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, TestbedSelection, TrialNodes};
 
 /// The result of checking the options for one kind of testbed: the selected testbed, or `None` if
@@ -283,7 +284,7 @@ impl RemoteTestbedArgs {
         if matches!(purpose, ConnectPurpose::Apply) {
             self.require_paths()?;
         }
-        let testbed = selection.connect(purpose)?;
+        let mut testbed = selection.connect(purpose)?;
         if self.is_list()? {
             output::eprint(testbed.discovered().into_iter().map(Message::progress));
         }
@@ -321,10 +322,10 @@ impl RemoteTestbedArgs {
         let inventory = if let Some(names) = &self.containers {
             Inventory::from_container_names(names).context("--containers")?
         } else if let Some(value) = &self.hosts {
-            if let Some(warning) = Inventory::hosts_option_warning(value) {
+            if let Some(warning) = longhaul_hosts::hosts_option_warning(value) {
                 output::eprint([format!("warning: {warning}")]);
             }
-            Inventory::from_hosts_option(value)?
+            longhaul_hosts::read_hosts_option(value)?
         } else {
             return Ok(None);
         };

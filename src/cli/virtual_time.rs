@@ -17,7 +17,7 @@ use longhaul_core::program::time;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_core::units::Span;
 use longhaul_experiment::plan::KernelOptions;
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_uml::{
     FinishedJob, GuestJob, GuestSettings, Kernel, UmlError, UmlMachine, can_hide_rdrand,
 };

@@ -24,17 +24,16 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::{remedy, storage};
 use longhaul_formats::internal::{cloud_selection, open_regular_file};
 use longhaul_formats::{ReadOptions, read_bytes};
+use longhaul_jobs::wrap;
+use longhaul_jobs::wrap::{PublishedPort, ServerSelection, WrapConfig, WrappedNetwork};
+use longhaul_netns::Lab;
+use longhaul_netns::exec::SignalForwarder;
 use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, Rules};
 use longhaul_network::timeline::{Timeline, TraceInput};
 use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
-use longhaul_testbed::judgement::queue_note_of;
-use longhaul_testbed::lab::Lab;
-use longhaul_testbed::lab::exec::SignalForwarder;
-use longhaul_testbed::lab::wrap::{
-    self, PublishedPort, ServerSelection, WrapConfig, WrappedNetwork,
-};
+use longhaul_verify::judgement::queue_note_of;
 
 /// Run a command over a slow or lossy network, including localhost.
 #[derive(Debug, Args)]
@@ -223,7 +222,10 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     }
     let rows = rules.as_base(&scope, &base);
     let selection = ServerSelection::resolve(&args.selectors.only, &args.selectors.except)?;
-    let name = args.name.clone().unwrap_or_else(wrap::wrapper_name);
+    let name = args
+        .name
+        .clone()
+        .unwrap_or_else(longhaul_netns::lab_lookup::wrapper_name);
     let (mut lab, reach) = wrap::start_lab(&name)?;
     let config = WrapConfig {
         has_outside: reach.has_outside(),

@@ -3,12 +3,12 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use longhaul_core::message::{Message, Role};
+use longhaul_core::message::Message;
 use longhaul_core::units::Delay;
 use longhaul_formats::internal::cloud_selection;
+use longhaul_jobs::wrap::WrapSummary;
 use longhaul_network::intended::{AccessProfile, NameScope};
 use longhaul_shaping::{Impairment, Row};
-use longhaul_testbed::lab::wrap::WrapSummary;
 
 /// Maximum number of ports that one line names.
 const SHOWN_PORTS: usize = 3;

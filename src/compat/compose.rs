@@ -1,7 +1,8 @@
 //! Queries of compose projects, with their errors as text.
 
-use longhaul_testbed::containers::compose::{self as engine, StoppedContainer};
-use longhaul_testbed::inventory::Inventory;
+use longhaul_containers::compose as engine;
+use longhaul_containers::compose::StoppedContainer;
+use longhaul_sessions::inventory::Inventory;
 
 pub fn runs(project: &str) -> Result<bool, String> {
     engine::runs(project).map_err(|error| error.to_string())

@@ -14,9 +14,10 @@ use longhaul_measure::{
 use longhaul_network::compat::{Impairment, ToEngine, forward, mirror, released, wrapper};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{DelayDistribution, FractionRange};
-use longhaul_testbed::judgement::{self as engine, compat::Unproved};
-use longhaul_testbed::verification::{self, MeasurementListener};
 use longhaul_testbed::{MeasureOptions, MeasurementData, OperationError};
+use longhaul_verify::MeasurementListener;
+use longhaul_verify::judgement as engine;
+use longhaul_verify::judgement::compat::Unproved;
 
 use super::protocol::NodeStatus;
 use super::testbed::Testbed;
@@ -200,7 +201,7 @@ impl Verification<'_> {
         testbed: &mut dyn Testbed,
         options: MeasureOptions,
     ) -> Result<Outcome, OperationError> {
-        let verification = verification::VerificationInput {
+        let verification = longhaul_verify::VerificationInput {
             intended: self.intended,
             base: self.base,
             tolerance: self.tolerance,
@@ -214,7 +215,7 @@ impl Verification<'_> {
 }
 
 mirror! {
-    pub struct Outcome: output verification::MeasurementOutcome {
+    pub struct Outcome: output longhaul_verify::MeasurementOutcome {
         pub interval: Span,
         pub measurement: Measurement,
         pub samples: Vec<ProbeSample>,
@@ -226,7 +227,7 @@ mirror! {
 
 mirror! {
     #[non_exhaustive]
-    pub struct Measurement: output verification::Measurement {
+    pub struct Measurement: output longhaul_verify::Measurement {
         pub measured: MeasurementData,
         pub took: Duration,
         pub known: Known,
@@ -239,7 +240,7 @@ pub fn check_large(
     intended: &IntendedNetwork,
     ipv6: bool,
 ) -> Result<Vec<LargePacketResult>, OperationError> {
-    verification::check_large(testbed.adapter().engine(), intended, ipv6)
+    longhaul_verify::check_large(testbed.adapter().engine(), intended, ipv6)
 }
 
 pub fn check_rates(
@@ -247,7 +248,7 @@ pub fn check_rates(
     intended: &IntendedNetwork,
     ipv6: bool,
 ) -> Result<Vec<PathRateResult>, OperationError> {
-    verification::check_rates(testbed.adapter().engine(), intended, ipv6)
+    longhaul_verify::check_rates(testbed.adapter().engine(), intended, ipv6)
 }
 
 pub fn in_turns(
@@ -256,5 +257,5 @@ pub fn in_turns(
     what: &str,
     listener: &MeasurementListener<'_>,
 ) -> Result<MeasurementData, OperationError> {
-    verification::in_turns(testbed.adapter().engine(), options, what, listener)
+    longhaul_verify::in_turns(testbed.adapter().engine(), options, what, listener)
 }

@@ -5,15 +5,16 @@ use std::path::Path;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_experiment::compat::error::DirectoryError;
 use longhaul_experiment::plan::PlanError;
+use longhaul_netns::HostNetworkAccess;
 use longhaul_network::compat::{FromEngine, forward, mirror, released, serialized, wrapper};
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::lab::{self as engine, HostNetworkAccess, NodeNamespaces};
+use longhaul_testbed::network_namespace::NodeNamespaces;
 
 use super::agent::Program;
 
 mirror! {
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
-    pub struct LabInfo: extended engine::LabInfo {
+    pub struct LabInfo: extended longhaul_netns::LabInfo {
         pub name: String,
         pub nodes: Vec<Node>,
         pub source: String,
@@ -26,14 +27,14 @@ mirror! {
 serialized!(LabInfo);
 
 pub struct Lab {
-    pub(super) engine: engine::Lab,
+    pub(super) engine: longhaul_netns::Lab,
     info: LabInfo,
 }
 
 impl FromEngine for Lab {
-    type Engine = engine::Lab;
+    type Engine = longhaul_netns::Lab;
 
-    fn from_engine(engine: engine::Lab) -> Self {
+    fn from_engine(engine: longhaul_netns::Lab) -> Self {
         let info = released(engine.info().clone());
         Self { engine, info }
     }
@@ -63,7 +64,7 @@ impl Lab {
 }
 
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
-    released(engine::find_except_wrappers(name))
+    released(longhaul_netns::find_except_wrappers(name))
 }
 
 wrapper! {

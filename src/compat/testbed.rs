@@ -8,12 +8,12 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{LargePacketReport, NodeClocks, ProbePattern, RateTestRequest};
 use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, released};
+use longhaul_sessions::HostTestbed;
 use longhaul_shaping::{BackendChoice, KernelCapabilities};
-use longhaul_testbed::hosts::HostTestbed;
 use longhaul_testbed::{
-    self as engine, ContainerChange, MeasureOptions, MeasurementData, MeasurementStart,
-    NodeFailure, NodeReplayResult, OperationError, Reachability, ReplayAcceptance, ReplayStart,
-    TestbedError, WaitForEndFn,
+    Connectivity, ContainerChange, MeasureOptions, MeasurementData, MeasurementStart, NodeFailure,
+    NodeReplayResult, NodeRole, NodeState, OperationError, Reachability, ReplayAcceptance,
+    ReplayStart, Sessions, Standalone, TestbedError, WaitForEndFn,
 };
 
 use super::lab::Lab;
@@ -75,7 +75,7 @@ pub trait Testbed: Send {
 
     /// Returns the engine's testbed if this is one, so that its messages need no conversion.
     #[doc(hidden)]
-    fn as_engine(&mut self) -> Option<&mut dyn engine::Testbed> {
+    fn as_engine(&mut self) -> Option<&mut dyn longhaul_testbed::Testbed> {
         None
     }
 }
@@ -86,17 +86,11 @@ macro_rules! forward_shared_methods {
         forward! { to $shared
             fn nodes(&self) -> &[Node];
             fn now_ns(&self) -> u64;
-            fn is_lost(&self, node: NodeIndex) -> bool;
-            fn has_agent(&self, node: NodeIndex) -> bool;
             fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Reachability;
-            fn keeps_delays(&self) -> bool;
-            fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError>;
         }
 
         forward! { to $mutable
             fn clocks(&mut self) -> Result<NodeClocks, TestbedError>;
-            fn newly_lost(&mut self) -> Vec<(NodeIndex, String)>;
-            fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError>;
             fn reserve(&mut self) -> Result<(), TestbedError>;
             fn release(&mut self);
         }
@@ -104,17 +98,17 @@ macro_rules! forward_shared_methods {
 }
 
 /// Selects the engine's trait on a type that has both.
-trait AsDyn: engine::Testbed + Sized {
-    fn as_dyn(&self) -> &dyn engine::Testbed {
+trait AsDyn: longhaul_testbed::Testbed + Sized {
+    fn as_dyn(&self) -> &dyn longhaul_testbed::Testbed {
         self
     }
 
-    fn as_dyn_mut(&mut self) -> &mut dyn engine::Testbed {
+    fn as_dyn_mut(&mut self) -> &mut dyn longhaul_testbed::Testbed {
         self
     }
 }
 
-impl<T: engine::Testbed> AsDyn for T {}
+impl<T: longhaul_testbed::Testbed> AsDyn for T {}
 
 impl Testbed for HostTestbed {
     forward_shared_methods!([.as_dyn()], [.as_dyn_mut()]);
@@ -123,11 +117,27 @@ impl Testbed for HostTestbed {
         released(self.as_dyn_mut().ask(requests.to_engine()))
     }
 
-    fn end(self: Box<Self>) -> Result<(), OperationError> {
-        engine::Testbed::end(self)
+    fn end(mut self: Box<Self>) -> Result<(), OperationError> {
+        self.as_dyn_mut().end()
     }
 
-    fn as_engine(&mut self) -> Option<&mut dyn engine::Testbed> {
+    fn is_lost(&self, node: NodeIndex) -> bool {
+        self.as_dyn().is_lost(node)
+    }
+
+    fn has_agent(&self, node: NodeIndex) -> bool {
+        self.as_dyn().has_agent(node)
+    }
+
+    fn newly_lost(&mut self) -> Vec<(NodeIndex, String)> {
+        Sessions::newly_lost(self)
+    }
+
+    fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError> {
+        Sessions::follow(self)
+    }
+
+    fn as_engine(&mut self) -> Option<&mut dyn longhaul_testbed::Testbed> {
         Some(self)
     }
 }
@@ -140,10 +150,18 @@ impl Testbed for Lab {
     }
 
     fn end(self: Box<Self>) -> Result<(), OperationError> {
-        engine::Testbed::end(Box::new(self.engine))
+        Ok(self.engine.stop()?)
     }
 
-    fn as_engine(&mut self) -> Option<&mut dyn engine::Testbed> {
+    fn keeps_delays(&self) -> bool {
+        true
+    }
+
+    fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
+        self.engine.end_waiter().map(Some)
+    }
+
+    fn as_engine(&mut self) -> Option<&mut dyn longhaul_testbed::Testbed> {
         Some(&mut self.engine)
     }
 }
@@ -152,7 +170,7 @@ impl Testbed for Lab {
 pub(super) struct Adapter<'a>(&'a mut dyn Testbed);
 
 impl Adapter<'_> {
-    pub(super) fn engine(&mut self) -> &mut dyn engine::Testbed {
+    pub(super) fn engine(&mut self) -> &mut dyn longhaul_testbed::Testbed {
         if self.0.as_engine().is_none() {
             return self;
         }
@@ -160,13 +178,29 @@ impl Adapter<'_> {
     }
 }
 
-impl engine::Testbed for Adapter<'_> {
+impl longhaul_testbed::Testbed for Adapter<'_> {
     forward_shared_methods!([.0], [.0]);
+
+    fn role(&self, node: NodeIndex) -> NodeRole {
+        if self.0.has_agent(node) {
+            NodeRole::Agent
+        } else {
+            NodeRole::Destination
+        }
+    }
+
+    fn state(&self, node: NodeIndex) -> NodeState {
+        let mut state = NodeState::default();
+        if self.0.is_lost(node) {
+            state.connectivity = Connectivity::Lost;
+        }
+        state
+    }
 
     fn ask(
         &mut self,
         requests: Vec<(NodeIndex, protocol::Request)>,
-    ) -> Result<engine::NodeResponses, TestbedError> {
+    ) -> Result<longhaul_testbed::NodeResponses, TestbedError> {
         Ok(self.0.ask(released(requests))?.to_engine())
     }
 }

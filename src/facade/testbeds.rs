@@ -95,7 +95,7 @@ pub mod agent {
 
 #[doc(hidden)]
 pub mod inventory {
-    pub use longhaul_testbed::inventory::{
+    pub use longhaul_sessions::inventory::{
         ContainerName, Engine, Host, HostAccess as Reach, InterfaceChoice as Interface, Inventory,
         InventoryError, MAX_HOSTS, SshTarget, parse,
     };
@@ -172,65 +172,71 @@ pub mod testbed {
     };
 
     pub mod containers {
-        pub use longhaul_testbed::containers::{Container, find, with_label};
+        pub use longhaul_sessions::engine::engine_cli::{find, with_label};
+        pub use longhaul_sessions::engine::inspect::Container;
 
         pub mod compose {
             pub use crate::compat::compose::{has_nodes, inventory, runs, stopped};
-            pub use longhaul_testbed::containers::compose::{
-                NO_REGION, REGION, StoppedContainer as Stopped, exists, project_name,
+            pub use longhaul_containers::compose::{
+                StoppedContainer as Stopped, exists, project_name,
             };
+            pub use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
         }
 
         pub mod record {
-            pub use longhaul_testbed::containers::delay_record::{
+            pub use longhaul_sessions::delay_record::{
                 DelayRecord as Record, LockedRecord as Held,
             };
         }
     }
 
     pub mod hosts {
-        pub use longhaul_testbed::hosts::{
-            AgentLauncher as Start, CleanupOutcome as Cleanup, HostTestbed as Hosts, MARK,
-            RemoteProgramConnections as HostPrograms, RemoteShell as Caller, clean_all, starts,
+        pub use longhaul_jobs::remote_programs::RemoteProgramConnections as HostPrograms;
+        pub use longhaul_sessions::{
+            HostTestbed as Hosts, MARK, RemoteShell as Caller, clean_all, starts,
         };
+        pub use longhaul_testbed::port::CleanupOutcome as Cleanup;
+        pub use longhaul_testbed::port::program_launcher::AgentLauncher as Start;
     }
 
     pub mod judgement {
         pub use crate::compat::judgement::{
             Expectation, Faults, Known, caveats, drops_note, link_lines, queue_note_of,
         };
-        pub use longhaul_testbed::judgement::compat::Unproved;
-        pub use longhaul_testbed::judgement::{lost_as_intended_note, queue_note};
+        pub use longhaul_verify::judgement::compat::Unproved;
+        pub use longhaul_verify::judgement::{lost_as_intended_note, queue_note};
     }
 
     pub mod lab {
         pub use crate::compat::lab::{Lab, LabInfo, find_running};
-        pub use longhaul_testbed::lab::{
+        pub use longhaul_netns::{
             AGENT_COMMAND, HOLDER_COMMAND, HostNetworkAccess as Outside, MOUNT_POINT,
-            NODE_INTERFACE, NodeNamespaces, UPLINK_COMMAND, check_name, enter, enter_network,
-            enter_user, folder, holder_main, living, name_host, own_program, place_in, settle_in,
-            uplink_main,
+            NODE_INTERFACE, UPLINK_COMMAND, check_name, enter, enter_network, enter_user, folder,
+            holder_main, living, name_host, place_in, settle_in, uplink_main,
         };
+        pub use longhaul_testbed::network_namespace::NodeNamespaces;
+        pub use longhaul_testbed::own_process::own_program;
 
         pub mod addressing {
-            pub use longhaul_testbed::lab::addressing::{
-                IPV4_PREFIX, IPV6_PREFIX, MAX_LAB_NODES, find, hardware_address, host_names,
-                hosts_file, known_names, nodes,
+            pub use longhaul_netns::addressing::{
+                IPV4_PREFIX, IPV6_PREFIX, MAX_LAB_NODES, hardware_address, host_names, hosts_file,
+                known_names, nodes,
             };
+            pub use longhaul_testbed::port::node_matching::find;
         }
 
         pub mod outside {
-            pub use longhaul_testbed::lab::fuzzing::line;
+            pub use longhaul_netns::fuzzing::line;
         }
 
         pub mod program {
-            pub use longhaul_testbed::lab::program::{
+            pub use longhaul_netns::program::{
                 BindMount as Bind, Executable as Tool, HOLD_COMMAND, INPUTS, LOGS,
                 LauncherMessage as Said, LauncherRequest as Asked, MountPoint, NOT_FOUND, Order,
                 PAUSE, ProgramExit as End, ProgramFolders as Folders, RESULTS, RESUME,
-                ResourceLimits as Limits, STEWARD_COMMAND, TrialPaths as Place, digests, find,
-                hold_main, serve,
+                ResourceLimits as Limits, TrialPaths as Place, digests, find, hold_main, serve,
             };
+            pub use longhaul_testbed::port::program_launcher::STEWARD_COMMAND;
         }
     }
 
@@ -238,7 +244,7 @@ pub mod testbed {
         pub use crate::compat::judgement::{
             Measurement, Outcome, Verification, check_large, check_rates, in_turns,
         };
-        pub use longhaul_testbed::verification::{
+        pub use longhaul_verify::{
             MeasurementListener as Listener, StepCallback as Steps, expected_duration, pace,
             rates_take,
         };

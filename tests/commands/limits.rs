@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use longhaul_core::limited_reader;
 use longhaul_formats::internal;
 use longhaul_policies::chains::integer_program;
-use longhaul_testbed::inventory;
+use longhaul_sessions::inventory;
 
 use longhaul_core::yaml;
 use longhaul_dataplane::proxy;
@@ -13,7 +13,6 @@ use longhaul_experiment::{plan, report};
 use longhaul_kinds::{chains, domains, programs};
 use longhaul_network::timeline;
 use longhaul_policies::placement;
-use longhaul_testbed as testbed;
 
 const PAGE: &str = include_str!("../../docs/reference/limits.md");
 
@@ -22,7 +21,7 @@ const DAY: u64 = 24 * 3_600 * SECOND;
 
 /// Returns each limit's description in `docs/reference/limits.md`, with its value in the code.
 fn limits() -> BTreeMap<&'static str, String> {
-    let nodes_of_lab = testbed::lab::addressing::MAX_LAB_NODES;
+    let nodes_of_lab = longhaul_netns::addressing::MAX_LAB_NODES;
     let replay = timeline::LATEST.as_nanos() / DAY;
     let counts = [
         ("nodes of a lab", nodes_of_lab as u64),

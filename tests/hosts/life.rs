@@ -291,7 +291,8 @@ fn hosts_with_separate_clocks_measure_round_trips() {
         fixture.write("net.csv", "0,60\n10,0\n");
         let (text, _) = fixture.run_expecting(
             &[
-                "verify", "-v",
+                "verify",
+                "-v",
                 "--hosts",
                 "edge.yaml",
                 "net.csv",

@@ -95,8 +95,13 @@ fn unreachable_host_fails_only_its_paths() {
 
         // Reachable hosts are cleared, and the message says so.
         let (_, error) = fixture.run_expecting(&["clear", "--hosts", "edge.yaml"], 2);
-        assert_eq!(error, format!("error: node `n4`: {reason}; the other 3 nodes were cleared
-"));
+        assert_eq!(
+            error,
+            format!(
+                "error: node `n4`: {reason}; the other 3 nodes were cleared
+"
+            )
+        );
         for host in 0..3 {
             assert!(
                 fixture.is_clear_within(host, Duration::from_secs(1)),
@@ -221,7 +226,8 @@ fn verify_measures_remaining_hosts() {
         // Stop the first host, to show that it has no special role.
         fixture.end_server(0);
         let verify = [
-            "verify", "-v",
+            "verify",
+            "-v",
             "--hosts",
             "edge.yaml",
             "net.csv",

@@ -504,7 +504,7 @@ claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
     let printed = describe(&user.run(&["run", "plan.yaml", "--output", "out"]));
     for part in [
         "? unclear: no error",
-        "the metric has no value because no row of r.csv has `st: error` (seen: `ERROR`, `ok`)",
+        "has no value because no row of r.csv has `st: error` (seen: `ERROR`, `ok`)",
         "note: The metric “errors” (`e`)",
         "`stop` freezes a program",
     ] {

@@ -56,10 +56,7 @@ fn compare(machine: &str, tasks: &[Task], systemd: Option<&Path>) {
     }
     for uid in ["0", "1000"] {
         let notes = compare_as(uid, machine, tasks, systemd);
-        assert!(
-            notes.contains("`wrap` reaches localhost, and other hosts"),
-            "{notes}"
-        );
+        assert!(notes.contains("works, also to other hosts"), "{notes}");
         assert!(!notes.contains("firewall"), "{notes}");
     }
 }

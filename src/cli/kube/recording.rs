@@ -7,7 +7,7 @@ use longhaul_console::output;
 use longhaul_core::units::Rtt;
 use longhaul_kubernetes::LatenciesObject;
 use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
-use longhaul_replay::{PathSample, ProbeTimes, RecordingTail};
+use longhaul_watch::{PathSample, ProbeTimes, RecordingTail};
 
 pub(super) struct ClusterRecorder {
     tail: RecordingTail,

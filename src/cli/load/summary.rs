@@ -96,7 +96,9 @@ fn failures(summary: &LoadSummary) -> Vec<Message> {
     for (status, count) in &summary.statuses {
         if !(200..300).contains(status) {
             let known = StatusCode::from_u16(*status).ok();
-            let reason = known.and_then(|status| status.canonical_reason()).unwrap_or_default();
+            let reason = known
+                .and_then(|status| status.canonical_reason())
+                .unwrap_or_default();
             lines.push(format!("{count} × status {status} {reason}"));
         }
     }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::PathImpairments;
-use longhaul_testbed::judgement::shared_link_lines;
+use longhaul_verify::judgement::shared_link_lines;
 
 /// Formats one line per path, such as `a → b  10ms loss 1%`, plus one line for each service that
 /// has a separate impairment or is exempt, and one for each downlink and each

@@ -14,7 +14,7 @@ use longhaul_formats::{
     ReadOptions, read_bytes, to_tcconfig,
 };
 use longhaul_matrix::DelayMatrix;
-use longhaul_testbed::lab::addressing;
+use longhaul_netns::addressing;
 
 /// Returns the value parser of `--from`.
 pub(super) fn format() -> impl TypedValueParser<Value = &'static NamedFormat> {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use crate::cli::hold;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role};
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
 use longhaul_network::timeline::Timeline;
 use longhaul_replay::{ReplayError, ReplayFrontend};
 use longhaul_report::replay::{SwitchSummary, brief_switch_line, switch_line};
 use longhaul_testbed::port::MonitorEvent;
-use longhaul_testbed::supervision::SignalQueue;
 
 /// Connects a replay to the signals and the terminal of this process.
 pub(super) struct ReplayConsole<'a> {

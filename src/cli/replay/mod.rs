@@ -31,7 +31,9 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::storage::output_directory::{self, OutputCommand};
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
+use longhaul_netns::{Lab, LabOptions};
 use longhaul_network::intended::Rules;
 use longhaul_network::timeline::Timeline;
 use longhaul_replay::loading::LoadedTimeline;
@@ -41,11 +43,10 @@ use longhaul_replay::{
 use longhaul_report::replay::plan_line;
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::ReplayStart;
-use longhaul_testbed::judgement::TestbedStatus;
-use longhaul_testbed::lab::{Lab, LabOptions};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection};
-use longhaul_testbed::supervision::SignalQueue;
-use longhaul_testbed::verification::{RealDelays, applied_matrix};
+use longhaul_testbed::real_delays::RealDelays;
+use longhaul_verify::applied_matrix;
+use longhaul_verify::judgement::TestbedStatus;
 
 /// Change delays over time, following a schedule or a recording.
 #[derive(Debug, Args)]

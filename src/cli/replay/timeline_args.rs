@@ -96,7 +96,7 @@ impl TimelineArgs {
     /// Returns the running lab whose name stands in place of the first file, as in `--lab net`.
     pub(super) fn lab_named_as_file(&self) -> Option<String> {
         let missing = self.files.first().filter(|file| !file.exists())?;
-        longhaul_testbed::lab::living()
+        longhaul_netns::living()
             .into_iter()
             .find(|name| missing.as_os_str() == name.as_str())
     }

@@ -37,8 +37,8 @@ use longhaul_experiment::session::{
     PreparedRun, RunOptions, RunPassOutcome, RunSession, SessionError, TrialSelection,
 };
 use longhaul_experiment::trials::Plan;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_report::plot::PageFormat;
-use longhaul_testbed::supervision::SignalQueue;
 
 /// Run the trials of an experiment plan, and write a report.
 #[derive(Debug, Clone, Args)]

@@ -16,16 +16,17 @@ use longhaul_core::units::Span;
 use longhaul_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, ProbeSample};
+use longhaul_netns::{Lab, LabOptions};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_report::{HostNoise, ProbeQuality};
 use longhaul_shaping::KernelCapabilities;
 use longhaul_testbed::MeasurementData;
-use longhaul_testbed::judgement::{
+use longhaul_testbed::effective_tcp::{EffectiveTcpSettings, unapplied_tcp_note};
+use longhaul_testbed::port::{ConnectedTestbed, this_command};
+use longhaul_verify::judgement::{
     EmulationFaults, UnverifiedProperty, caveat_messages, drops_note,
 };
-use longhaul_testbed::lab::{EffectiveTcpSettings, Lab, LabOptions, unapplied_tcp_note};
-use longhaul_testbed::port::{ConnectedTestbed, this_command};
-use longhaul_testbed::verification::{
+use longhaul_verify::{
     MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, expected_duration,
     require_untouched, verify,
 };

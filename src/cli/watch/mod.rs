@@ -20,10 +20,10 @@ use longhaul_console::output;
 use longhaul_core::message::{Message, texts};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
-use longhaul_replay::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 use longhaul_report::measurement_rounds::{MeasurementRound, round_json_with, round_lines_with};
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_watch::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 
 /// Measure continuously and show a live heat map.
 #[derive(Debug, Args)]

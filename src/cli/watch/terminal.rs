@@ -24,9 +24,9 @@ use super::exit_code;
 use super::render::{FrameGeometry, paint};
 use super::view_state::{KeyAction, KeyPress, ViewState};
 use crate::cli::matrix::terminal_colour;
+use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
-use longhaul_replay::{MeasurementEvent, MeasurementHandle};
-use longhaul_testbed::supervision::SignalQueue;
+use longhaul_watch::{MeasurementEvent, MeasurementHandle};
 
 /// Maximum latency between a key press or a finished round and the redraw.
 const TICK: Duration = Duration::from_millis(50);

@@ -10,7 +10,7 @@ use longhaul_kinds::{KINDS, balancing, chains, domains, placement, programs, res
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::Schedule;
 use longhaul_policies::parameters::{Definition, Kind};
-use longhaul_testbed::inventory::Inventory;
+use longhaul_sessions::inventory::Inventory;
 
 fn main() {
     let mut generator = SchemaSettings::draft07().into_generator();

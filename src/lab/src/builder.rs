@@ -10,8 +10,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_matrix::DelayMatrix;
+use longhaul_netns::addressing::MAX_LAB_NODES;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::lab::addressing::MAX_LAB_NODES;
 
 /// The file name that error messages show for the text passed to [`Builder::yaml`].
 const INLINE_FILE: &str = "inline.yaml";

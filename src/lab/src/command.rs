@@ -14,7 +14,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::{AccessFlags, access, sethostname};
 
-use longhaul_testbed::lab::NodeNamespaces;
+use longhaul_testbed::network_namespace::NodeNamespaces;
 
 /// Makes `command` enter the node's namespaces before it executes. Spawning fails if `node` is an
 /// error, or once the lab has been dropped.

@@ -9,10 +9,11 @@ use crate::network::{self, NetworkState};
 use crate::verification::{self, VerificationSettings};
 use crate::{Builder, Error, Impairment, Node, Verification, reexec};
 use longhaul_core::topology::{self, NodeIndex};
+use longhaul_netns::{Lab as Connection, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, RuleChange};
 use longhaul_testbed::Testbed;
-use longhaul_testbed::lab::{Lab as Connection, LabOptions, NodeNamespaces, addressing};
-use longhaul_testbed::verification::apply_intended;
+use longhaul_testbed::network_namespace::NodeNamespaces;
+use longhaul_verify::apply_intended;
 
 /// Nodes with impaired paths between them.
 ///
@@ -54,7 +55,7 @@ impl Lab {
     ) -> Result<Self, Error> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         reexec::install()?;
-        longhaul_testbed::lab::check_nesting(true).map_err(Error::testbed)?;
+        longhaul_netns::check_nesting(true).map_err(Error::testbed)?;
         let intended = intended.for_lab();
         // Commands without `--name` ignore labs whose names begin with `run-`.
         let name = format!(
@@ -204,9 +205,11 @@ impl Lab {
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<NodeIndex, Error> {
-        addressing::find(&self.nodes, name).ok_or_else(|| Error::UnknownNode {
-            name: name.to_owned(),
-            known: self.nodes().map(|node| node.name().to_owned()).collect(),
+        longhaul_testbed::port::node_matching::find(&self.nodes, name).ok_or_else(|| {
+            Error::UnknownNode {
+                name: name.to_owned(),
+                known: self.nodes().map(|node| node.name().to_owned()).collect(),
+            }
         })
     }
 

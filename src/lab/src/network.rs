@@ -115,7 +115,7 @@ mod tests {
     use longhaul_core::topology::NodeName;
     use longhaul_core::units::Delay;
     use longhaul_matrix::DelayMatrix;
-    use longhaul_testbed::lab::addressing;
+    use longhaul_netns::addressing;
 
     #[test]
     fn partitions_accumulate_until_healed() {

@@ -11,8 +11,8 @@ use socket2::{Socket, Type};
 use crate::{Lab, command};
 use longhaul_agent::lab_link;
 use longhaul_core::topology::NodeIndex;
-use longhaul_testbed::lab::addressing::{hosts_file, known_names};
-use longhaul_testbed::lab::proxy_exceptions;
+use longhaul_netns::addressing::{hosts_file, known_names};
+use longhaul_netns::proxy_exceptions;
 
 /// The listen backlog, the same as the standard library uses.
 const BACKLOG: i32 = 128;

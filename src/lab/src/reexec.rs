@@ -16,7 +16,7 @@ use longhaul_agent::awake;
 use longhaul_agent::entry_points::{lab_environment, rescue, serve_lab_node};
 use longhaul_agent::process_control::keep_freed_memory;
 use longhaul_core::child::Start;
-use longhaul_testbed::lab::{self, AGENT_COMMAND, HOLDER_COMMAND};
+use longhaul_netns::{AGENT_COMMAND, HOLDER_COMMAND};
 
 /// The `argv[0]` that identifies a lab's helper processes.
 const NAME: &str = "longhaul-lab-process";
@@ -35,7 +35,7 @@ extern "C" fn run_if_lab_process() {
     if args.next().is_none_or(|name| name != NAME) {
         return;
     }
-    lab::set_own_name(NAME);
+    longhaul_testbed::own_process::set_own_name(NAME);
     keep_freed_memory();
     // SAFETY: neither disposition installs a handler. Rust sets the first one before `main` too.
     // The second is needed because an inherited `SIG_IGN` would make it impossible to wait for
@@ -45,7 +45,7 @@ extern "C" fn run_if_lab_process() {
         let _ = signal(Signal::SIGCHLD, SigHandler::SigDfl);
     }
     let code = match args.next().unwrap_or_default().to_str() {
-        Some(HOLDER_COMMAND) => lab::holder_main(&rescue),
+        Some(HOLDER_COMMAND) => longhaul_netns::holder_main(&rescue),
         Some(AGENT_COMMAND) => i32::from(serve_lab_node() != ExitCode::SUCCESS),
         Some(awake::COMMAND) => i32::from(awake::main().is_err()),
         Some(broker::COMMAND) => i32::from(broker::main().is_err()),
@@ -65,13 +65,13 @@ pub(crate) fn install() -> Result<(), Error> {
     }
     // The reference keeps the linker from discarding the constructor.
     hint::black_box(&CONSTRUCTOR);
-    lab::set_own_name(NAME);
+    longhaul_testbed::own_process::set_own_name(NAME);
     Ok(())
 }
 
 /// Returns a command that re-executes this executable as the helper process named `subcommand`.
 pub(crate) fn command(subcommand: &str) -> Command {
-    let mut command = lab::own_program();
+    let mut command = longhaul_testbed::own_process::own_program();
     command.arg(subcommand).stderr(Stdio::null());
     command
 }

@@ -12,11 +12,9 @@ use longhaul_measure::{
     VerdictReason,
 };
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::judgement::caveats;
-use longhaul_testbed::verification::{
-    self, MeasurementListener, MeasurementOutcome, verify_applied,
-};
-use longhaul_testbed::{MeasureOptions, MeasurementData, lab};
+use longhaul_testbed::{MeasureOptions, MeasurementData};
+use longhaul_verify::judgement::caveats;
+use longhaul_verify::{MeasurementListener, MeasurementOutcome, verify_applied};
 
 const PROBE_INTERVAL: Span = Span::from_millis(8);
 const MAX_PROBES: u32 = 100_000;
@@ -304,7 +302,7 @@ impl fmt::Display for Verification {
 }
 
 pub(crate) fn run(
-    testbed: &mut lab::Lab,
+    testbed: &mut longhaul_netns::Lab,
     intended: &IntendedNetwork,
     settings: VerificationSettings,
 ) -> Result<Verification, Error> {
@@ -318,7 +316,7 @@ pub(crate) fn run(
         ipv6: false,
         run: RUN.fetch_add(1, Ordering::Relaxed),
     };
-    let verification = verification::VerificationInput {
+    let verification = longhaul_verify::VerificationInput {
         intended,
         base: &MeasurementData::empty(),
         tolerance: settings.tolerance(),
@@ -331,12 +329,12 @@ pub(crate) fn run(
             is_interrupted: &|| false,
         },
     };
-    let _awake = lab::keep_awake().map_err(Error::testbed)?;
+    let _awake = longhaul_testbed::own_process::keep_awake().map_err(Error::testbed)?;
     let mut outcome =
         verify_applied(testbed, &verification, options, &|_| ()).map_err(Error::testbed)?;
     outcome.expected.confirm_lab(intended, &outcome.check);
     let mut verification = Verification::new(intended.matrix().names(), &outcome);
-    let tcp = lab::EffectiveTcpSettings::from_lab(&testbed.info().name);
+    let tcp = longhaul_netns::lab_tcp_settings(&testbed.info().name);
     verification.notes.extend(
         tcp.filter(|_| !intended.tcp().is_empty())
             .map(|tcp| format!("TCP: {tcp}")),

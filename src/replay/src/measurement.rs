@@ -7,8 +7,8 @@ use longhaul_core::units::Span;
 use longhaul_measure::{ComparisonBasis, ProbePattern, ProbePlan};
 use longhaul_network::timeline::Timeline;
 use longhaul_shaping::Impairment;
-use longhaul_testbed::verification::steady_interval;
 use longhaul_testbed::{MeasureOptions, MeasurementData, OperationError, Testbed};
+use longhaul_verify::steady_interval;
 
 /// Default time between two probes of a path, unless that would exceed [`MAX_PROBES`].
 const INTERVAL: Span = Span::from_millis(20);

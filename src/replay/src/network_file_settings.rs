@@ -1,7 +1,8 @@
 //! The parts of a replay's network files that do not change over time.
 
+use longhaul_netns::LabOptions;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::lab::{EffectiveTcpSettings, LabOptions, unapplied_tcp_note};
+use longhaul_testbed::effective_tcp::{EffectiveTcpSettings, unapplied_tcp_note};
 
 /// The lab options and notes of all network files of a replay.
 #[derive(Default)]

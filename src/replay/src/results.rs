@@ -24,12 +24,12 @@ use longhaul_report::replay::{
 };
 use longhaul_report::result_files::missing_words;
 use longhaul_report::unverified_properties::with_unjudged;
-use longhaul_testbed::judgement::{
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
+use longhaul_testbed::{MeasureOptions, MeasurementData};
+use longhaul_verify::judgement::{
     EmulationFaults, NetworkProperty, UnverifiedProperty, VerificationCoverage, caveat_messages,
     lost_as_intended_note,
 };
-use longhaul_testbed::lab::EffectiveTcpSettings;
-use longhaul_testbed::{MeasureOptions, MeasurementData};
 
 /// The machine counts as busy if a probe is sent more than this long after the end of the replay.
 const LATE_THRESHOLD: Span = Span::from_millis(20);

@@ -21,11 +21,13 @@
 pub mod abilities;
 mod apply;
 mod bpf;
+pub mod bridge_table;
 mod codec;
 mod error;
 mod fake;
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod held_packet;
 mod kernel;
 #[doc(hidden)]
 pub mod namespaces;

@@ -75,7 +75,7 @@ impl dyn Testbed + '_ {
     }
 
     /// Fails unless the matrix size `matrix` matches the number of nodes.
-    pub(super) fn check_size(&self, matrix: usize) -> Result<(), OperationError> {
+    pub fn check_size(&self, matrix: usize) -> Result<(), OperationError> {
         let testbed = self.nodes().len();
         if matrix == testbed {
             Ok(())
@@ -136,7 +136,7 @@ pub(crate) fn restore_request(status: &NodeStatus) -> Request {
 }
 
 /// Returns the backend choice that a node's impairments were applied with.
-pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
+pub fn same_backend(status: &NodeStatus) -> BackendChoice {
     match status.backend {
         Some(_) if status.is_backend_automatic => BackendChoice::Auto,
         None => BackendChoice::Auto,

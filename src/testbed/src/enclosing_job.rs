@@ -5,12 +5,16 @@
 
 use std::fs;
 
-use crate::lab::{LAB_VARIABLE, enclosing_lab};
+use crate::node_marker::enclosing_lab;
 use crate::port::HOLDER_VARIABLE;
-use crate::supervision::process_tree::PROCESS_NAME;
+
+/// Environment variable that selects the lab for commands without `--name`.
+pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
+
+pub const PROCESS_NAME: &str = "lh-command";
 
 /// Environment variable that names the job's project to the commands of its test.
-pub(crate) const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
+pub const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
 
 /// Returns the job's Compose project.
 pub fn project() -> Option<String> {
@@ -22,7 +26,7 @@ pub fn lab() -> Option<String> {
     job_variable(LAB_VARIABLE)
 }
 
-pub(crate) fn holder_token() -> Option<String> {
+pub fn holder_token() -> Option<String> {
     job_variable(HOLDER_VARIABLE)
 }
 

@@ -3,6 +3,8 @@
 use std::error::Error;
 
 use crate::OperationError;
+use longhaul_tc::netlink::NetlinkError;
+use std::{fmt, io};
 
 /// An error of the testbed as a whole, as reported by its adapter.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +51,17 @@ impl TestbedError {
         }))
     }
 
+    /// Wraps an error, so that [`downcast`](Self::downcast) can recover it.
+    #[doc(hidden)]
+    pub fn boxed(error: impl Error + Send + Sync + 'static) -> Self {
+        Self(Box::new(error))
+    }
+
+    #[doc(hidden)]
+    pub fn downcast<E: Error + 'static>(self) -> Result<Box<E>, Self> {
+        self.0.downcast().map_err(Self)
+    }
+
     pub fn kind(&self) -> ErrorKind {
         self.0
             .downcast_ref::<ClassifiedError>()
@@ -78,16 +91,25 @@ impl From<OperationError> for TestbedError {
     }
 }
 
+pub fn system(operation: impl fmt::Display) -> impl FnOnce(io::Error) -> TestbedError {
+    move |source| format!("{operation}: {source}").into()
+}
+
+impl From<serde_json::Error> for TestbedError {
+    fn from(error: serde_json::Error) -> Self {
+        format!("cannot serialise a request: {error}").into()
+    }
+}
+
+impl From<NetlinkError> for TestbedError {
+    fn from(error: NetlinkError) -> Self {
+        format!("cannot build the lab's network: {error}").into()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lab::Lab;
-
-    #[test]
-    fn missing_lab_has_distinct_error_kind() {
-        let kind = Lab::connect("no-such-lab").err().map(|error| error.kind());
-        assert_eq!(kind, Some(ErrorKind::NoSuchLab));
-    }
 
     #[test]
     fn error_kind_survives_conversions() {

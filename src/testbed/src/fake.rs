@@ -4,7 +4,6 @@ use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_measure::NodeClocks;
 
-use crate::lab::addressing;
 use crate::{NodeResponses, Testbed, TestbedError};
 
 pub(crate) struct FakeTestbed<F> {
@@ -18,9 +17,8 @@ pub(crate) fn fake<F>(count: usize, answer: F) -> FakeTestbed<F>
 where
     F: FnMut(NodeIndex, Request) -> Result<Response, String> + Send,
 {
-    let names: Vec<NodeName> = (1..=count).map(NodeName::numbered).collect();
     FakeTestbed {
-        nodes: addressing::nodes(&names),
+        nodes: nodes(count),
         clocks: NodeClocks::One,
         answer,
     }
@@ -44,4 +42,17 @@ where
     fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         Ok(self.clocks.clone())
     }
+}
+
+/// Returns the nodes `n1`, `n2` and so on, each with an address of both families.
+pub(crate) fn nodes(count: usize) -> Vec<Node> {
+    (1..=u16::MAX)
+        .take(count)
+        .map(|number| Node {
+            name: NodeName::numbered(number.into()),
+            ipv4: Some((0x0a4d_0000 + u32::from(number)).into()),
+            ipv6: Some([0xfd77, 0, 0, 0, 0, 0, 0, number].into()),
+            networks: Vec::new(),
+        })
+        .collect()
 }

@@ -29,7 +29,7 @@ impl dyn Testbed + '_ {
 
     /// Like `send_large`, but also sends the requests that `others` returns for
     /// the time at which the streams start.
-    pub(crate) fn send_large_beside(
+    pub fn send_large_beside(
         &mut self,
         ipv6: bool,
         paths: &[(NodeIndex, NodeIndex)],

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
+use std::os::fd::OwnedFd;
 use std::{io, panic, thread};
 
 use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns};
 
-pub(crate) fn open(pid: u32) -> io::Result<File> {
+pub fn open(pid: u32) -> io::Result<File> {
     File::open(format!("/proc/{pid}/ns/net"))
 }
 
 /// Runs `body` on a thread in `namespace`. The sockets that it opens stay there.
-pub(crate) fn run_in<T: Send>(
+pub fn run_in<T: Send>(
     namespace: impl AsFd + Send,
     body: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<T> {
@@ -30,11 +31,45 @@ pub(crate) fn run_in<T: Send>(
 }
 
 /// Returns the addresses of the calling thread's namespace.
-pub(crate) fn own_addresses() -> io::Result<BTreeSet<IpAddr>> {
+pub fn own_addresses() -> io::Result<BTreeSet<IpAddr>> {
     let addresses = getifaddrs()?.filter_map(|interface| {
         let address = interface.address?;
         let ipv4 = address.as_sockaddr_in().map(|address| address.ip().into());
         ipv4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
     });
     Ok(addresses.collect())
+}
+
+pub struct NodeNamespaces {
+    /// The lab's user namespace; `None` if the lab runs as root and has no separate one.
+    pub user: Option<OwnedFd>,
+    /// The lab's mount namespace, in which `/etc/hosts` lists the nodes.
+    pub mount: OwnedFd,
+    /// The lab's PID namespace. Processes in it are killed when the lab ends.
+    pub pid: OwnedFd,
+    pub net: OwnedFd,
+}
+
+impl NodeNamespaces {
+    /// Returns the descriptors in the order in which they are sent between processes.
+    pub fn into_fds(self) -> Vec<OwnedFd> {
+        let mut fds = vec![self.mount, self.pid, self.net];
+        fds.extend(self.user);
+        fds
+    }
+
+    /// The inverse of [`into_fds`](Self::into_fds). Returns `None` if there are too few
+    /// descriptors.
+    pub fn from_fds(fds: Vec<OwnedFd>) -> Option<Self> {
+        let mut fds = fds.into_iter();
+        let mount = fds.next()?;
+        let pid = fds.next()?;
+        let net = fds.next()?;
+        Some(Self {
+            user: fds.next(),
+            mount,
+            pid,
+            net,
+        })
+    }
 }

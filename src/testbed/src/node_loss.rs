@@ -1,13 +1,13 @@
 //! [`NodeLoss`]: the reason why a host or container has no session.
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct NodeLoss {
-    pub(crate) kind: LossKind,
-    pub(crate) message: String,
+pub struct NodeLoss {
+    pub kind: LossKind,
+    pub message: String,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum LossKind {
+pub enum LossKind {
     /// The node does not run or cannot be reached. A host that refuses the login or lacks an agent
     /// is not down.
     Down,
@@ -18,7 +18,7 @@ pub(crate) enum LossKind {
 }
 
 impl NodeLoss {
-    pub(crate) const fn new(kind: LossKind, message: String) -> Self {
+    pub const fn new(kind: LossKind, message: String) -> Self {
         Self { kind, message }
     }
 }

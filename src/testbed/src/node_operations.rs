@@ -235,7 +235,7 @@ impl dyn Testbed + '_ {
     #[doc(hidden)]
     pub fn most_distant(&self) -> Option<(NodeIndex, Duration)> {
         (0..self.nodes().len())
-            .filter_map(|node| Some((node, self.distant_round_trip(node)?)))
+            .filter_map(|node| Some((node, self.state(node).distant_round_trip?)))
             .max_by_key(|(_, round_trip)| *round_trip)
     }
 
@@ -295,7 +295,7 @@ impl dyn Testbed + '_ {
 }
 
 /// Converts an error or an unexpected response into a [`RequestFailure`].
-pub(super) fn failure_of(answer: Result<Response, String>) -> RequestFailure {
+pub fn failure_of(answer: Result<Response, String>) -> RequestFailure {
     match answer {
         Err(message) => message.into(),
         Ok(Response::Failed(failure)) => failure,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::node_operations::{NodeFailure, OperationError, failure_of};
 use super::reachability::addresses;
 use super::{ReachableNodes, Testbed, nanos};
+use crate::ProbePlanner;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_agent::request_failure::FailureCode;
 use longhaul_core::topology::NodeIndex;
@@ -106,7 +107,7 @@ impl MeasurementData {
     }
 
     /// Returns the maximum over all nodes of the lateness statistic that `figure` selects.
-    pub(crate) fn latest(&self, figure: fn(&SendLateness) -> Span) -> Span {
+    pub fn latest(&self, figure: fn(&SendLateness) -> Span) -> Span {
         let nodes = self
             .reports
             .iter()
@@ -186,7 +187,7 @@ impl dyn Testbed + '_ {
     ) -> Result<MeasurementData, OperationError> {
         // Lost nodes are left out from the start. Distant ones have just reported their clocks.
         let asked: Vec<NodeIndex> = (0..self.nodes().len())
-            .filter(|node| self.distant_round_trip(*node).is_none())
+            .filter(|node| self.state(*node).distant_round_trip.is_none())
             .collect();
         let mut reachable = self.present_asking(&asked)?.only(nodes);
         if reachable.places().len() < MIN_NODES {
@@ -324,7 +325,7 @@ fn probe(
     let addresses = addresses(reachable.nodes(), options.ipv6)?;
     let indices = reachable.places().to_vec();
     let without_agent: BTreeSet<NodeIndex> = (0..indices.len())
-        .filter(|node| !reachable.has_agent(*node))
+        .filter(|node| reachable.role(*node) != crate::NodeRole::Agent)
         .map(|node| indices[node])
         .collect();
     let testbed = reachable.testbed();
@@ -399,21 +400,6 @@ fn unique_run_id(run: u64, clocks: &NodeClocks, now_ns: u64) -> u64 {
         run
     } else {
         (run ^ now_ns.rotate_left(20)) | 2
-    }
-}
-
-#[cfg(test)]
-impl MeasurementData {
-    /// Creates a measurement with one node's report and no samples.
-    pub(crate) fn from_report(report: ProbeReport) -> Self {
-        Self {
-            collected: longhaul_measure::collect(&[], 0),
-            reports: vec![report],
-            clocks: NodeClocks::One,
-            missing: BTreeMap::new(),
-            addresses: BTreeSet::new(),
-            apart: BTreeSet::new(),
-        }
     }
 }
 
@@ -500,8 +486,11 @@ mod tests {
             self.0.ask(requests)
         }
 
-        fn distant_round_trip(&self, node: NodeIndex) -> Option<Duration> {
-            (node == 1).then_some(Duration::from_millis(600))
+        fn state(&self, node: NodeIndex) -> crate::NodeState {
+            crate::NodeState {
+                distant_round_trip: (node == 1).then_some(Duration::from_millis(600)),
+                ..Default::default()
+            }
         }
     }
 

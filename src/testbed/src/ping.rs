@@ -20,13 +20,13 @@ const REAL_LATENCY: Duration = Duration::from_millis(400);
 const MIN_LEAD: Duration = Duration::from_millis(50);
 const MAX_LEAD: Duration = Duration::from_secs(3);
 
-pub(crate) type Targets = BTreeMap<NodeIndex, Vec<IpAddr>>;
+pub type Targets = BTreeMap<NodeIndex, Vec<IpAddr>>;
 
 /// The fastest round trip from each node to each address that has answered.
 type Replies = BTreeMap<(NodeIndex, IpAddr), Duration>;
 
 /// Pings the `targets` of each node, to which delays add up to `longest` for a round trip.
-pub(crate) fn run(
+pub fn run(
     testbed: &mut dyn Testbed,
     targets: &Targets,
     longest: Duration,

@@ -19,11 +19,11 @@ pub enum Reachability {
 }
 
 /// A set of (sender, receiver) pairs.
-pub(crate) type NodePairs = BTreeSet<(NodeIndex, NodeIndex)>;
+pub type NodePairs = BTreeSet<(NodeIndex, NodeIndex)>;
 
 /// Returns the address at which each node is probed. All are of one family: IPv6 if requested or if
 /// no node has an IPv4 address.
-pub(crate) fn addresses(nodes: &[Node], ipv6: bool) -> Result<Vec<IpAddr>, OperationError> {
+pub fn addresses(nodes: &[Node], ipv6: bool) -> Result<Vec<IpAddr>, OperationError> {
     let ipv6 = ipv6 || nodes.iter().all(|node| node.ipv4.is_none());
     let family = if ipv6 { "IPv6" } else { "IPv4" };
     nodes
@@ -38,7 +38,7 @@ pub(crate) fn addresses(nodes: &[Node], ipv6: bool) -> Result<Vec<IpAddr>, Opera
 }
 
 /// Returns `true` if this process runs on `node`. Sends no packet.
-pub(crate) fn is_this_machine(node: &Node) -> bool {
+pub fn is_this_machine(node: &Node) -> bool {
     node.addresses().any(|address| {
         // Only the route to an own address has that address as its source.
         let source = UdpSocket::bind((unspecified(address), 0)).and_then(|socket| {
@@ -50,7 +50,7 @@ pub(crate) fn is_this_machine(node: &Node) -> bool {
 }
 
 /// Returns the unspecified address of the same family.
-pub(crate) fn unspecified(address: IpAddr) -> IpAddr {
+pub fn unspecified(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -60,7 +60,7 @@ pub(crate) fn unspecified(address: IpAddr) -> IpAddr {
 impl dyn Testbed + '_ {
     /// Returns the address at which `from` reaches `to`, given its `usual` one. The result is the
     /// unspecified address if there is no route.
-    pub(crate) fn address_toward(&self, from: NodeIndex, to: NodeIndex, usual: IpAddr) -> IpAddr {
+    pub fn address_toward(&self, from: NodeIndex, to: NodeIndex, usual: IpAddr) -> IpAddr {
         match self.way(from, to, usual.is_ipv6()) {
             Reachability::Usual => usual,
             Reachability::By(address) => address,
@@ -69,7 +69,7 @@ impl dyn Testbed + '_ {
     }
 
     /// Returns the paths between nodes that share no network.
-    pub(crate) fn paths_apart(&self) -> NodePairs {
+    pub fn paths_apart(&self) -> NodePairs {
         let nodes = self.nodes().len();
         let paths = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
         paths

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::node_operations::{NodeFailure, failure_of};
 use super::{MeasurementStart, NodeResponses, Reachability, Testbed, TestbedError};
+use crate::{NodeRole, NodeState, ProbePlanner};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
@@ -95,7 +96,9 @@ impl ReachableNodes<'_> {
     pub(super) fn only(mut self, nodes: &BTreeSet<NodeIndex>) -> Self {
         self.indices.retain(|index| nodes.contains(index));
         self.missing.retain(|index, _| nodes.contains(index));
-        self.whole.order_for_probing(&mut self.indices);
+        if let Some(planner) = self.whole.probe_planner() {
+            planner.order_for_probing(&mut self.indices);
+        }
         self.refresh_nodes()
     }
 
@@ -135,29 +138,8 @@ impl Testbed for ReachableNodes<'_> {
         })
     }
 
-    fn distant_round_trip(&self, node: NodeIndex) -> Option<Duration> {
-        self.whole.distant_round_trip(self.indices[node])
-    }
-
-    fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {
-        self.whole.plan_probes(start, grace);
-    }
-
     fn now_ns(&self) -> u64 {
         self.whole.now_ns()
-    }
-
-    fn is_lost(&self, node: NodeIndex) -> bool {
-        self.whole.is_lost(self.indices[node])
-    }
-
-    fn has_agent(&self, node: NodeIndex) -> bool {
-        self.whole.has_agent(self.indices[node])
-    }
-
-    fn machine(&self) -> Option<NodeIndex> {
-        let machine = self.whole.machine()?;
-        self.indices.iter().position(|index| *index == machine)
     }
 
     fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Reachability {
@@ -170,5 +152,25 @@ impl Testbed for ReachableNodes<'_> {
 
     fn release(&mut self) {
         self.whole.release();
+    }
+
+    fn role(&self, node: NodeIndex) -> NodeRole {
+        self.whole.role(self.indices[node])
+    }
+
+    fn state(&self, node: NodeIndex) -> NodeState {
+        self.whole.state(self.indices[node])
+    }
+
+    fn probe_planner(&mut self) -> Option<&mut dyn ProbePlanner> {
+        Some(self)
+    }
+}
+
+impl ProbePlanner for ReachableNodes<'_> {
+    fn plan_probes(&mut self, start: MeasurementStart, grace: Duration) {
+        if let Some(planner) = self.whole.probe_planner() {
+            planner.plan_probes(start, grace);
+        }
     }
 }

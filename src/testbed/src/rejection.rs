@@ -57,7 +57,7 @@ pub struct RejectRule {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RejectError {
+pub enum RejectError {
     #[error(transparent)]
     Testbed(#[from] TestbedError),
     #[error("invalid port `{0}`; expected a number from 1 to 65535")]
@@ -99,7 +99,7 @@ impl From<RejectError> for TestbedError {
 
 impl RejectRequest {
     /// Returns the server's node and port.
-    pub(crate) fn split_server(&self) -> Result<(&str, Option<u16>), RejectError> {
+    pub fn split_server(&self) -> Result<(&str, Option<u16>), RejectError> {
         let Some((node, port)) = self.server.rsplit_once(':') else {
             return Ok((&self.server, None));
         };
@@ -128,16 +128,16 @@ impl fmt::Display for RejectRule {
 
 /// The clients to which a rejection is limited.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RejectedClients {
-    pub(crate) addresses: BTreeSet<IpAddr>,
+pub struct RejectedClients {
+    pub addresses: BTreeSet<IpAddr>,
     /// The client's MAC address, which also covers the addresses that it adds later.
-    pub(crate) hardware: Option<[u8; 6]>,
+    pub hardware: Option<[u8; 6]>,
 }
 
 impl RejectRule {
     /// Puts the rule into force in the calling thread's network namespace, which `table` is in.
     /// Returns the number of open connections that it affects.
-    pub(crate) fn enforce(
+    pub fn enforce(
         &self,
         table: &Table,
         lifetime: TableLifetime,

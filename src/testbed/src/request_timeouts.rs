@@ -9,7 +9,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the timeout for these requests: the duration of the longest, plus a large reserve for
 /// busy machines.
-pub(super) fn for_requests<'a>(requests: impl Iterator<Item = &'a Request>) -> Duration {
+pub fn for_requests<'a>(requests: impl Iterator<Item = &'a Request>) -> Duration {
     let (count, longest) = requests.fold((0, Duration::ZERO), |(count, longest), request| {
         (count + 1, longest.max(task_duration(request)))
     });

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use crate::claims;
-use longhaul_testbed::inventory::Inventory;
+use longhaul_sessions::inventory::Inventory;
 
 pub(crate) const WORDS: &[&str] = &[
     "paris=",
@@ -23,8 +23,8 @@ pub(crate) const WORDS: &[&str] = &[
 pub(crate) fn parse(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     check(Inventory::from_name_lines(&text));
-    check(Inventory::from_ansible_output(&text, ""));
-    check(Inventory::from_ansible_output(
+    check(longhaul_hosts::parse_ansible_output(&text, ""));
+    check(longhaul_hosts::parse_ansible_output(
         r#"{"all":{"hosts":["a"]}}"#,
         &text,
     ));

@@ -4,7 +4,6 @@
 use longhaul_measure as measure;
 use longhaul_tc as tc;
 use longhaul_tc::netlink;
-use longhaul_testbed::lab;
 
 pub(crate) const BYTES: &[&str] = &[
     "\0\0\0\0",
@@ -80,5 +79,5 @@ pub(crate) fn frame(bytes: &[u8]) {
 }
 
 pub(crate) fn lab_line(bytes: &[u8]) {
-    assert_ok(lab::fuzzing::line(bytes));
+    assert_ok(longhaul_netns::fuzzing::line(bytes));
 }

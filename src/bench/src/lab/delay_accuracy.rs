@@ -9,7 +9,7 @@ use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::percentile;
 use longhaul_shaping::Backend;
-use longhaul_testbed::lab::keep_awake;
+use longhaul_testbed::own_process::keep_awake;
 
 const NAME: &str = "accuracy";
 

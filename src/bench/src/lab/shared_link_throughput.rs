@@ -8,7 +8,7 @@ use crate::setup::BenchContext;
 use crate::setup::iperf::{self, raise_buffers, transfer};
 use longhaul_formats::ReadOptions;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::verification::apply_intended;
+use longhaul_verify::apply_intended;
 
 const NAME: &str = "links";
 /// Time for the TCP window to grow before measuring.

@@ -22,11 +22,11 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rate, Span};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{ProbeSample, percentile};
+use longhaul_netns::Lab;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, choose};
-use longhaul_testbed::lab::Lab;
-use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{MeasureOptions, Testbed};
+use longhaul_verify::apply_intended;
 
 /// The percentiles shown in tables of delay errors.
 pub(super) const PERCENTILES: [(&str, u32); 3] = [("p50", 50), ("p99", 99), ("max", 100)];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::unistd::{Pid, SysconfVar, sysconf};
 
 use longhaul_core::processes::{self, ProcStat};
-use longhaul_testbed::lab::AGENT_COMMAND;
+use longhaul_netns::AGENT_COMMAND;
 
 /// Returns the PIDs of a lab's agents, given the PID of the process that keeps the lab running.
 pub(crate) fn agents_of(holder: i32) -> Vec<i32> {

@@ -11,7 +11,7 @@ use crate::plan::{TestbedKind, TrialId};
 use crate::plural::counted;
 use crate::run::{DirectoryError, Provenance, ProvenanceMismatch, TRIALS, list_trials, read_json};
 use longhaul_core::sanitize::{OneLine, shown_path};
-use longhaul_testbed::lab::program::LOGS;
+use longhaul_netns::program::LOGS;
 
 #[derive(Debug)]
 pub struct RerunComparison {

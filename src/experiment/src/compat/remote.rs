@@ -4,7 +4,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use longhaul_matrix::DelayMatrix;
-use longhaul_testbed::hosts::HostTestbed;
+use longhaul_sessions::HostTestbed;
 use longhaul_testbed::port::{
     ConnectedTestbed, FixedNodesAdapter, ProgramLauncher, TestbedIdentity, TrialNodes,
 };

@@ -7,7 +7,7 @@ use crate::lab::testbed_setup::{PROBE_INTERVAL, PROBES};
 use crate::trials::Plan;
 use longhaul_core::units::Span;
 use longhaul_testbed::MeasureOptions;
-use longhaul_testbed::verification::BASE_PROBES;
+use longhaul_verify::BASE_PROBES;
 
 /// Startup time per program, when many start at once.
 const START: Duration = Duration::from_millis(60);

@@ -30,9 +30,9 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
+use longhaul_netns::program::LOGS;
 use longhaul_testbed::evidence::PathMeter;
-use longhaul_testbed::lab::SharedLinks;
-use longhaul_testbed::lab::program::LOGS;
+use longhaul_testbed::link_counters::SharedLinks;
 
 /// A trial that runs in a local lab or on the nodes of a cluster.
 ///
@@ -154,10 +154,7 @@ impl<'a> LabTrial<'a> {
         args: &[String],
         node: NodeIndex,
     ) -> anyhow::Result<TrialProcess> {
-        let command = self
-            .setup
-            .launcher
-            .command(node, args)
+        let command = longhaul_netns::launch_command(&self.setup.launcher, node, args)
             .with_context(|| format!("cannot build the command for {name}"))?;
         TrialProcess::start(name, command, &self.folder)
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::result_table::{FixedDecimals, TableRow};
 use crate::time_scale::TimeScale;
 use longhaul_core::units::Span;
-use longhaul_testbed::lab::{LinkLoad, LinkUsage};
+use longhaul_testbed::link_counters::{LinkLoad, LinkUsage};
 
 /// The length of an interval in plan time. It doubles in long trials.
 pub(super) const STEP: Span = Span::from_millis(100);

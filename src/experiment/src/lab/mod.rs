@@ -23,7 +23,8 @@ use self::lab_trial::LabTrial;
 use self::testbed_setup::PreparedTestbed;
 use crate::plan::Topology;
 use crate::time_scale::TimeScale;
-use longhaul_testbed::lab::{Lab, NodeNamespaces};
+use longhaul_netns::Lab;
+use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_testbed::port::{ProgramLauncher, TrialNodes};
 
 pub(crate) use lab_trial::KEPT;

@@ -22,8 +22,8 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 
 use longhaul_agent::process_control::ready;
-use longhaul_testbed::lab::program::LOGS;
-use longhaul_testbed::lab::{NODE_INTERFACE, enter_network};
+use longhaul_netns::program::LOGS;
+use longhaul_netns::{NODE_INTERFACE, enter_network};
 use longhaul_testbed::port::ProgramLauncher;
 
 /// Names of the packet capture and the merged log in a trial's folder.

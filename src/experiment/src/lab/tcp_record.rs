@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use longhaul_testbed::lab::EffectiveTcpSettings;
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
 
 /// The TCP settings of a trial's nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,14 +19,15 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelaySummary, Tolerance, Verdict, VerdictReason, compare_by};
+use longhaul_netns::{Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, TcpSettings};
 use longhaul_report::result_files::measured_matrix;
 use longhaul_report::verdict_text::summary_line;
 use longhaul_shaping::{Backend, BackendChoice, Impairment};
 use longhaul_testbed::MeasureOptions;
-use longhaul_testbed::lab::{EffectiveTcpSettings, Lab, LabOptions};
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
 use longhaul_testbed::port::{ConnectedTestbed, ProgramLauncher, TrialNodes, this_command};
-use longhaul_testbed::verification::{
+use longhaul_verify::{
     MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, verify,
 };
 
@@ -370,7 +371,7 @@ fn start_lab(intended: &IntendedNetwork) -> anyhow::Result<TrialNodes> {
     let names = intended.matrix().names();
     let environment = lab_environment(names.len());
     let lab = Lab::start_with_options(&own_name(), names, "longhaul run", environment, options)?;
-    Ok(TrialNodes::in_lab(lab)?)
+    Ok(TrialNodes::try_from(lab)?)
 }
 
 fn emulation(status: &NodeStatus) -> EmulationCounters {

@@ -22,8 +22,8 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
 use longhaul_dataplane::remote::chunked_transfer;
 use longhaul_dataplane::remote::confined_folder::{self, AtomicFile, FileEntry};
-use longhaul_testbed::hosts::Login;
-use longhaul_testbed::lab::EffectiveTcpSettings;
+use longhaul_sessions::Login;
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
 
 /// Number of times that a node's clock is sampled. The sample with the shortest round trip is used.
 const READINGS: usize = 5;

@@ -20,7 +20,7 @@ use longhaul_core::child::{Child, Start};
 use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::short;
-use longhaul_testbed::hosts::{BackgroundLogin, Login, StderrTail};
+use longhaul_sessions::{BackgroundLogin, Login, StderrTail};
 use longhaul_testbed::port::LaunchCommand;
 
 /// Maximum length of the line with which a program reports that it is ready.

@@ -11,7 +11,7 @@ use crate::trials::Plan;
 use longhaul_core::formats::WithFormat;
 use longhaul_core::host_info;
 use longhaul_core::remedy;
-use longhaul_testbed::lab::program::digests;
+use longhaul_netns::program::digests;
 use longhaul_uml::{GuestSettings, Kernel};
 
 pub(super) const VIRTUAL: &str = "virtual.json";

@@ -18,11 +18,11 @@ use crate::kind_traits::CommandDependencies;
 use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::remedy;
-use longhaul_testbed::lab::program;
+use longhaul_netns::program;
 
-pub use longhaul_testbed::lab::program::Executable;
+pub use longhaul_netns::program::Executable;
 /// Name of the folder that holds the copied files.
-pub(crate) use longhaul_testbed::lab::program::INPUTS;
+pub(crate) use longhaul_netns::program::INPUTS;
 
 /// Name of the file that stores the digests of the inputs.
 pub(super) const RECORD: &str = "programs.json";

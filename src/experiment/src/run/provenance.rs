@@ -21,7 +21,7 @@ use crate::lab::TcpRecord;
 use crate::plan::{TestbedKind, TrialId};
 use crate::trials::Plan;
 use longhaul_core::random::fnv1a;
-use longhaul_testbed::lab::program::Executable;
+use longhaul_netns::program::Executable;
 use longhaul_uml::GuestSettings;
 
 /// The known value of each factor. A factor that no trial has depended on yet is absent.

@@ -18,8 +18,8 @@ use longhaul_experiment::plan::{
     PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy, TestbedKind, TestbedLabels,
 };
 use longhaul_experiment::trial_outcome::MetricSpec;
+use longhaul_netns::program::ResourceLimits;
 use longhaul_report::page::Block;
-use longhaul_testbed::lab::program::ResourceLimits;
 
 /// Name of this kind's section in a plan.
 const NAME: &str = "programs";

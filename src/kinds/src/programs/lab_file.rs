@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
-use super::ProgramsScenario;
-use super::build;
 use super::node_command::ReadyCondition;
 use super::plan_schema::LabProgramsDocument;
 use super::referenced_files::mentioned;
+use super::{ProgramsScenario, build};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
@@ -20,10 +19,11 @@ use longhaul_experiment::lab::on_running_lab;
 use longhaul_experiment::plan::{PlanError, Topology, parse_all};
 use longhaul_experiment::run::{DirectoryError, InputDigests};
 use longhaul_matrix::DelayMatrix;
+use longhaul_netns::program_control::ControlSocket;
+use longhaul_netns::{Lab, program_control};
 use longhaul_network::intended::Regions;
-use longhaul_testbed::lab::program::UserAccount;
-use longhaul_testbed::lab::program_control::{self, ControlSocket};
-use longhaul_testbed::lab::{Lab, NodeNamespaces};
+use longhaul_testbed::network_namespace::NodeNamespaces;
+use longhaul_testbed::user_account::UserAccount;
 
 /// Name of the program list in a lab's folder.
 pub const LIST: &str = program_control::LIST;

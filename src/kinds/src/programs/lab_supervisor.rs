@@ -18,8 +18,9 @@ use longhaul_core::storage::output_directory::{self, OutputDirectoryError};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::run::DirectoryError;
-use longhaul_testbed::lab::program_control::{self, ControlSocket};
-use longhaul_testbed::lab::{self, Lab, NodeNamespaces};
+use longhaul_netns::program_control::ControlSocket;
+use longhaul_netns::{Lab, program_control};
+use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Hidden subcommand that supervises the programs of a lab file. It reads a
@@ -148,7 +149,7 @@ impl ProgramsSection {
             text: self.text.clone(),
             run: fs::canonicalize(&run).map_err(LabProgramsError::LogFolder)?,
         };
-        let mut command = lab::own_program();
+        let mut command = longhaul_testbed::own_process::own_program();
         command
             .arg(COMMAND)
             .args(Verbosity::current().map(Verbosity::option))
@@ -184,7 +185,7 @@ pub fn enter() -> Result<(), LabProgramsError> {
     let request: StartProgramsRequest =
         longhaul_core::json::from_reader(io::stdin()).map_err(LabProgramsError::InvalidRequest)?;
     let mut lab = Lab::connect(&request.lab)?;
-    let folder = lab::folder(&request.lab)?;
+    let folder = longhaul_netns::folder(&request.lab)?;
     let socket = ControlSocket::bind(&folder).map_err(LabProgramsError::ControlSocket)?;
     // The supervisor leaves the working directory.
     let folder = std::path::absolute(folder)?;
@@ -212,7 +213,7 @@ fn supervise(
         let mut programs = LabPrograms::parse(&request.file, &request.text, &names)?
             .ok_or(LabProgramsError::NoPrograms)?;
         programs.use_checkout()?;
-        lab::watch_connections(folder).map_err(LabProgramsError::WatchSockets)?;
+        longhaul_netns::watch_connections(folder).map_err(LabProgramsError::WatchSockets)?;
         programs.run(lab, nodes, &request.run, folder, Some(socket), &mut || {
             drop(log.take());
             // Closing the pipe lets the parent command continue.

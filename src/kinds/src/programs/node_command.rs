@@ -6,7 +6,7 @@ use regex::Regex;
 use super::command_template::{ArgumentTemplate, PlaceholderScope, PlaceholderValues};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
-use longhaul_testbed::lab::program::ResourceLimits;
+use longhaul_netns::program::ResourceLimits;
 
 /// Built-in placeholder names, available in addition to the strategy's parameters.
 pub(super) const NAMES: [&str; 6] = [

@@ -7,11 +7,11 @@ use anyhow::{Context, bail};
 use longhaul_agent::hold_request;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{IcmpProber, ProbeError, Prober, StopSignal, percentile};
+use longhaul_sessions::inventory::{Host, InterfaceChoice};
+use longhaul_sessions::{HostTestbed, RemoteShell};
 use longhaul_shaping::{Backend, BackendChoice, Row};
 use longhaul_tc::netlink::{Connection, route_lookup};
-use longhaul_testbed::Testbed;
-use longhaul_testbed::hosts::{HostTestbed, RemoteShell};
-use longhaul_testbed::inventory::{Host, InterfaceChoice};
+use longhaul_testbed::{Sessions, Testbed};
 
 use super::measurement_status::round_trips;
 use super::measuring_agent::order;

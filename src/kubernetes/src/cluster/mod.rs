@@ -41,7 +41,7 @@ use longhaul_core::terminal;
 use longhaul_core::units::Span;
 use longhaul_dataplane::remote::{self, ProgramEntryPoints, RemoteCommand};
 use longhaul_dataplane::serving::signalled;
-use longhaul_testbed::lab::program::{HOLD_COMMAND, hold_main, serve};
+use longhaul_netns::program::{HOLD_COMMAND, hold_main, serve};
 
 /// Minimum and maximum allowed interval between latency measurements.
 const INTERVALS: [Span; 2] = [Span::from_millis(10_000), Span::from_millis(24 * 3_600_000)];

@@ -26,7 +26,7 @@ pub use self::pod_selection::PodSelection;
 use crate::kubectl::KubectlError;
 use crate::{PodError, TESTBED};
 use longhaul_core::topology::NodeName;
-use longhaul_testbed::inventory::{Host, HostAccess, InterfaceChoice, Inventory, SshTarget};
+use longhaul_sessions::inventory::{Host, HostAccess, InterfaceChoice, Inventory, SshTarget};
 use longhaul_testbed::port::{DelayGap, MonitorEvent, TestbedIdentity, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 

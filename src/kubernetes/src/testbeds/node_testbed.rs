@@ -20,9 +20,9 @@ use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{Regions, RuleChange};
 use longhaul_rescheduler::cluster::Node;
+use longhaul_sessions::inventory::{Host, Inventory};
+use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
-use longhaul_testbed::hosts::{RemoteShell, connect_target, sweep_hosts};
-use longhaul_testbed::inventory::{Host, Inventory};
 use longhaul_testbed::port::{
     AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, MonitorEvent,
     OperationReport, RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity, UnresolvedDelays,
@@ -392,7 +392,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
         let updated = self
             .lookup
             .update(&self.selection, interval, &mut self.nodes);
-        testbed.follow_pods(hosts(&self.nodes)?)?;
+        longhaul_sessions::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
         updated
     }
 

@@ -11,8 +11,8 @@ use crate::{PodError, RegionPod, cluster_ip_delays};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
+use longhaul_sessions::HostTestbed;
 use longhaul_shaping::Row;
-use longhaul_testbed::hosts::HostTestbed;
 use longhaul_testbed::port::{
     AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, RuleEdit, RuleEditOutcome,
     TestbedAdapter, TestbedIdentity, change_rules, in_order, mismatch, refuse_node_settings,
@@ -304,7 +304,7 @@ impl TestbedAdapter for PodTestbedAdapter {
         selected
             .pods
             .sort_by(|(a, _), (b, _)| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-        testbed.follow_pods(self.selection.pod_inventory(&selected)?)?;
+        longhaul_sessions::follow_pods(&mut **testbed, self.selection.pod_inventory(&selected)?)?;
         self.names = testbed
             .nodes()
             .iter()

@@ -1,7 +1,6 @@
 //! Removes the delays of all pods of a cluster, regardless of which command or object applied them.
 
-use super::AGENT_TIMEOUT;
-use super::pod_delays_objects;
+use super::{AGENT_TIMEOUT, pod_delays_objects};
 use crate::PODS;
 use crate::kubectl::{Kubectl, RejectionReason, default_if, node_name};
 use longhaul_core::child::bounded_command::{self, StdinSource};
@@ -9,8 +8,7 @@ use longhaul_core::sanitize::OneLine;
 use longhaul_rescheduler::api::ApiError;
 use longhaul_rescheduler::moves;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::hosts::CleanupOutcome;
-use longhaul_testbed::port::CleanupReport;
+use longhaul_testbed::port::{CleanupOutcome, CleanupReport};
 use std::process::Command;
 
 /// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs

@@ -11,10 +11,10 @@ use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
 use longhaul_network::intended::LookupNode;
-use longhaul_testbed::hosts::{CleanupOutcome, RemoteShell, connect_target, sweep_hosts};
-use longhaul_testbed::inventory::{Host, Inventory};
+use longhaul_sessions::inventory::{Host, Inventory};
+use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_testbed::port::{
-    CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
+    CleanupOutcome, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
     TestbedSelection, UnresolvedDelays,
 };
 use longhaul_testbed::{ErrorKind, TestbedError};

@@ -4,9 +4,10 @@ use std::process::Command;
 
 use super::identity;
 use crate::kubectl::{Kubectl, TESTBED};
+use longhaul_sessions::inventory::Inventory;
+use longhaul_sessions::{RemoteShell, connect_target};
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::hosts::{AgentLauncher, RemoteShell, connect_target};
-use longhaul_testbed::inventory::Inventory;
+use longhaul_testbed::port::program_launcher::AgentLauncher;
 use longhaul_testbed::port::{FixedNodesAdapter, ProgramLauncher, TrialNodes, mismatch};
 
 /// Directory inside a pod that holds a trial's files.

@@ -8,17 +8,17 @@ use longhaul_network::intended::FaultCommand;
 use longhaul_tc::nftables::Table;
 
 #[derive(Default)]
-pub(crate) struct ConnectionTally {
+pub struct ConnectionTally {
     /// The connections that were open when the rejection reached them.
-    pub(crate) open: usize,
+    pub open: usize,
     /// The attempts that each server has refused, including servers that have exited.
     refused: BTreeMap<u32, u64>,
-    pub(crate) uncounted: Option<String>,
+    pub uncounted: Option<String>,
 }
 
 impl ConnectionTally {
     /// Reads the rule's table in each server, and returns the record so far.
-    pub(crate) fn record<'a>(
+    pub fn record<'a>(
         &mut self,
         rule: &RejectRule,
         tables: impl Iterator<Item = (u32, &'a Table)>,

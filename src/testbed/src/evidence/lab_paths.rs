@@ -45,7 +45,7 @@ impl PathMeter {
 
 impl FaultMeter {
     /// Like [`Self::collect`], with broadcasts and the addresses that programs have added.
-    pub(crate) fn collect_in_lab(&mut self, networks: &[OwnedFd]) {
+    pub fn collect_in_lab(&mut self, networks: &[OwnedFd]) {
         let mut owners = None;
         self.collect(|address| {
             if address.is_multicast()

@@ -16,11 +16,11 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::connection_tally::ConnectionTally;
+pub use self::connection_tally::ConnectionTally;
 pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
-pub(crate) use self::packet_counter::PacketCounter;
-pub(crate) use self::record::WireRecord;
+pub use self::packet_counter::PacketCounter;
+pub use self::record::WireRecord;
 pub use self::record::{EffectUnit, FaultRecord};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::ActiveFault;
@@ -39,7 +39,7 @@ pub struct TrafficEvidence {
 }
 
 #[derive(Default)]
-pub(crate) struct FaultMeter {
+pub struct FaultMeter {
     ledger: FaultLedger,
     /// The counter of each node, with an ID of its network namespace.
     counters: Vec<(usize, io::Result<PacketCounter>)>,
@@ -51,7 +51,7 @@ pub(crate) struct FaultMeter {
 impl FaultMeter {
     /// Credits the packets since the last call. `receivers` resolves other addresses than the
     /// nodes'.
-    pub(crate) fn collect(&mut self, mut receivers: impl FnMut(IpAddr) -> Vec<NodeIndex>) {
+    pub fn collect(&mut self, mut receivers: impl FnMut(IpAddr) -> Vec<NodeIndex>) {
         for (from, (_, counter)) in self.counters.iter_mut().enumerate() {
             let counts = counter
                 .as_mut()
@@ -78,7 +78,7 @@ impl FaultMeter {
     }
 
     /// Replaces the nodes and faults, after [`Self::collect`]. `open` is called for each new ID.
-    pub(crate) fn switch<'a>(
+    pub fn switch<'a>(
         &mut self,
         nodes: impl Iterator<Item = (usize, &'a Node)>,
         faults: &[ActiveFault],
@@ -100,19 +100,19 @@ impl FaultMeter {
         self.ledger.switch(faults);
     }
 
-    pub(crate) fn counts_packets(&self) -> bool {
+    pub fn counts_packets(&self) -> bool {
         !self.counters.is_empty()
     }
 
-    pub(crate) fn enter(&mut self, record: FaultRecord) {
+    pub fn enter(&mut self, record: FaultRecord) {
         self.ledger.enter(record);
     }
 
-    pub(crate) fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
+    pub fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
         self.ledger.switch_rejections(active);
     }
 
-    pub(crate) fn evidence(&self) -> TrafficEvidence {
+    pub fn evidence(&self) -> TrafficEvidence {
         TrafficEvidence {
             faults: self.ledger.records().to_vec(),
             packets: (!self.has_failed).then(|| self.packets.values().sum()),

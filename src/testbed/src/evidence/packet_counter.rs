@@ -38,7 +38,7 @@ const SETS: [(&str, IpFamily, &[PacketField]); 8] = [
     ("sent6", IpFamily::V6, &[]),
 ];
 
-pub(crate) struct PacketCounter {
+pub struct PacketCounter {
     table: Table,
     ports: BTreeSet<(TransportProtocol, PortRange)>,
     taken: BTreeMap<PacketClass, u64>,
@@ -47,7 +47,7 @@ pub(crate) struct PacketCounter {
 impl PacketCounter {
     /// Counts what the calling thread's namespace sends or forwards. A later hook would see
     /// broadcasts twice.
-    pub(crate) fn on_node(lifetime: TableLifetime) -> io::Result<Self> {
+    pub fn on_node(lifetime: TableLifetime) -> io::Result<Self> {
         let local = Rule::default().when(OutputInterface, &LOOPBACK.to_ne_bytes());
         Self::start(
             &[("own", Hook::Output), ("forwarded", Hook::Forward)],
@@ -58,7 +58,7 @@ impl PacketCounter {
 
     /// Counts what this machine sends, but not what its bridges forward. A packet to a port that is
     /// published on 127.0.0.1 still has the loopback interface here.
-    pub(crate) fn on_machine() -> io::Result<Self> {
+    pub fn on_machine() -> io::Result<Self> {
         Self::start(
             &[("own", Hook::Output)],
             Vec::new(),

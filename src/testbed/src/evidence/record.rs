@@ -36,7 +36,7 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     /// Creates the record of a fault that is not in force.
-    pub(crate) fn new(command: FaultCommand, target: &str, affected: u64) -> Self {
+    pub fn new(command: FaultCommand, target: &str, affected: u64) -> Self {
         let (name, unit) = match command {
             FaultCommand::Partition => ("partition", EffectUnit::Packets),
             FaultCommand::Set => ("set", EffectUnit::Packets),
@@ -64,7 +64,7 @@ impl FaultRecord {
     }
 
     /// Returns the advice for a fault without effect.
-    pub(crate) fn advice(&self) -> &'static str {
+    pub fn advice(&self) -> &'static str {
         match self.unit {
             EffectUnit::Packets => "check that the test uses these paths while the fault lasts",
             EffectUnit::Connections => {
@@ -100,14 +100,14 @@ impl fmt::Display for FaultRecord {
 /// A record as processes exchange it. Version 0.5.0 refuses a `command` other than `partition` and
 /// `set`, so the true one travels in `kind`.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct WireRecord {
+pub struct WireRecord {
     #[serde(flatten)]
     record: FaultRecord,
     kind: Option<FaultCommand>,
 }
 
 impl WireRecord {
-    pub(crate) fn write_all<S: Serializer>(
+    pub fn write_all<S: Serializer>(
         records: &[FaultRecord],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
@@ -120,7 +120,7 @@ impl WireRecord {
         }))
     }
 
-    pub(crate) fn read_all<'de, D: Deserializer<'de>>(
+    pub fn read_all<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Vec<FaultRecord>, D::Error> {
         Ok(Vec::<Self>::deserialize(deserializer)?

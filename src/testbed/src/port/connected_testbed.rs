@@ -15,8 +15,10 @@ use super::{
     AdapterStatus, DelayGap, DelayHolder, GapSummary, MonitorEvent, OperationReport,
     TestbedAdapter, TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
 };
-use crate::judgement::{LatenessLedger, LatenessReport, agentless_note};
-use crate::lab::{EffectiveTcpSettings, SharedLinks};
+use crate::effective_tcp::EffectiveTcpSettings;
+use crate::lateness::{LatenessLedger, LatenessReport};
+use crate::link_counters::SharedLinks;
+use crate::port::unreachable_nodes::agentless_note;
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::awake::{self, AwakeGuard};
 use longhaul_agent::protocol::NodeStatus;
@@ -94,8 +96,11 @@ impl ConnectedTestbed {
 
     /// Returns a function that blocks until the whole testbed has ended, or `None` if this kind of
     /// testbed cannot end as a whole.
-    pub fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
-        self.testbed.end_waiter()
+    pub fn end_waiter(&mut self) -> Result<Option<WaitForEndFn>, TestbedError> {
+        self.testbed
+            .standalone()
+            .map(|standalone| standalone.end_waiter())
+            .transpose()
     }
 
     /// Returns the nodes that have no agent and are only destination addresses.
@@ -151,7 +156,7 @@ impl ConnectedTestbed {
     pub fn keep_awake(&self) -> Result<Option<AwakeGuard>, TestbedError> {
         let is_idle = self.nodes().len() <= MAX_IDLE_NODES;
         if self.adapter.is_local() && (is_idle || awake::setting() == Ok(Some(true))) {
-            crate::lab::keep_awake()
+            crate::own_process::keep_awake()
         } else {
             Ok(None)
         }
@@ -231,8 +236,9 @@ impl ConnectedTestbed {
         if let Err(error) = self.adapter.refresh_nodes(&mut self.testbed, interval) {
             tracing::warn!("cannot look up the nodes, so the known ones are measured: {error}");
         }
-        self.testbed.observe_every(interval);
-        self.testbed.reconnect();
+        if let Some(sessions) = self.testbed.sessions() {
+            sessions.prepare_round(interval);
+        }
     }
 
     /// Looks up the testbed state that the agents cannot report, such as stopped nodes.
@@ -240,7 +246,7 @@ impl ConnectedTestbed {
         self.adapter.survey()
     }
 
-    pub(crate) fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+    pub fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
         self.adapter.announce_step(outage)
     }
 
@@ -319,7 +325,7 @@ impl ConnectedTestbed {
     }
 
     /// Like [`take_lateness`](Self::take_lateness), but queries the nodes first.
-    pub(crate) fn take_lateness_now(&mut self) -> LatenessReport {
+    pub fn take_lateness_now(&mut self) -> LatenessReport {
         if let Some(statuses) = self
             .testbed
             .statuses()
@@ -431,7 +437,7 @@ impl ConnectedTestbed {
     }
 
     /// Takes a lab down. For other testbeds, only clears the nodes.
-    pub fn end(self) -> Result<(), TestbedError> {
+    pub fn end(mut self) -> Result<(), TestbedError> {
         drop(self.adapter);
         Ok(self.testbed.end()?)
     }
@@ -467,7 +473,7 @@ pub fn keep_for(
         kept => kept?,
     }
     // An earlier command may have given a later end.
-    let statuses = if testbed.layout().is_some() {
+    let statuses = if testbed.member_hosts().is_some() {
         testbed.statuses()?
     } else {
         Vec::new()

@@ -12,7 +12,7 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 
-pub(crate) const CLEARED: &str = "has lost its delays: another command has cleared them";
+pub const CLEARED: &str = "has lost its delays: another command has cleared them";
 
 /// A period in which a node lacked its delays.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -126,10 +126,11 @@ pub(super) const fn has_delays(status: &NodeStatus) -> bool {
 }
 
 /// Restores the delays of restarted containers, and reports the time without them as a gap.
-pub(crate) fn follow_restarts(
-    testbed: &mut dyn Testbed,
-) -> Result<Vec<MonitorEvent>, TestbedError> {
-    let changes = testbed.follow()?;
+pub fn follow_restarts(testbed: &mut dyn Testbed) -> Result<Vec<MonitorEvent>, TestbedError> {
+    let Some(sessions) = testbed.sessions() else {
+        return Ok(Vec::new());
+    };
+    let changes = sessions.follow()?;
     let events = changes.into_iter().map(|(node, change)| {
         let name = &testbed.nodes()[node].name;
         let cause = match change {

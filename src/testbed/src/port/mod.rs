@@ -17,12 +17,12 @@ mod delay_check;
 mod delay_monitor;
 mod gap_summary;
 mod network_partition;
-mod node_matching;
-mod program_launcher;
+pub mod node_matching;
+pub mod program_launcher;
 mod proof;
 pub(crate) mod rule_edit;
-mod testbed_lock;
-pub(crate) mod unreachable_nodes;
+pub mod testbed_lock;
+pub mod unreachable_nodes;
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,10 +33,10 @@ use serde_json::Value;
 pub use self::connected_testbed::{
     ChangeEnd, ChangeRequest, ConnectedTestbed, NodeListing, keep_for, writes,
 };
-pub(crate) use self::delay_monitor::{CLEARED, follow_restarts};
+pub use self::delay_monitor::{CLEARED, follow_restarts};
 pub use self::delay_monitor::{DelayGap, MonitorEvent};
 pub use self::gap_summary::GapSummary;
-pub(crate) use self::node_matching::missing_entry;
+pub use self::node_matching::missing_entry;
 pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
 };
@@ -46,12 +46,12 @@ pub use self::rule_edit::{RuleEdit, RuleEditOutcome, change_rules};
 pub use self::testbed_lock::{
     HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
 };
-pub(crate) use self::testbed_lock::{LockOwnerSettings, lock_file_name};
+pub use self::testbed_lock::{LockOwnerSettings, lock_file_name};
 pub use longhaul_agent::hold_request::DelayHolder;
 
+use crate::effective_tcp::EffectiveTcpSettings;
 use crate::evidence::TrafficEvidence;
-use crate::hosts::CleanupOutcome;
-use crate::lab::{EffectiveTcpSettings, SharedLinks};
+use crate::link_counters::SharedLinks;
 use crate::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
@@ -388,7 +388,7 @@ impl BackendChoices {
     ) -> Result<Vec<BackendChoice>, TestbedError> {
         let mut choices = vec![self.default; scope.nodes.len()];
         for (name, choice) in &self.by_node {
-            let nodes = match crate::lab::addressing::find(&scope.nodes, name) {
+            let nodes = match crate::port::node_matching::find(&scope.nodes, name) {
                 Some(node) => vec![node],
                 None => rules
                     .select(name, scope)
@@ -453,4 +453,14 @@ pub struct CleanupReport {
     pub removed: Vec<String>,
     /// Descriptions of anything that still delays packets.
     pub remaining: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CleanupOutcome {
+    /// No longhaul state is left. Contains the agent's output lines.
+    Clear(Vec<String>),
+    /// Some state could not be removed. Contains the agent's output lines.
+    Stuck(Vec<String>),
+    /// The host is unreachable or has no agent. Contains the reason.
+    Unknown(String),
 }

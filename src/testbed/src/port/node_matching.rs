@@ -2,10 +2,17 @@
 
 use std::fmt::Display;
 
-use crate::containers::compose::{NO_REGION, REGION};
 use crate::{ErrorKind, TestbedError};
+use longhaul_core::topology::Node;
+use longhaul_core::topology::lookup;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, find_region};
+
+/// Label that assigns a service to a region.
+pub const REGION: &str = "longhaul.region";
+
+/// Value of the region label that excludes a service from the testbed.
+pub const NO_REGION: &str = "none";
 
 /// Maximum number of entries listed in an error message.
 const SHOWN_ENTRIES: usize = 20;
@@ -111,7 +118,7 @@ pub fn refuse_node_settings(table: &IntendedNetwork, source: &str) -> Result<(),
 }
 
 /// Returns an error message that explains why `table` has no entry for the node `node`.
-pub(crate) fn missing_entry(node: &LookupNode, table: &IntendedNetwork, source: &str) -> String {
+pub fn missing_entry(node: &LookupNode, table: &IntendedNetwork, source: &str) -> String {
     let name = &node.name;
     let known: Vec<&str> = table
         .matrix()
@@ -153,4 +160,14 @@ pub fn regions_of(nodes: &[LookupNode]) -> Regions {
         })
         .collect();
     Regions::new(&names, &homes)
+}
+
+/// Finds a node by its name, one of its host names, or its number (`n3`).
+pub fn find(nodes: &[Node], wanted: &str) -> Option<NodeIndex> {
+    let names: Vec<NodeName> = nodes.iter().map(|node| node.name.clone()).collect();
+    if let Some(node) = lookup::find_node(&names, wanted) {
+        return Some(node);
+    }
+    let number: usize = wanted.strip_prefix('n')?.parse().ok()?;
+    number.checked_sub(1).filter(|index| *index < nodes.len())
 }

@@ -1,31 +1,14 @@
 //! Starts the programs of a plan's trials on the nodes of a testbed.
 
-use std::io;
 use std::process::Command;
 
 use super::{ConnectedTestbed, TestbedAdapter};
-use crate::hosts::AgentLauncher;
-use crate::lab::program::STEWARD_COMMAND;
-use crate::lab::{Lab, NodeNamespaces, own_program, place_in};
-use crate::{Testbed, TestbedError};
-use longhaul_core::topology::NodeIndex;
+use crate::network_namespace::NodeNamespaces;
 
 /// The nodes that trials run on.
 pub struct TrialNodes {
     pub testbed: ConnectedTestbed,
     pub launcher: ProgramLauncher,
-}
-
-impl TrialNodes {
-    pub fn in_lab(mut lab: Lab) -> Result<Self, TestbedError> {
-        let namespaces = (0..lab.nodes().len())
-            .map(|node| lab.namespaces(node))
-            .collect::<Result<_, _>>()?;
-        Ok(Self {
-            testbed: lab.into(),
-            launcher: ProgramLauncher::Local(namespaces),
-        })
-    }
 }
 
 /// The adapter for nodes that were chosen once, and whose traffic is impaired without exception.
@@ -54,23 +37,6 @@ pub enum LaunchCommand {
 }
 
 impl ProgramLauncher {
-    /// Builds the command that runs longhaul with `args` on a node, in the trial's folder.
-    pub fn command(&self, node: NodeIndex, args: &[String]) -> io::Result<LaunchCommand> {
-        match self {
-            Self::Local(namespaces) => {
-                let mut command = own_program();
-                command.args(args);
-                place_in(&mut command, &namespaces[node])?;
-                Ok(LaunchCommand::Local(command))
-            }
-            Self::Remote { launchers, mark } => {
-                let mut all = vec!["play", "--"];
-                all.extend(args.iter().map(String::as_str));
-                Ok(LaunchCommand::Remote(launchers[node](&all), *mark))
-            }
-        }
-    }
-
     /// Returns the command and marker line of each node's file server, or `None` for local nodes.
     pub fn file_servers(&self) -> Option<Vec<(Command, Option<&'static str>)>> {
         let Self::Remote { launchers, mark } = self else {
@@ -97,3 +63,10 @@ impl ProgramLauncher {
         )
     }
 }
+
+/// The hidden subcommand that runs the steward (the program launcher on a remote node).
+pub const STEWARD_COMMAND: &str = "programs";
+
+/// Builds the command that runs a host's agent with the given arguments. The agent's output begins
+/// after the marker line, if there is one.
+pub type AgentLauncher = Box<dyn Fn(&[&str]) -> Command + Send>;

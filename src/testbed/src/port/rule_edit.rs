@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use super::delay_monitor::has_delays;
 use super::{TestbedIdentity, mismatch, unreachable_nodes};
 use crate::apply::{backend_note, restore_request, same_backend};
-use crate::hosts::is_replaying;
+use crate::membership::is_replaying;
 use crate::node_operations::failure_of;
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
@@ -315,7 +315,7 @@ fn present(testbed: &mut dyn Testbed) -> Result<Vec<(NodeIndex, NodeStatus)>, Te
 
 /// Fails if a node lacks delays that it should have, as a change would hide that.
 fn require_delays(
-    testbed: &dyn Testbed,
+    testbed: &mut dyn Testbed,
     identity: &TestbedIdentity,
     statuses: &[(NodeIndex, NodeStatus)],
 ) -> Result<(), TestbedError> {

@@ -12,11 +12,12 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::DelayHolder;
-use crate::hosts::own_name;
-use crate::lab::registry::{check_root, make_root, remove_root, root};
+use crate::runtime_folder::{check_root, make_root, remove_root, root};
 use crate::{ErrorKind, Testbed, TestbedError};
+use longhaul_agent::interface_lock::user_name;
 use longhaul_agent::replay::now_ns;
 use longhaul_core::sanitize::OneLine;
+use nix::unistd::{Uid, gethostname};
 
 /// Environment variable through which `longhaul ci` shares its lock with the commands that its test
 /// runs.
@@ -43,7 +44,10 @@ pub fn this_command(verb: &str) -> DelayHolder {
 pub fn wait_for_hold(testbed: &mut dyn Testbed, holder: &DelayHolder) -> Result<(), TestbedError> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        match testbed.hold(holder) {
+        match testbed
+            .sessions()
+            .map_or(Ok(()), |sessions| sessions.hold(holder))
+        {
             Err(error) if error.kind() == ErrorKind::Held && Instant::now() < deadline => {
                 std::thread::sleep(POLL_INTERVAL);
             }
@@ -81,7 +85,7 @@ pub struct TestbedLock {
 }
 
 /// Returns the name of a lock file. The `@` keeps it distinct from any lab name.
-pub(crate) fn lock_file_name(kind: &str, name: &str) -> String {
+pub fn lock_file_name(kind: &str, name: &str) -> String {
     format!("held-{kind}@{}", name.replace('/', "_"))
 }
 
@@ -100,7 +104,7 @@ fn read(path: &Path) -> Option<LockFileContents> {
 impl TestbedLock {
     /// Acquires the lock file of a testbed. Returns `None` if the lock is already held under the
     /// same owner token.
-    pub(crate) fn acquire(
+    pub fn acquire(
         kind: &str,
         name: &str,
         holder: &DelayHolder,
@@ -163,12 +167,12 @@ impl TestbedLock {
     }
 
     /// Returns the settings of the command that holds the testbed, if there is one.
-    pub(crate) fn holder_of(kind: &str, name: &str) -> Option<LockOwnerSettings> {
+    pub fn holder_of(kind: &str, name: &str) -> Option<LockOwnerSettings> {
         read(&path_of(kind, name)).map(|contents| contents.settings)
     }
 
     /// Returns the settings of the commands that hold other testbeds of this kind than `name`.
-    pub(crate) fn other_holders(kind: &str, name: &str) -> Vec<LockOwnerSettings> {
+    pub fn other_holders(kind: &str, name: &str) -> Vec<LockOwnerSettings> {
         let prefix = lock_file_name(kind, "");
         let own = lock_file_name(kind, name);
         fs::read_dir(root())
@@ -184,7 +188,7 @@ impl TestbedLock {
 
     /// Removes the lock file, which tells the owning command that its delays are being cleared.
     /// Returns `true` if the lock had an owner.
-    pub(crate) fn revoke(kind: &str, name: &str) -> bool {
+    pub fn revoke(kind: &str, name: &str) -> bool {
         let path = path_of(kind, name);
         let is_held = read(&path).is_some();
         if check_root(&root()).is_ok() && fs::remove_file(path).is_ok() {
@@ -194,7 +198,7 @@ impl TestbedLock {
     }
 
     /// Returns `true` if the lock has not been revoked.
-    pub(crate) fn is_current(&self) -> bool {
+    pub fn is_current(&self) -> bool {
         match (self.file.metadata(), fs::metadata(&self.path)) {
             (Ok(held), Ok(named)) => held.ino() == named.ino(),
             _ => false,
@@ -204,12 +208,12 @@ impl TestbedLock {
 
 /// The settings of the lock's owner that other commands need.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct LockOwnerSettings {
+pub struct LockOwnerSettings {
     /// The region of the containers that have no label for it.
-    pub(crate) default_region: Option<String>,
-    pub(crate) host_region: Option<String>,
+    pub default_region: Option<String>,
+    pub host_region: Option<String>,
     /// The address of the engine whose new containers the owner takes for its own.
-    pub(crate) adopts_from: Option<String>,
+    pub adopts_from: Option<String>,
 }
 
 impl Drop for TestbedLock {
@@ -221,4 +225,17 @@ impl Drop for TestbedLock {
             remove_root(root);
         }
     }
+}
+
+/// Returns the name by which other commands see this one while it owns a host lock.
+pub fn own_name() -> String {
+    let machine = gethostname().map_or_else(
+        |_| "?".to_owned(),
+        |name| name.to_string_lossy().into_owned(),
+    );
+    format!(
+        "user {} on {machine} (process {})",
+        user_name(Uid::current()),
+        std::process::id()
+    )
 }

@@ -11,8 +11,8 @@ use longhaul_core::sanitize::shown_path;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, Topology};
+use longhaul_netns::program::ResourceLimits;
 use longhaul_policies::placement::files::parse_amount;
-use longhaul_testbed::lab::program::ResourceLimits;
 
 /// Builds a command from its plan entry. `name` is used for its log files.
 pub(super) fn command(

@@ -28,10 +28,10 @@ use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::MAX_QUOTED_CHARS;
-use longhaul_testbed::hosts::RemoteProgramConnections;
-use longhaul_testbed::lab::addressing::{hosts_file, known_names};
-use longhaul_testbed::lab::lab_lookup_rules;
-use longhaul_testbed::lab::program::{
+use longhaul_jobs::remote_programs::RemoteProgramConnections;
+use longhaul_netns::addressing::{hosts_file, known_names};
+use longhaul_netns::lab_lookup_rules;
+use longhaul_netns::program::{
     BindMount, INPUTS, LOGS, MountPoint, ProgramConfig, ProgramFolders, RESULTS,
 };
 

@@ -19,8 +19,8 @@ use longhaul_core::formats::{LAB_PROGRAMS, WithFormat};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::run::write_atomic;
-use longhaul_testbed::lab::MOUNT_POINT;
-use longhaul_testbed::lab::program_control::{
+use longhaul_netns::MOUNT_POINT;
+use longhaul_netns::program_control::{
     ControlRequest, ControlSocket, LIST, ProgramAction, ProgramList, ProgramState, ProgramStatus,
     WaitingClient,
 };

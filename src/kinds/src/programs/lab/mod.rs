@@ -46,7 +46,7 @@ use longhaul_experiment::program_failure::ProgramFailure;
 use longhaul_experiment::result_table::{FixedDecimals, TableRow};
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
-use longhaul_testbed::lab::program::DOMAIN_VARIABLE;
+use longhaul_netns::program::DOMAIN_VARIABLE;
 use longhaul_uml::skewed_clocks;
 
 /// Additional grace period for commands started by events.

@@ -15,7 +15,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::{VERSION_TIMEOUT, version_in};
 use longhaul_experiment::run::InputDigests;
-use longhaul_testbed::lab::program::ResourceLimits;
+use longhaul_netns::program::ResourceLimits;
 
 /// Records the `--version` output of programs in the run directory, unless it is already there.
 ///

@@ -7,7 +7,7 @@ use super::TrialProcesses;
 use super::startup::ReadinessWait;
 use crate::programs::active_faults::ProgramInstance;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_testbed::lab::program_control::RecoveryState;
+use longhaul_netns::program_control::RecoveryState;
 
 /// A program without `ready` has recovered once it has run for this long.
 const MIN_UPTIME: Duration = Duration::from_secs(2);

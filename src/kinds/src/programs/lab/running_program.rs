@@ -16,8 +16,8 @@ use longhaul_experiment::lab::trial_process::{
     EVENT_TICK, EVENT_TIMEOUT, MAX_QUOTED_CHARS, TrialProcess,
 };
 use longhaul_experiment::program_failure::ProgramFailure;
-use longhaul_testbed::hosts::RemoteProgramConnections;
-use longhaul_testbed::lab::program::{
+use longhaul_jobs::remote_programs::RemoteProgramConnections;
+use longhaul_netns::program::{
     HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, SHUT_DOWN, StateReport,
 };
 

@@ -8,7 +8,7 @@ use crate::programs::node_command::nodes;
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_external::workload::{COMMAND, DriverConfig};
-use longhaul_testbed::lab::program::RESULTS;
+use longhaul_netns::program::RESULTS;
 
 impl TrialProcesses<'_> {
     /// Starts a driver on each node of the workload. With a time of this machine's monotonic clock,

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use super::{ConnectedTestbed, NodeListing};
 use crate::TestbedError;
-use crate::hosts::membership::{has_network, left_behind, list, network_members, unnamed_holders};
+use crate::membership::{has_network, left_behind, list, network_members, unnamed_holders};
 use crate::port::AdapterStatus;
 use crate::port::delay_monitor::has_delays;
 use crate::port::rule_edit::UNDELAYED;
@@ -26,14 +26,14 @@ impl ConnectedTestbed {
     }
 
     /// Describes the addresses and interfaces of hosts or containers that were given only by name.
-    pub fn discovered(&self) -> Vec<String> {
-        let layout = self.testbed.layout();
-        let nodes = self.nodes().iter().enumerate();
-        let lines = nodes.filter_map(|(index, node)| {
+    pub fn discovered(&mut self) -> Vec<String> {
+        let nodes = self.nodes().to_vec();
+        let lines = nodes.iter().enumerate().filter_map(|(index, node)| {
+            let layout = self.testbed.layout();
             if let Some(found) = layout.and_then(|layout| layout.describe(index)) {
                 return Some(format!("{}: {found}", node.name));
             }
-            let interface = self.testbed.interface(index)?;
+            let interface = self.testbed.sessions()?.interface(index)?;
             let addresses: Vec<String> = node
                 .prefixes()
                 .iter()
@@ -57,7 +57,7 @@ impl ConnectedTestbed {
 
     /// Returns the list of members that hold delays or rules, but that this command does not name.
     pub fn unnamed_members(&mut self) -> Result<Option<String>, TestbedError> {
-        if self.testbed.layout().is_none() {
+        if self.testbed.member_hosts().is_none() {
             return Ok(None);
         }
         let statuses = self.testbed.statuses()?;

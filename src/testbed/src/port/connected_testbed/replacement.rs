@@ -2,9 +2,9 @@
 
 use super::{ConnectedTestbed, writes};
 use crate::TestbedError;
-use crate::hosts::is_replaying;
+use crate::membership::is_replaying;
 use crate::port::OperationReport;
-use crate::verification::RealDelays;
+use crate::real_delays::RealDelays;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState};

@@ -3,12 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
-use crate::ErrorKind;
-use crate::TestbedError;
-use crate::hosts::membership::has_network;
+use crate::membership::has_network;
 use crate::node_operations::failure_of;
 use crate::port::{RuleEditOutcome, this_command};
-use crate::verification::RealDelays;
+use crate::real_delays::RealDelays;
+use crate::{ErrorKind, TestbedError};
 use longhaul_agent::host_protocol::SurveyRequest;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_network::intended::{Expiry, Regions, RuleChange, Rules};

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use self::probe_round::{ClockReading, CutEvidence, ProbeRound};
-use crate::hosts::layout::first_items;
 use crate::node_operations::failure_of;
+use crate::phrases::first_items;
 use crate::reachability::is_this_machine;
 use crate::{ErrorKind, Testbed, TestbedError, nanos};
 use longhaul_agent::peer_version::ProtocolRange;

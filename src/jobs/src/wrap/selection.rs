@@ -1,0 +1,117 @@
+//! [`ServerSelection`]: the servers that are behind the impaired network.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+
+use ipnet::IpNet;
+
+use longhaul_network::intended::TrafficSelector;
+use longhaul_shaping::{PortRange, Protocol, ProtocolPorts};
+use longhaul_tc::line::loopback::ServerAddress;
+use longhaul_testbed::TestbedError;
+
+/// The default selects all servers.
+#[derive(Debug, Clone, Default)]
+pub struct ServerSelection {
+    pub(super) only: Vec<ResolvedSelector>,
+    pub(super) except: Vec<ResolvedSelector>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct ResolvedSelector {
+    pub(super) stated: TrafficSelector,
+    pub(super) networks: Vec<IpNet>,
+}
+
+impl ResolvedSelector {
+    fn new(stated: &TrafficSelector) -> Result<Self, TestbedError> {
+        let networks = match stated.host.as_deref() {
+            None => vec![
+                IpNet::V4(ipnet::Ipv4Net::default()),
+                IpNet::V6(ipnet::Ipv6Net::default()),
+            ],
+            // Many clients try both addresses, whatever `/etc/hosts` says.
+            Some("localhost") => vec![
+                IpAddr::V4(Ipv4Addr::LOCALHOST).into(),
+                IpAddr::V6(Ipv6Addr::LOCALHOST).into(),
+            ],
+            Some(host) => look_up(host)?,
+        };
+        tracing::debug!("`{stated}` selects servers in {networks:?}");
+        Ok(Self {
+            stated: stated.clone(),
+            networks,
+        })
+    }
+
+    fn matches(&self, server: ServerAddress) -> bool {
+        self.networks
+            .iter()
+            .any(|network| network.contains(&server.host))
+            && self
+                .stated
+                .services
+                .iter()
+                .any(|own| own.covers(&service_of(server)))
+    }
+}
+
+fn look_up(host: &str) -> Result<Vec<IpNet>, TestbedError> {
+    if let Ok(network) = host.parse::<IpNet>() {
+        return Ok(vec![network.trunc()]);
+    }
+    let addresses = (host, 0_u16).to_socket_addrs().map_err(|error| {
+        format!("cannot find the host `{host}`: {error}; give its address, or a port such as 5432")
+    })?;
+    Ok(addresses.map(|address| IpNet::from(address.ip())).collect())
+}
+
+/// Returns the port of a server. Packets without one count as ICMP.
+pub(super) fn service_of(server: ServerAddress) -> ProtocolPorts {
+    server
+        .port
+        .and_then(|(transport, port)| {
+            PortRange::new(port, port).map(|range| ProtocolPorts::Port(transport, range))
+        })
+        .unwrap_or(ProtocolPorts::Protocol(Protocol::Icmp))
+}
+
+impl ServerSelection {
+    /// Looks up the names of hosts.
+    pub fn resolve(
+        only: &[TrafficSelector],
+        except: &[TrafficSelector],
+    ) -> Result<Self, TestbedError> {
+        Ok(Self {
+            only: only
+                .iter()
+                .map(ResolvedSelector::new)
+                .collect::<Result<_, _>>()?,
+            except: except
+                .iter()
+                .map(ResolvedSelector::new)
+                .collect::<Result<_, _>>()?,
+        })
+    }
+
+    pub(super) fn is_everything(&self) -> bool {
+        self.only.is_empty() && self.except.is_empty()
+    }
+
+    pub(super) fn selects(&self, server: ServerAddress) -> bool {
+        (self.only.is_empty() || self.only.iter().any(|selector| selector.matches(server)))
+            && !self.except.iter().any(|selector| selector.matches(server))
+    }
+
+    /// Returns the options, such as `--only 5432`, that match none of the `servers`.
+    pub(super) fn unused(&self, servers: &[ServerAddress]) -> Vec<String> {
+        let mut unused = Vec::new();
+        for (option, selectors) in [("--only", &self.only), ("--except", &self.except)] {
+            for selector in selectors {
+                if !servers.iter().any(|server| selector.matches(*server)) {
+                    unused.push(format!("{option} {}", selector.stated));
+                }
+            }
+        }
+        unused
+    }
+}

@@ -1,0 +1,104 @@
+//! Starts the lab of a wrapped command, with outside access if this machine allows it.
+
+use std::fs;
+
+use super::nodes;
+use longhaul_agent::entry_points::wrap_environment;
+use longhaul_core::topology::NodeName;
+use longhaul_netns::uplink_choice::{UplinkChoice, kernel_forwards};
+use longhaul_netns::uplink_error::UplinkError;
+use longhaul_netns::wrapper_lab::{SOURCE, is_inside_wrapper};
+use longhaul_netns::{HostNetworkAccess, Lab, LabOptions, gateway, uplink};
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::error::system;
+use longhaul_testbed::node_marker::enclosing_lab;
+
+/// The hosts that a wrapped command reaches besides `localhost`, with the uplink's warning.
+#[derive(Debug, Clone)]
+pub struct Reach(Result<Option<String>, UplinkError>);
+
+impl Reach {
+    /// Predicts the reach from this machine's settings, without starting a lab.
+    pub fn predict() -> Self {
+        let choice = check_routes().and_then(|()| UplinkChoice::detect());
+        Self(choice.map(|choice| match choice {
+            UplinkChoice::BlockedVeth(firewall) => Some(firewall.warning()),
+            _ => None,
+        }))
+    }
+
+    pub fn has_outside(&self) -> bool {
+        self.0.is_ok()
+    }
+
+    /// Returns the reason if only `localhost` is reachable.
+    pub fn error(&self) -> Option<String> {
+        self.0.as_ref().err().map(ToString::to_string)
+    }
+
+    pub fn note(&self) -> Option<String> {
+        self.error()
+            .map(|error| format!("note: the command reaches only localhost; {error}"))
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        self.0.as_ref().ok()?.clone()
+    }
+}
+
+/// Fails if an uplink would lead nowhere.
+fn check_routes() -> Result<(), UplinkError> {
+    let routes = fs::read_to_string("/proc/thread-self/net/route")
+        .map_err(system("cannot read this machine's routes"))?;
+    // With outside access, the router of a wrapped command is the node `server`.
+    if gateway::default_router(&routes) == Some(gateway::ADDRESS) && is_inside_wrapper() {
+        return Err(UplinkError::Nested);
+    }
+    // The kernel also uses routes that appear later, whereas `pasta` needs one to start.
+    if routes.lines().count() <= 1 && !kernel_forwards() {
+        return Err(UplinkError::Offline);
+    }
+    Ok(())
+}
+
+pub fn start_lab(name: &str) -> Result<(Lab, Reach), TestbedError> {
+    // All labs use the same addresses, so the outer lab's names would lead to the wrong nodes.
+    if let Some(outer) = enclosing_lab() {
+        return Err(format!(
+            "`wrap` cannot run on a node of lab `{outer}`, as it would hide the other nodes; \
+             impair this node with `longhaul set NODE`, as in `--profile lte`"
+        )
+        .into());
+    }
+    let environment = wrap_environment();
+    let error = match start_connected(name, environment.clone()) {
+        Ok(started) => return Ok(started),
+        Err(_) if is_inside_wrapper() => UplinkError::Nested,
+        Err(error) => error,
+    };
+    Ok((start(name, environment, None)?, Reach(Err(error))))
+}
+
+fn start_connected(
+    name: &str,
+    environment: Vec<(String, String)>,
+) -> Result<(Lab, Reach), UplinkError> {
+    check_routes()?;
+    let lab = start(name, environment, Some(HostNetworkAccess::detect()?))?;
+    let warning = uplink::start(name)?;
+    Ok((lab, Reach(Ok(warning))))
+}
+
+fn start(
+    name: &str,
+    environment: Vec<(String, String)>,
+    outside: Option<HostNetworkAccess>,
+) -> Result<Lab, TestbedError> {
+    let names: Vec<NodeName> = nodes().into_iter().map(|node| node.name).collect();
+    let options = LabOptions {
+        outside,
+        is_wrapper: true,
+        ..LabOptions::default()
+    };
+    Lab::start_with_options(name, &names, SOURCE, environment, options)
+}

@@ -1,0 +1,143 @@
+//! [`WrapSummary`]: the traffic of a wrapped command, and what it has left behind.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+use nix::sys::stat::{fstat, stat};
+
+use super::selection::{ServerSelection, service_of};
+use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::sanitize::OneLine;
+use longhaul_shaping::{ProtocolPorts, Row};
+use longhaul_tc::line::loopback::{BridgeActivity, ServerAddress};
+use longhaul_testbed::lateness::LatenessReport;
+use longhaul_testbed::phrases::first_items;
+
+#[derive(Debug, Clone, Default)]
+pub struct WrapSummary {
+    /// Impaired packets from clients and from servers, or `None` if `clear` has removed the counts.
+    pub impaired: Option<[u64; 2]>,
+    /// Packets on loopback that took the path, impaired or not.
+    pub carried: u64,
+    /// The impaired ports with their numbers of packets, the busiest first.
+    pub busiest: Vec<(ProtocolPorts, u64)>,
+    /// The ports that `--only` or `--except` has spared.
+    pub spared: BTreeSet<ProtocolPorts>,
+    /// Packets that the emulation sent late or lost by mistake.
+    pub lateness: LatenessReport,
+    /// Problems that the user must know about.
+    pub warnings: Vec<String>,
+}
+
+impl WrapSummary {
+    /// `servers` are all to which the command has sent packets, and `named` the services of the
+    /// rules in force.
+    pub(super) fn new(
+        statuses: &[NodeStatus],
+        activity: &BridgeActivity,
+        selection: &ServerSelection,
+        servers: &[ServerAddress],
+        named: &[ProtocolPorts],
+    ) -> Self {
+        let [client, router] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
+        let mut report = LatenessReport::from_statuses(statuses);
+        let lateness = &mut report.lateness;
+        *lateness = lateness.in_series(activity.lateness);
+        // The backends' counts include the drops of their devices, but do not outlast `clear`.
+        lateness.dropped = lateness.dropped.max(client.dropped + router.dropped) + activity.dropped;
+        let mut carried: BTreeMap<ProtocolPorts, u64> = BTreeMap::new();
+        for (address, packets) in &activity.packets {
+            if selection.selects(*address) {
+                *carried.entry(service_of(*address)).or_default() += packets;
+            }
+        }
+        let mut unused = selection.unused(servers);
+        unused.extend(unused_rules(named, &carried));
+        let mut busiest = Vec::from_iter(carried);
+        if !named.is_empty() {
+            busiest.retain(|(service, _)| {
+                statuses.iter().any(|status| impairs(&status.row, *service))
+            });
+        }
+        busiest.sort_by_key(|(_, packets)| Reverse(*packets));
+        let has_counts = statuses.iter().all(|status| status.traffic.is_some());
+        Self {
+            impaired: has_counts.then(|| {
+                [(client, router), (router, client)]
+                    .map(|(from, to)| from.impaired.max(to.impaired_incoming))
+            }),
+            carried: activity.carried,
+            busiest,
+            spared: servers
+                .iter()
+                .copied()
+                .filter(|address| !selection.selects(*address))
+                .map(service_of)
+                .collect(),
+            lateness: report,
+            warnings: unused
+                .iter()
+                .map(|selector| format!("{selector} met no packet"))
+                .collect(),
+        }
+    }
+}
+
+fn impairs(row: &Row, service: ProtocolPorts) -> bool {
+    let mut selectors = row.paths.iter().flat_map(|path| &path.selectors);
+    row.downlink.is_some()
+        || selectors.any(|selector| selector.service.covers(&service))
+            && !row
+                .exclusions
+                .iter()
+                .any(|selector| selector.service == service)
+}
+
+/// Names the rules of `set` and `partition` whose port has had neither TCP nor UDP packets.
+fn unused_rules(named: &[ProtocolPorts], carried: &BTreeMap<ProtocolPorts, u64>) -> Vec<String> {
+    let mut rules: BTreeMap<String, bool> = BTreeMap::new();
+    for service in named {
+        let name = if let ProtocolPorts::Port(_, ports) = service {
+            format!("the rule for port {ports}")
+        } else {
+            format!("the rule for {service}")
+        };
+        *rules.entry(name).or_default() |= carried.keys().any(|used| service.covers(used));
+    }
+    rules.retain(|_, is_used| !*is_used);
+    rules.into_keys().collect()
+}
+
+fn file_identity(file: &Path) -> Option<(libc::dev_t, libc::ino_t)> {
+    stat(file).ok().map(|file| (file.st_dev, file.st_ino))
+}
+
+/// Returns a warning that names the processes in a network namespace, other than longhaul's.
+pub(super) fn leftover_warning(network: &OwnedFd) -> Option<String> {
+    let wanted = fstat(network).ok().map(|file| (file.st_dev, file.st_ino));
+    let own = file_identity(Path::new("/proc/self/exe"));
+    let mut left = Vec::new();
+    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let process = entry.path();
+        if file_identity(&process.join("ns/net")) == wanted
+            && file_identity(&process.join("exe")).is_some_and(|program| Some(program) != own)
+            && let Ok(name) = fs::read_to_string(process.join("comm"))
+        {
+            left.push(format!(
+                "{} (pid {})",
+                OneLine(name.trim()),
+                entry.file_name().display()
+            ));
+        }
+    }
+    (!left.is_empty()).then(|| {
+        format!(
+            "the command has left processes behind, which lose their network now: {}; end them \
+             with `kill`, or commands that use them will hang",
+            first_items(left)
+        )
+    })
+}

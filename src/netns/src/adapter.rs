@@ -1,0 +1,141 @@
+//! The testbed adapter for labs.
+
+use std::sync::Arc;
+
+use super::job_evidence::FaultNotice;
+use super::{Lab, find_running, folder, program_control};
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
+use longhaul_testbed::evidence::TrafficEvidence;
+use longhaul_testbed::link_counters::SharedLinks;
+use longhaul_testbed::port::{
+    AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, LockOwnerSettings,
+    TestbedAdapter, TestbedIdentity, TestbedLock, TestbedSelection,
+};
+use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
+use longhaul_testbed::{Testbed, TestbedError};
+
+/// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
+/// running lab.
+#[derive(Debug, Clone, Default)]
+pub struct LabSelector {
+    pub name: Option<String>,
+}
+
+impl TestbedSelection for LabSelector {
+    fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
+        Ok(find_running(self.name.as_deref())?.into())
+    }
+
+    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
+        Ok(super::connection_rejection::reject(
+            find_running(self.name.as_deref())?,
+            request,
+        )?)
+    }
+
+    fn keeps_delays(&self) -> bool {
+        true
+    }
+}
+
+impl From<Lab> for ConnectedTestbed {
+    fn from(lab: Lab) -> Self {
+        let name = lab.info().name.clone();
+        let identity = TestbedIdentity {
+            kind: "lab",
+            name: name.clone(),
+            option: "--name …",
+            noun: "node",
+        };
+        let adapter = LabAdapter {
+            name: name.clone(),
+            lock: None,
+        };
+        let connector = Arc::new(move || Ok(Box::new(Lab::connect(&name)?) as Box<dyn Testbed>));
+        Self::new(identity, Box::new(lab), connector, Box::new(adapter))
+    }
+}
+
+struct LabAdapter {
+    name: String,
+    lock: Option<TestbedLock>,
+}
+
+impl TestbedAdapter for LabAdapter {
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    fn shared_links(&self) -> Option<SharedLinks> {
+        SharedLinks::in_folder(&super::folder(&self.name).ok()?)
+    }
+
+    fn tcp(&self) -> Option<EffectiveTcpSettings> {
+        super::lab_tcp_settings(&self.name)
+    }
+
+    fn delays_all_addresses(&self) -> bool {
+        true
+    }
+
+    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
+    }
+
+    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        if !folder(&self.name)?
+            .join(super::job_evidence::MARKER)
+            .exists()
+        {
+            return Ok(None);
+        }
+        let evidence = Lab::connect(&self.name)?.evidence()?;
+        Ok(evidence.map(|evidence| TrafficEvidence {
+            faults: evidence.faults,
+            packets: None,
+        }))
+    }
+
+    fn rejections(&self) -> Result<Vec<longhaul_testbed::rejection::RejectRule>, TestbedError> {
+        super::connection_rejection::rejections(&folder(&self.name)?)
+    }
+
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        let failures: Vec<String> = program_control::list(&self.name)?
+            .into_iter()
+            .filter(|program| program.state == program_control::ProgramState::Ended)
+            .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
+                let code = exit_code.filter(|code| *code != 0)?;
+                let remedy = longhaul_core::remedy::for_exit_code(code);
+                Some(format!("program `{name}` on `{node}` has ended with exit code {code}{remedy}; see `longhaul lab programs`"))
+            })
+            .collect();
+        Ok(AdapterStatus {
+            has_failed: !failures.is_empty(),
+            kept: failures,
+            rejections: self.rejections()?,
+            ..AdapterStatus::default()
+        })
+    }
+
+    fn claim(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+        holder: &DelayHolder,
+    ) -> Result<(), TestbedError> {
+        self.lock = TestbedLock::acquire("lab", &self.name, holder, LockOwnerSettings::default())?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Lab;
+    use longhaul_testbed::ErrorKind;
+
+    #[test]
+    fn missing_lab_has_distinct_error_kind() {
+        let kind = Lab::connect("no-such-lab").err().map(|error| error.kind());
+        assert_eq!(kind, Some(ErrorKind::NoSuchLab));
+    }
+}

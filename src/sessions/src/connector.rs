@@ -1,0 +1,66 @@
+//! Connects to agents whose members a cluster or a Compose project looks up.
+
+use super::ssh::SshCommandBuilder;
+use super::ssh_scripts::AgentChoice;
+use super::{HostTestbed, RemoteShell};
+use crate::inventory::Inventory;
+use longhaul_core::program::version;
+use longhaul_testbed::port::program_launcher::AgentLauncher;
+use longhaul_testbed::port::{ConnectedTestbed, TestbedAdapter, TestbedIdentity};
+use longhaul_testbed::{Testbed, TestbedError};
+use std::net::ToSocketAddrs;
+use std::sync::Arc;
+
+/// Connects to the agents of a cluster or a Compose project, which looks up its members itself.
+pub fn connect_target(
+    identity: TestbedIdentity,
+    inventory: &Inventory,
+    shell: RemoteShell,
+    push: bool,
+    adapter: impl FnOnce(&HostTestbed) -> Box<dyn TestbedAdapter>,
+) -> Result<ConnectedTestbed, TestbedError> {
+    let hosts = HostTestbed::connect(inventory, &shell, version(), push)?;
+    let adapter = adapter(&hosts);
+    let inventory = inventory.clone();
+    let connector = Arc::new(move || {
+        Ok(
+            Box::new(HostTestbed::connect(&inventory, &shell, version(), push)?)
+                as Box<dyn Testbed>,
+        )
+    });
+    Ok(ConnectedTestbed::new(
+        identity,
+        Box::new(hosts),
+        connector,
+        adapter,
+    ))
+}
+
+/// Returns a command builder ([`AgentLauncher`]) for each host, to run its agent outside of a
+/// session. See [`HostTestbed::connect`](super::HostTestbed::connect) for `version` and `push`.
+pub fn starts(
+    inventory: &Inventory,
+    shell: &RemoteShell,
+    version: &str,
+    push: bool,
+) -> Vec<AgentLauncher> {
+    let ssh = SshCommandBuilder::new(shell);
+    inventory
+        .hosts
+        .iter()
+        .map(|host| -> AgentLauncher {
+            let ssh = ssh.clone();
+            let host = host.clone();
+            let version = version.to_owned();
+            Box::new(move |args| {
+                let choice = AgentChoice {
+                    version: &version,
+                    use_pushed: push,
+                    by_route: false,
+                };
+                let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
+                ssh.agent(&host, choice, &args)
+            })
+        })
+        .collect()
+}

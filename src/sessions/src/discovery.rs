@@ -1,0 +1,315 @@
+//! Asks the hosts for their networks and their stored members, and builds the nodes from both.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+use super::member_state::MemberState;
+use super::{HostConnection, HostTestbed, node_list};
+use crate::inventory::HostAccess;
+use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
+use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
+use longhaul_core::log::OrLog;
+use longhaul_core::topology::NodeIndex;
+use longhaul_testbed::layout::{HostLayout, HostView};
+use longhaul_testbed::node_operations::failure_of;
+use longhaul_testbed::phrases::first_items;
+use longhaul_testbed::port::{ConnectPurpose, mismatch};
+use longhaul_testbed::{TestbedError, parallel, ping};
+
+/// An address for documentation, whose route is usually the default one. Nothing is sent to it.
+const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 253));
+
+impl HostTestbed {
+    /// Builds the nodes anew, after hosts have been connected.
+    pub(super) fn discover(&mut self) -> Result<(), TestbedError> {
+        if self.members.is_some() {
+            // The statuses bring the stored members.
+            self.statuses_without(&BTreeSet::new())?;
+        }
+        let Some(mut members) = self.members.take() else {
+            self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
+            return Ok(());
+        };
+        let found = self
+            .find_layout(&mut members)
+            .and_then(|()| self.build_nodes(&mut members));
+        self.members = Some(members);
+        found
+    }
+
+    fn is_connected(&self, node: NodeIndex) -> bool {
+        matches!(self.connections[node], HostConnection::Up(_))
+    }
+
+    /// Sends `request` to each host that understands it. The engines describe containers.
+    fn survey(
+        &mut self,
+        request: &SurveyRequest,
+    ) -> Result<Vec<(NodeIndex, Survey)>, TestbedError> {
+        let asked: Vec<NodeIndex> = (0..self.nodes.len())
+            .filter(|node| {
+                self.is_connected(*node)
+                    && self.speaks(*node, PROTOCOL)
+                    && !self.local.may_reconnect(*node)
+            })
+            .collect();
+        let answers = self.ask_once(
+            asked
+                .iter()
+                .map(|node| (*node, Request::Survey(request.clone())))
+                .collect(),
+        )?;
+        let mut surveys = Vec::new();
+        for (node, answer) in asked.into_iter().zip(answers) {
+            match answer {
+                Ok(Response::Surveyed(survey)) => surveys.push((node, *survey)),
+                failed => self.lose(node, &failure_of(failed).message),
+            }
+        }
+        Ok(surveys)
+    }
+
+    /// Returns what is known about each host before it is asked.
+    fn views(&self, members: &mut MemberState) -> Vec<HostView> {
+        let inventory = &self.starter.inventory;
+        let ssh = &self.starter.ssh;
+        if members.ssh_names.is_empty() && inventory.is_name_list() {
+            let names = parallel::map(inventory.hosts.iter().collect(), |host| {
+                [host.ssh.host.clone()]
+                    .into_iter()
+                    .chain(ssh.host_name(host))
+                    .collect()
+            });
+            members.ssh_names = names.into_iter().map(Option::unwrap_or_default).collect();
+        }
+        inventory
+            .hosts
+            .iter()
+            .enumerate()
+            .map(|(node, host)| HostView {
+                name: host.name.to_string(),
+                ssh_names: members.ssh_names.get(node).cloned().unwrap_or_default(),
+                ssh: match &self.connections[node] {
+                    HostConnection::Up(session) => session.ssh_connection(),
+                    HostConnection::Lost(_) => None,
+                },
+                allowed: match self.interfaces[node]
+                    .as_ref()
+                    .map(|place| place.interface.as_str())
+                {
+                    None | Some(ROUTED_INTERFACES | ALL_INTERFACES) => members.interfaces(node),
+                    Some(interface) => vec![interface.to_owned()],
+                },
+                ..HostView::default()
+            })
+            .collect()
+    }
+
+    /// Fails if two names lead to one host, whose sessions would wait for each other's lock.
+    fn refuse_duplicates(&self, views: &[HostView]) -> Result<(), TestbedError> {
+        let mut seen = BTreeMap::new();
+        for (view, boot) in views
+            .iter()
+            .zip(&self.boot_ids)
+            .filter(|(view, _)| view.is_surveyed())
+        {
+            let addresses: Vec<_> = view.addresses().collect();
+            if let Some(other) = seen.insert((boot, addresses), &view.name) {
+                return Err(mismatch(format!(
+                    "`{other}` and `{}` are the same host; remove one from the list",
+                    view.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn find_layout(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
+        let mut views = self.views(members);
+        let named = views.iter().filter(|view| !view.ssh_names.is_empty());
+        let request = SurveyRequest {
+            names: named
+                .flat_map(|view| view.ssh_names.iter().chain([&view.name]))
+                .cloned()
+                .collect(),
+            ..SurveyRequest::default()
+        };
+        let mut unanswered = BTreeSet::new();
+        for (node, survey) in self.survey(&request)? {
+            unanswered.extend(
+                request
+                    .names
+                    .iter()
+                    .filter(|name| !survey.names.contains_key(*name))
+                    .cloned(),
+            );
+            views[node].survey = survey;
+        }
+        // A label only chooses among the addresses that a host has.
+        unanswered.retain(|name| views.iter().any(|view| view.ssh_names.contains(name)));
+        if self.starter.inventory.is_name_list() {
+            self.refuse_duplicates(&views)?;
+        }
+        let mut layout = HostLayout::new(views);
+        let mut request = SurveyRequest::default();
+        request
+            .destinations
+            .extend(layout.owners.keys().chain([&ELSEWHERE]));
+        for (node, view) in layout.hosts.iter().enumerate() {
+            let host = &self.starter.inventory.hosts[node];
+            let reported = self.interfaces[node]
+                .iter()
+                .flat_map(|place| &place.addresses);
+            request
+                .destinations
+                .extend(view.public.iter().chain(&host.addresses).chain(reported));
+            request
+                .destinations
+                .extend(members.addresses(node, &host.name));
+            request.destinations.extend(view.ssh.map(|ssh| ssh.client));
+        }
+        for (node, survey) in self.survey(&request)? {
+            layout.hosts[node].survey.routes = survey.routes;
+        }
+        layout.outdated = (0..self.nodes.len())
+            .filter(|node| self.is_connected(*node) && !self.speaks(*node, PROTOCOL))
+            .collect();
+        if !unanswered.is_empty() {
+            layout.warnings.push(format!("warning: the hosts' resolver did not answer for {}, so any public addresses of these names are left out", first_items(unanswered)));
+        }
+        if !layout.outdated.is_empty() && self.starter.inventory.is_name_list() {
+            let outdated = first_items(
+                layout
+                    .outdated
+                    .iter()
+                    .map(|node| layout.hosts[*node].name.clone()),
+            );
+            layout.warnings.push(format!("warning: the older agents of {outdated} impair only the network of ssh; to impair all, clear the hosts, and use --push from then on"));
+        }
+        members.layout = layout;
+        Ok(())
+    }
+
+    /// Returns those addresses of hosts behind NAT that answer a peer. The private ones may be in
+    /// another cloud, and a firewall may close the public ones.
+    fn answering_addresses(&mut self, members: &MemberState) -> BTreeSet<IpAddr> {
+        let mut targets = ping::Targets::new();
+        for (node, host) in members.layout.hosts.iter().enumerate() {
+            if let Some((peer, _)) = members.layout.peers(node).next()
+                && !host.public.is_empty()
+                && members.stored[node].is_none()
+            {
+                targets
+                    .entry(peer)
+                    .or_default()
+                    .extend(members.layout.choose_addresses(node, &BTreeSet::new()));
+            }
+        }
+        let replies =
+            ping::run(self, &targets, Duration::ZERO).or_log("cannot ping the public addresses");
+        replies
+            .into_iter()
+            .flatten()
+            .map(|((_, address), _)| address)
+            .collect()
+    }
+
+    fn build_nodes(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
+        let answering = self.answering_addresses(members);
+        let mut inventory = self.starter.inventory.clone();
+        let is_name_list = inventory.is_name_list();
+        let mut reported = self.interfaces.clone();
+        let mut obstacle = members.interface_conflict();
+        for (node, host) in inventory.hosts.iter_mut().enumerate() {
+            if is_name_list && members.layout.hosts[node].is_surveyed() {
+                let found = members.layout.choose_addresses(node, &answering);
+                host.addresses = members.with_stored_addresses(node, &host.name, found.clone());
+                let mut added = found
+                    .iter()
+                    .filter(|address| !host.addresses.contains(address))
+                    .peekable();
+                if added.peek().is_some() && members.layout.peers(node).next().is_some() {
+                    let added = first_items(added.map(ToString::to_string));
+                    members.layout.warnings.push(format!("warning: `{}` also has {added}, which is not impaired until the next change", host.name));
+                }
+                reported[node] = None;
+                if host.addresses.is_empty() {
+                    obstacle = obstacle.or(Some(no_address(&members.layout.hosts[node])));
+                }
+            } else if !self.is_connected(node)
+                && host.reach == HostAccess::Program
+                && host.addresses.is_empty()
+            {
+                host.addresses = members.addresses(node, &host.name);
+                reported[node].take_if(|place| place.addresses.is_empty());
+            }
+        }
+        self.nodes = node_list::build(&inventory, &reported).or_else(|error| {
+            obstacle = Some(error.to_string());
+            node_list::build(&inventory, &vec![None; reported.len()])
+        })?;
+        let layout = &mut members.layout;
+        for ((view, host), place) in layout.hosts.iter_mut().zip(inventory.hosts).zip(reported) {
+            view.impaired = place
+                .filter(|_| host.addresses.is_empty())
+                .map_or(host.addresses, |place| place.addresses);
+        }
+        if members.purpose != ConnectPurpose::Inspect {
+            obstacle = obstacle.or_else(|| missed_route(layout, is_name_list));
+        }
+        for (node, host) in layout.hosts.iter().enumerate().filter(|_| is_name_list) {
+            for interface in layout.settings(node).interfaces {
+                tracing::debug!(
+                    "[{}] using interface {interface}, as it leads to a peer",
+                    host.name
+                );
+            }
+        }
+        layout.obstacle = obstacle;
+        if members.purpose != ConnectPurpose::Inspect {
+            layout.warnings.extend(layout.router_warnings());
+        }
+        layout.ssh_origins = (0..self.nodes.len())
+            .filter_map(|node| Some((node, layout.find_ssh_origin(node)?)))
+            .collect();
+        members.is_stale = false;
+        Ok(())
+    }
+}
+
+fn no_address(host: &HostView) -> String {
+    if host.allowed.is_empty() {
+        return format!(
+            "`{}` has no address that the other hosts lack; name it by its public address",
+            host.name
+        );
+    }
+    let known = host
+        .survey
+        .interfaces
+        .iter()
+        .filter(|(_, interface)| !interface.addresses.is_empty());
+    format!(
+        "`{}` has no address of its own on {}; its interfaces with addresses are {}",
+        host.name,
+        host.allowed.join(", "),
+        first_items(known.map(|(name, _)| name.clone()))
+    )
+}
+
+fn missed_route(layout: &HostLayout, is_name_list: bool) -> Option<String> {
+    let mut restricted = layout
+        .hosts
+        .iter()
+        .enumerate()
+        .filter(|(_, host)| !host.allowed.is_empty());
+    let missed =
+        restricted.find_map(|(node, host)| layout.missed_route(node, &host.allowed, |_| true))?;
+    let remedy = if is_name_list {
+        "clear the hosts, and add that interface to --interface or leave the option out"
+    } else {
+        "correct `interface` or `addresses` in the inventory"
+    };
+    Some(format!("{missed}; {remedy}"))
+}

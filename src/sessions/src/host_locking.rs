@@ -1,0 +1,158 @@
+//! Locks all hosts before any is changed, so that two commands never leave a mix of their
+//! impairments.
+//!
+//! Hosts are locked in one order, and a waiting client holds only the locks before the contended
+//! one, so there is no deadlock. All remaining locks are tried at once, and those after the first
+//! contended one are released again. Without contention, locking takes one round trip regardless of
+//! the number of hosts.
+
+use std::time::{Duration, Instant};
+
+use super::{HostTestbed, RESPONSE_TIMEOUT};
+use longhaul_agent::hold_request::{self, DelayHolder, HoldRequest};
+use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::log::OrLog;
+use longhaul_core::sanitize::OneLine;
+use longhaul_core::topology::NodeIndex;
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::port::held_error;
+use longhaul_testbed::port::testbed_lock::own_name;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) struct LockConflict {
+    node: NodeIndex,
+    by: String,
+    since: String,
+}
+
+impl HostTestbed {
+    /// Locks every connected host.
+    pub(super) fn lock_all(&mut self) -> Result<(), TestbedError> {
+        let mut order: Vec<NodeIndex> = (0..self.connections.len()).collect();
+        // Lists may give the same host different names.
+        let is_list = self.starter.inventory.is_name_list();
+        order.sort_by_cached_key(|node| {
+            (
+                is_list.then(|| {
+                    (
+                        self.boot_ids[*node].clone(),
+                        self.nodes[*node].addresses().next(),
+                    )
+                }),
+                self.nodes[*node].name.clone(),
+            )
+        });
+        let deadline = Instant::now() + TIMEOUT;
+        let mut held = 0;
+        let mut tried = order.len();
+        while held < order.len() {
+            match self.try_lock(&order[held..tried])? {
+                // All attempted locks were acquired, so continue with the remaining hosts.
+                None => {
+                    held = tried;
+                    tried = order.len();
+                }
+                Some((index, taken)) if Instant::now() > deadline => {
+                    self.unlock(&order[..held + index]);
+                    return Err(format!(
+                        "host `{}` is being changed by {} since {}; gave up waiting after {}; try \
+                         again, or stop that command",
+                        self.nodes[taken.node].name,
+                        OneLine(taken.by),
+                        OneLine(taken.since),
+                        humantime::format_duration(TIMEOUT)
+                    )
+                    .into());
+                }
+                Some((index, _)) => {
+                    held += index;
+                    tried = held + 1;
+                    std::thread::sleep(RETRY_INTERVAL);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Tries to lock all `nodes`. If another client holds one, releases the locks from that node
+    /// onwards, and returns the index of the node and the owner of its lock.
+    pub(super) fn try_lock(
+        &mut self,
+        nodes: &[NodeIndex],
+    ) -> Result<Option<(usize, LockConflict)>, TestbedError> {
+        let request = serde_json::to_value(Request::Reserve { by: own_name() })?;
+        let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
+        let answers = self.ask_values(requests, RESPONSE_TIMEOUT)?;
+        let mut first = None;
+        for (index, (node, answer)) in nodes.iter().zip(answers).enumerate() {
+            // A lost host cannot be locked; later requests to it report the failure.
+            let Ok(answer) = answer else { continue };
+            let message = match longhaul_core::json::from_value(answer.value) {
+                Ok(Response::Reserved) => continue,
+                Ok(Response::Taken { by, since }) => {
+                    let node = *node;
+                    first.get_or_insert((index, LockConflict { node, by, since }));
+                    continue;
+                }
+                // An agent without privileges must not keep the others from being healed.
+                Ok(Response::Failed(why)) => {
+                    self.lose(*node, &why.message);
+                    continue;
+                }
+                Ok(other) => format!("unexpected response: {other:?}"),
+                Err(error) => error.to_string(),
+            };
+            self.unlock(nodes);
+            let name = &self.nodes[*node].name;
+            let message = OneLine(message);
+            return Err(format!("cannot lock host `{name}` for changes: {message}").into());
+        }
+        if let Some((index, _)) = &first {
+            self.unlock(&nodes[*index..]);
+        }
+        Ok(first)
+    }
+
+    /// Registers `holder` on all hosts as the command that keeps their delays in place. Skips older
+    /// agents that do not support this.
+    pub(super) fn hold_all(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
+        let request = serde_json::to_value(HoldRequest::Hold(holder.clone()))?;
+        let nodes: Vec<NodeIndex> = (0..self.connections.len())
+            .filter(|node| self.speaks(*node, hold_request::PROTOCOL))
+            .collect();
+        let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
+        for (node, answer) in nodes
+            .iter()
+            .zip(self.ask_values(requests, RESPONSE_TIMEOUT)?)
+        {
+            let response = answer.map(|answer| longhaul_core::json::from_value(answer.value));
+            if let Ok(Ok(Response::Taken { by, since })) = response {
+                return Err(held_error(
+                    &format!("`{}`", self.nodes[*node].name),
+                    &by,
+                    &since,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if the agent of a host understands this session protocol.
+    #[doc(hidden)]
+    pub fn speaks(&self, node: NodeIndex, protocol: u32) -> bool {
+        self.agent_versions[node]
+            .as_ref()
+            .is_some_and(|agent| agent.protocols.newest >= protocol)
+    }
+
+    /// Releases this client's locks on these hosts. Answers are ignored, as closing the session
+    /// releases them too.
+    pub(super) fn unlock(&mut self, nodes: &[NodeIndex]) {
+        for node in nodes {
+            self.send(*node, "release").or_log("cannot release a host");
+        }
+    }
+}

@@ -1,0 +1,333 @@
+//! Sessions with agents, which speak JSON lines. They run through the user's own ssh, through
+//! `kubectl exec`, or in the network namespace of a local container.
+//!
+//! ```text
+//! longhaul ──pipes──► ssh ──► longhaul-agent session (host a)
+//!          ──pipes──► ssh ──► longhaul-agent session (host b)
+//! ```
+//!
+//! No port or token is needed, only an ssh login. An unreachable or lost host fails only the
+//! requests to its own node.
+
+mod agent_pods;
+mod agent_push;
+mod agent_upgrade;
+mod agentless_hosts;
+pub mod clock;
+mod clock_readings;
+pub mod connector;
+mod container_host;
+mod container_restarts;
+pub mod delay_record;
+mod discovery;
+pub mod engine;
+mod exchange;
+pub mod follower;
+mod handshake;
+mod host_locking;
+mod interface;
+pub mod inventory;
+mod local_namespaces;
+pub mod member_state;
+mod node_list;
+mod observer;
+pub mod panic_cleanup;
+mod reboot_recovery;
+pub mod session;
+pub mod ssh;
+mod ssh_diagnosis;
+mod ssh_login;
+pub mod ssh_scripts;
+mod stderr_tail;
+
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+pub use self::agent_pods::follow_pods;
+pub use self::connector::connect_target;
+pub use self::connector::starts;
+pub use self::panic_cleanup::clean_all;
+pub use self::panic_cleanup::sweep_hosts;
+pub use self::ssh::RemoteShell;
+pub use self::ssh_login::{BackgroundLogin, Login};
+pub use self::ssh_scripts::MARK;
+pub use self::stderr_tail::StderrTail;
+use longhaul_testbed::layout::HostLayout;
+use longhaul_testbed::{Sessions, Testbed, TestbedError};
+
+use self::agent_upgrade::SessionStarter;
+use self::agentless_hosts::NO_AGENT;
+use self::clock::MonotonicClock;
+use self::container_restarts::ContainerOutage;
+use self::local_namespaces::LocalNamespaces;
+use self::member_state::MemberState;
+use self::observer::Observer;
+use self::reboot_recovery::RebootRecovery;
+use self::session::{Session, SessionEvent};
+use self::ssh::SshCommandBuilder;
+use crate::inventory::{Host, HostAccess, Inventory};
+use longhaul_agent::peer_version::PeerVersion;
+use longhaul_agent::protocol::InterfaceInfo;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_testbed::node_loss::{LossKind, NodeLoss};
+use longhaul_testbed::port::ConnectPurpose;
+
+/// Timeout from the start of ssh to the first answer.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+enum HostConnection {
+    Up(Session),
+    /// The session has ended or could not be started, for this reason.
+    Lost(NodeLoss),
+}
+
+/// An agent's response, with the local times at which the request was sent and the response
+/// received.
+struct TimedResponse {
+    value: Value,
+    asked_ns: u64,
+    answered_ns: u64,
+}
+
+/// A testbed of hosts. Dropping it closes the sessions and waits for them to end.
+///
+/// All vectors are indexed by node, and a lost host keeps its index. Request IDs are unique across
+/// hosts and never reused, so a late answer cannot be taken for that of another request.
+pub struct HostTestbed {
+    nodes: Vec<Node>,
+    /// The interface and addresses that each responding host reported.
+    interfaces: Vec<Option<InterfaceInfo>>,
+    connections: Vec<HostConnection>,
+    /// The boot ID of each host's kernel; empty if unknown.
+    boot_ids: Vec<String>,
+    /// The version of each host's agent, if the handshake succeeded.
+    agent_versions: Vec<Option<PeerVersion>>,
+    incoming: Receiver<(NodeIndex, SessionEvent)>,
+    clock: MonotonicClock,
+    last_id: u64,
+    /// Number of nested operations that currently hold the lock on the hosts.
+    lock_depth: usize,
+    starter: SessionStarter,
+    local: LocalNamespaces,
+    /// State for restoring delays; set from a container's exit until all containers run again.
+    outage: Option<ContainerOutage>,
+    reboots: RebootRecovery,
+    observer: Observer,
+    /// `None` if something else keeps the members, such as a cluster or a Compose project.
+    members: Option<MemberState>,
+    /// Time of the last check of the containers' interfaces.
+    checked_at: Instant,
+}
+
+impl HostTestbed {
+    /// Connects to all hosts of an inventory concurrently.
+    ///
+    /// An agent of this `version` is preferred, but any with a compatible protocol is accepted.
+    /// With `push`, this program is first copied to the hosts as their agent, which requires ssh.
+    /// An unresponsive host does not fail the connection, only later requests to it.
+    pub fn connect(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+        version: &str,
+        push: bool,
+    ) -> Result<Self, TestbedError> {
+        Self::connect_with(inventory, shell, version, push, None)
+    }
+
+    /// Connects to hosts that keep their members, in order to maintain their delays.
+    pub fn connect_as_members(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+    ) -> Result<Self, TestbedError> {
+        let members = MemberState::new(ConnectPurpose::Change, inventory.hosts.len(), &[]);
+        Self::connect_with(
+            inventory,
+            shell,
+            longhaul_core::program::version(),
+            false,
+            Some(members),
+        )
+    }
+
+    pub fn connect_with(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+        version: &str,
+        push: bool,
+        members: Option<MemberState>,
+    ) -> Result<Self, TestbedError> {
+        let ssh = SshCommandBuilder::new(shell);
+        let mut found = inventory.clone();
+        let local = LocalNamespaces::find(&mut found)?;
+        let pushed = if push {
+            agent_push::push_all(&found, &ssh, version)?
+        } else {
+            vec![Ok(()); found.hosts.len()]
+        };
+        let (sender, incoming) = channel();
+        let mut hosts = Self {
+            nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
+            interfaces: vec![None; found.hosts.len()],
+            members,
+            connections: Vec::new(),
+            boot_ids: vec![String::new(); found.hosts.len()],
+            agent_versions: vec![None; found.hosts.len()],
+            incoming,
+            clock: MonotonicClock::start(),
+            last_id: 0,
+            lock_depth: 0,
+            starter: SessionStarter {
+                inventory: found,
+                ssh,
+                version: version.to_owned(),
+                pushed: push,
+                incoming: sender,
+            },
+            local,
+            outage: None,
+            reboots: RebootRecovery::default(),
+            observer: Observer::default(),
+            checked_at: Instant::now(),
+        };
+        let mut reached = Vec::new();
+        for (node, pushed) in pushed.into_iter().enumerate() {
+            let is_reached = if hosts.has_agent(node) {
+                pushed
+                    .map_err(NodeLoss::from)
+                    .and_then(|()| hosts.local.check(node))
+            } else {
+                Err(NO_AGENT.to_owned().into())
+            };
+            reached.extend(is_reached.is_ok().then_some(node));
+            hosts
+                .connections
+                .push(HostConnection::Lost(is_reached.err().unwrap_or_default()));
+        }
+        hosts.log_in(&reached)?;
+        hosts.discover()?;
+        Ok(hosts)
+    }
+
+    /// Starts sessions with hosts that have none. Those whose handshake fails remain lost.
+    fn log_in(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+        // The end of an earlier session must not be taken for that of the new one.
+        self.newly_lost();
+        for (node, session) in nodes
+            .iter()
+            .zip(self.starter.start_all(nodes, false, self.clock)?)
+        {
+            self.connections[*node] = HostConnection::Up(session);
+        }
+        self.greet(nodes)
+    }
+
+    /// Performs the handshake on the new sessions of these hosts.
+    fn greet(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+        for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
+            match hello {
+                Ok(hello) => {
+                    self.boot_ids[node] = hello.boot;
+                    self.agent_versions[node] = Some(hello.program);
+                    self.interfaces[node] = Some(hello.place);
+                }
+                Err(why) => self.lose(node, &why),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the unreachable hosts, each with the reason.
+    pub fn lost(&self) -> impl Iterator<Item = (NodeIndex, &str)> {
+        self.connections
+            .iter()
+            .enumerate()
+            .filter_map(|(node, link)| match link {
+                HostConnection::Up(_) => None,
+                HostConnection::Lost(loss) => Some((node, loss.message.as_str())),
+            })
+            .filter(|(node, _)| self.has_agent(*node))
+    }
+
+    /// Marks a host as lost and closes its session. An earlier loss keeps its kind.
+    fn lose(&mut self, node: NodeIndex, why: &str) {
+        match &mut self.connections[node] {
+            HostConnection::Lost(loss) => why.clone_into(&mut loss.message),
+            HostConnection::Up(session) => {
+                session.close();
+                self.connections[node] = HostConnection::Lost(why.to_owned().into());
+            }
+        }
+    }
+
+    /// Reaps a session that the host has ended, and returns the reason.
+    fn remove(&mut self, node: NodeIndex) -> String {
+        let placeholder = HostConnection::Lost(NodeLoss::default());
+        let loss = match std::mem::replace(&mut self.connections[node], placeholder) {
+            HostConnection::Up(session) => self.explain_pod_loss(session.remove()),
+            HostConnection::Lost(loss) => loss,
+        };
+        self.connections[node] = HostConnection::Lost(loss.clone());
+        tracing::debug!("[{}] no session: {}", self.nodes[node].name, loss.message);
+        loss.message
+    }
+
+    fn layout(&self) -> Option<&HostLayout> {
+        Some(&self.members.as_ref()?.layout)
+    }
+
+    fn machine(&self) -> Option<NodeIndex> {
+        self.starter
+            .inventory
+            .hosts
+            .iter()
+            .position(Host::is_machine)
+    }
+
+    fn has_agent(&self, node: NodeIndex) -> bool {
+        self.starter.inventory.hosts[node].reach != HostAccess::Address
+    }
+
+    #[doc(hidden)]
+    pub fn is_lost(&self, node: NodeIndex) -> bool {
+        matches!(self.connections[node], HostConnection::Lost(_))
+            && self.has_agent(node)
+            && !self
+                .outage
+                .as_ref()
+                .is_some_and(|outage| outage.is_missing(node))
+    }
+
+    #[doc(hidden)]
+    pub fn has_exited(&self, node: NodeIndex) -> bool {
+        self.local.has_ended(node)
+            || self
+                .outage
+                .as_ref()
+                .is_some_and(|outage| outage.is_missing(node))
+    }
+
+    #[doc(hidden)]
+    pub fn is_down(&self, node: NodeIndex) -> bool {
+        matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind == LossKind::Down)
+    }
+}
+
+impl Drop for HostTestbed {
+    fn drop(&mut self) {
+        for link in &mut self.connections {
+            if let HostConnection::Up(session) = link {
+                session.close();
+            }
+        }
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        for link in &mut self.connections {
+            if let HostConnection::Up(session) = link {
+                session.wait_until(deadline);
+            }
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Leaves the members of a testbed with its agents, and reads them back in this command's names.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde_json::json;
+
+use super::{HostTestbed, node_list};
+use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
+use longhaul_agent::protocol::{NodeStatus, Request};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_shaping::{Row, RowPath};
+use longhaul_testbed::layout::HostLayout;
+use longhaul_testbed::membership::{Member, MemberRole, Membership};
+use longhaul_testbed::port::ConnectPurpose;
+use longhaul_testbed::real_delays::PathBaselines;
+
+pub struct MemberState {
+    pub(super) purpose: ConnectPurpose,
+    /// The values of `--interface`.
+    given_interfaces: Vec<String>,
+    /// The names by which ssh reaches each host of a list.
+    pub(super) ssh_names: Vec<Vec<String>>,
+    /// The last membership that each host reported. It outlasts a restart of the host.
+    pub(super) stored: Vec<Option<Membership>>,
+    /// True if another command has chosen other addresses since the nodes were built.
+    pub(super) is_stale: bool,
+    pub(super) layout: HostLayout,
+    pub(super) new_baselines: PathBaselines,
+    pub(super) clock_leads_ms: Vec<i64>,
+    rollbacks: BTreeMap<NodeIndex, Rollback>,
+}
+
+/// A host's state at its last status. If it gets these paths back, it needs their settings too.
+struct Rollback {
+    paths: Vec<RowPath>,
+    settings: HostSettings,
+    is_replaced: bool,
+}
+
+impl MemberState {
+    pub fn new(purpose: ConnectPurpose, hosts: usize, given_interfaces: &[String]) -> Self {
+        let mut given_interfaces = given_interfaces.to_vec();
+        given_interfaces.sort();
+        given_interfaces.dedup();
+        Self {
+            purpose,
+            given_interfaces,
+            ssh_names: Vec::new(),
+            stored: vec![None; hosts],
+            is_stale: false,
+            layout: HostLayout::default(),
+            new_baselines: PathBaselines::new(),
+            clock_leads_ms: vec![0; hosts],
+            rollbacks: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the interfaces that `node` is narrowed to. The choice lasts until the next `apply`.
+    pub(super) fn interfaces(&self, node: NodeIndex) -> Vec<String> {
+        let stored = self.stored[node]
+            .as_ref()
+            .or_else(|| self.stored.iter().flatten().next());
+        stored
+            .filter(|_| self.purpose != ConnectPurpose::Apply)
+            .map_or(&self.given_interfaces, |stored| &stored.interfaces)
+            .clone()
+    }
+
+    /// Describes why `--interface` cannot be followed.
+    pub(super) fn interface_conflict(&self) -> Option<String> {
+        let hosts = &self.layout.hosts;
+        let other = hosts.iter().find(|host| {
+            !self.given_interfaces.is_empty() && host.allowed != self.given_interfaces
+        });
+        if let Some(host) = other {
+            let current = if host.allowed.is_empty() {
+                "all its networks".to_owned()
+            } else {
+                host.allowed.join(", ")
+            };
+            return Some(format!(
+                "the agent of `{}` impairs {current}; leave out --interface, or clear the hosts first",
+                host.name
+            ));
+        }
+        let unknown = self.given_interfaces.iter().find(|name| {
+            hosts
+                .iter()
+                .all(|host| host.is_surveyed() && !host.survey.interfaces.contains_key(*name))
+        })?;
+        Some(format!(
+            "--interface: no host has an interface `{unknown}` that is up; `ip address` on a host lists them"
+        ))
+    }
+
+    /// Returns the addresses that `node`, or else any peer, has stored for it.
+    pub(super) fn addresses(&self, node: NodeIndex, name: &NodeName) -> Vec<IpAddr> {
+        let mut copies = self.stored[node].iter().chain(self.stored.iter().flatten());
+        let member = copies.find_map(|stored| stored.find(name));
+        member.map_or_else(Vec::new, |member| {
+            [false, true]
+                .into_iter()
+                .flat_map(|ipv6| node_list::host_addresses(&member.node, ipv6))
+                .collect()
+        })
+    }
+
+    /// Combines the addresses that were `found` with those that the current delays refer to.
+    pub(super) fn with_stored_addresses(
+        &self,
+        node: NodeIndex,
+        name: &NodeName,
+        mut found: Vec<IpAddr>,
+    ) -> Vec<IpAddr> {
+        if self.stored[node].is_none() {
+            return found;
+        }
+        let mut stored = self.addresses(node, name);
+        match self.purpose {
+            ConnectPurpose::Apply => stored.retain(|address| found.contains(address)),
+            // Without peers, an address that all hosts have looks like an own one.
+            ConnectPurpose::Change if self.layout.peers(node).next().is_some() => {
+                stored.retain(|address| {
+                    self.layout
+                        .owners
+                        .get(address)
+                        .is_none_or(|owner| *owner == Some(node))
+                });
+            }
+            ConnectPurpose::Change | ConnectPurpose::Inspect => return stored,
+        }
+        found.retain(|address| !stored.contains(address));
+        [stored, found].concat()
+    }
+}
+
+impl HostTestbed {
+    /// Returns the hosts as rules select them.
+    pub(super) fn scope(&self) -> NameScope {
+        let members = self.starter.inventory.hosts.iter().map(|host| LookupNode {
+            name: host.name.clone(),
+            service: None,
+            region: host.region.clone(),
+        });
+        NameScope {
+            nodes: self.nodes.clone(),
+            members: members.collect(),
+            ..NameScope::default()
+        }
+    }
+
+    /// Like [`scope`](Self::scope), with the further members that `node` knows.
+    pub(super) fn scope_of(&self, node: NodeIndex) -> NameScope {
+        match self
+            .members
+            .as_ref()
+            .and_then(|members| members.stored[node].as_ref())
+        {
+            Some(stored) => stored.extend(&self.scope()),
+            None => self.scope(),
+        }
+    }
+
+    /// Rewrites a status in this command's names, and adds any route that misses the delays.
+    pub(super) fn adopt_status(&mut self, node: NodeIndex, status: &mut NodeStatus) {
+        if let Some(members) = &mut self.members {
+            members.rollbacks.remove(&node);
+        }
+        let Some(mut stored) = Membership::read(status) else {
+            return;
+        };
+        let scope = self.scope();
+        let (Some(members), Some(member)) = (&mut self.members, &mut status.member) else {
+            return;
+        };
+        let hosts = &self.starter.inventory.hosts;
+        // A holder follows its hosts to new addresses.
+        let are_labels = self.starter.inventory.is_name_list() && !self.reboots.has_rows();
+        // Engines give a container's address to the next one.
+        if let Some(names) = stored.translate(
+            &scope,
+            node,
+            |peer| !hosts[peer].reach.is_local(),
+            are_labels,
+        ) {
+            member.settings.membership = Some(json!(stored).to_string());
+            // Unreadable rules are reported where they are needed.
+            if let Ok(mut rules) = Rules::stored_in(&status.row) {
+                rules.rename(&names);
+                rules.store_in(&mut status.row, &stored.extend(&scope), node);
+            }
+        }
+        if node < members.layout.hosts.len() && !member.settings.interfaces.is_empty() {
+            let interfaces: Vec<String> = member.settings.interfaces.iter().cloned().collect();
+            let missed = members
+                .layout
+                .missed_route(node, &interfaces, |address| impairs(&status.row, address));
+            status
+                .differences
+                .extend(missed.map(|missed| format!("{missed}; apply them again")));
+        }
+        if self.starter.inventory.is_name_list() {
+            status
+                .differences
+                .extend(members.layout.moved_address(node));
+        }
+        let own = |known: &Membership| known.members[known.own].node.clone();
+        members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
+        members.stored[node] = Some(stored);
+        members.rollbacks.insert(
+            node,
+            Rollback {
+                paths: status.row.paths.clone(),
+                settings: HostSettings {
+                    is_addition: false,
+                    ..member.settings.clone()
+                },
+                is_replaced: false,
+            },
+        );
+    }
+
+    /// Returns the request that must precede `request`, if any.
+    pub(super) fn settings_for(&mut self, node: NodeIndex, request: &Request) -> Option<Request> {
+        if let Request::Apply { row, .. } = request
+            && let Some(earlier) = self.members.as_mut()?.rollbacks.get_mut(&node)
+            && std::mem::replace(&mut earlier.is_replaced, true)
+            && earlier.paths == row.paths
+        {
+            return Some(Request::Configure(Box::new(earlier.settings.clone())));
+        }
+        let members = self
+            .members
+            .as_ref()
+            .filter(|_| self.speaks(node, PROTOCOL))?;
+        let membership = match request {
+            Request::Apply { row, .. } => Some(self.membership(members, node, row)),
+            Request::Replay(_) => Some(self.membership(members, node, &Row::default())),
+            Request::Compare { .. } => None,
+            _ => return None,
+        };
+        let mut settings = HostSettings {
+            clock_lead_ms: members.clock_leads_ms[node],
+            is_addition: members.purpose != ConnectPurpose::Apply
+                || matches!(request, Request::Apply { row, .. } if row.applied.is_some()),
+            membership: membership.map(|membership| json!(membership).to_string()),
+            ..members.layout.settings(node)
+        };
+        if settings.interfaces.is_empty()
+            && self.interfaces[node].as_ref()?.interface == ROUTED_INTERFACES
+        {
+            // No peer is reachable, but the row needs an interface to stay with.
+            let view = &members.layout.hosts[node];
+            settings.interfaces.extend(
+                view.impaired
+                    .iter()
+                    .find_map(|address| view.interface_of(*address))
+                    .map(str::to_owned),
+            );
+        }
+        Some(Request::Configure(Box::new(settings)))
+    }
+
+    /// Returns the members that `node` keeps with `row`.
+    fn membership(&self, members: &MemberState, node: NodeIndex, row: &Row) -> Membership {
+        let stored = members.stored[node].as_ref();
+        let is_network = members.purpose == ConnectPurpose::Apply;
+        let is_list = self.starter.inventory.is_name_list();
+        let named = self.nodes.iter().enumerate().map(|(peer, now)| {
+            let known = stored.and_then(|stored| stored.find(&now.name));
+            let now = known
+                .filter(|_| now.addresses().next().is_none())
+                .map_or(now, |stopped| &stopped.node);
+            let same_path =
+                known.filter(|known| known.node.addresses().next() == now.addresses().next());
+            Member {
+                node: now.clone(),
+                region: self.starter.inventory.hosts[peer].region.clone(),
+                role: if is_network {
+                    MemberRole::Network
+                } else {
+                    known.map_or(MemberRole::Rules, |known| known.role)
+                },
+                target: is_list.then(|| self.starter.inventory.hosts[peer].ssh.to_string()),
+                baseline: members
+                    .new_baselines
+                    .get(&(node, peer))
+                    .or_else(|| same_path?.baseline.as_ref())
+                    .cloned(),
+            }
+        });
+        let unnamed = stored
+            .into_iter()
+            .flat_map(|stored| stored.unnamed(&self.nodes))
+            .map(|member| {
+                let is_left_out =
+                    is_network && !member.node.addresses().any(|address| impairs(row, address));
+                Member {
+                    role: if is_left_out {
+                        MemberRole::Former
+                    } else {
+                        member.role
+                    },
+                    ..member.clone()
+                }
+            });
+        Membership {
+            own: node,
+            members: named.chain(unnamed).collect(),
+            interfaces: members.interfaces(node),
+        }
+    }
+}
+
+fn impairs(row: &Row, address: IpAddr) -> bool {
+    row.paths
+        .iter()
+        .flat_map(|path| &path.selectors)
+        .any(|selector| selector.prefix.contains(&address))
+}

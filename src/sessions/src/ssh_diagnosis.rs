@@ -1,0 +1,306 @@
+//! Turns the exit status and error output of ssh or the remote agent into an actionable message.
+//! Performs no I/O.
+
+use longhaul_agent::request_failure::STOPPED_BY_PANIC;
+use longhaul_testbed::node_loss::{LossKind, NodeLoss};
+
+/// The exit code with which ssh reports its own errors. Any other code is the remote program's.
+const SSH_FAILED: i32 = 255;
+
+/// The starts of ssh's errors for a host that cannot be reached.
+const UNREACHABLE: [&str; 5] = [
+    "connect to host ",
+    "Connection ",
+    "Could not resolve ",
+    "Timeout, ",
+    "kex_exchange_identification",
+];
+
+/// Parts of ssh's errors for a connection that the other side has dropped.
+const DROPPED: [&str; 5] = [
+    "_exchange_identification",
+    "Connection closed",
+    "Connection reset",
+    "closed by remote host",
+    "Broken pipe",
+];
+
+/// Parts of errors that another attempt would repeat. Behind a jump host, ssh follows each of them
+/// with the error for a dropped connection.
+const PERMANENT: [&str; 11] = [
+    "ssh: connect to host ",
+    "Could not resolve ",
+    "Connection refused",
+    "No route to host",
+    "timed out",
+    "open failed: ",
+    FORWARDING_FAILED,
+    SHARED_FORWARDING_FAILED,
+    "Permission denied (",
+    "Too many authentication failures",
+    "Host key verification failed",
+];
+
+/// The errors for a jump host that cannot connect, without and with a master connection to it.
+const FORWARDING_FAILED: &str = "stdio forwarding failed";
+const SHARED_FORWARDING_FAILED: &str = "Stdio forwarding request failed";
+
+/// Starts the line that is added to the error output of an ssh that was killed during its login.
+pub(super) const LOGIN_TIMED_OUT: &str = "ssh: the login did not complete within";
+
+/// Returns `true` if a failed login was dropped by the server, so that another one may succeed.
+pub(super) fn is_dropped_login(code: Option<i32>, stderr: &str) -> bool {
+    code == Some(SSH_FAILED)
+        && DROPPED.iter().any(|part| stderr.contains(part))
+        && !PERMANENT.iter().any(|part| stderr.contains(part))
+}
+
+/// Describes why a session ended, given its exit code, if any, and its standard error.
+pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
+    let lines: Vec<&str> = stderr
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
+    // Released text: an agent gives the reason for its end only as a message.
+    if let Some(line) = last_containing(&lines, STOPPED_BY_PANIC) {
+        let reason = line.strip_prefix("error: ").unwrap_or(line);
+        return NodeLoss::new(LossKind::Stopped, format!("the agent has ended: {reason}"));
+    }
+    let ssh_failed = code == Some(SSH_FAILED) || code.is_none();
+    if ssh_failed && let Some(loss) = describe_ssh_error(&lines) {
+        return loss;
+    }
+    if let Some(line) = last_containing(&lines, "sudo:") {
+        if line.ends_with("command not found") && line.starts_with("sudo: ") {
+            return format!("{line}; copy the agent to the host with --push").into();
+        }
+        return format!(
+            "{line}: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the \
+             agent"
+        )
+        .into();
+    }
+    // Skip the final line of `kubectl exec`, which adds no information.
+    let mut own = lines
+        .iter()
+        .rev()
+        .filter(|line| !line.starts_with("command terminated with exit code"));
+    let last = own
+        .next()
+        .map(|line| line.strip_prefix("error: ").unwrap_or(line));
+    let message = match (code, last) {
+        (Some(127), Some(line)) => {
+            format!(
+                "{line}: push the agent with --push, or set its path with `agent` in the inventory"
+            )
+        }
+        (Some(127), None) => {
+            "longhaul-agent is not installed on the host; copy it there with --push".to_owned()
+        }
+        (Some(126), Some(line)) => format!("{line}: the agent cannot be executed on the host"),
+        (Some(SSH_FAILED), Some(line)) => return quote_ssh_error(line),
+        (Some(SSH_FAILED), None) => {
+            "ssh could not connect to the host, or lost the connection".to_owned()
+        }
+        (None, last) => {
+            let last = last.map_or(String::new(), |line| format!(": {line}"));
+            format!("the connection was lost: ssh was killed{last}")
+        }
+        (Some(0), None) => "the agent has ended".to_owned(),
+        (Some(code), None) => format!("the agent has ended with exit code {code}"),
+        (Some(_), Some(line)) => format!("the agent has ended: {line}"),
+    };
+    message.into()
+}
+
+fn quote_ssh_error(line: &str) -> NodeLoss {
+    let error = line.strip_prefix("ssh: ").unwrap_or(line);
+    let kind = if UNREACHABLE.iter().any(|start| error.starts_with(start)) {
+        LossKind::Down
+    } else {
+        LossKind::Other
+    };
+    NodeLoss::new(kind, format!("ssh: {error}"))
+}
+
+fn describe_jump_error(lines: &[&str]) -> Option<NodeLoss> {
+    if last_containing(lines, "open failed: administratively prohibited").is_some() {
+        let advice = "check AllowTcpForwarding and PermitOpen in its sshd_config";
+        return Some(format!("ssh: the jump host does not forward to this host; {advice}").into());
+    }
+    let reason = lines.iter().find_map(|line| {
+        if line.starts_with(FORWARDING_FAILED) || line.starts_with(SHARED_FORWARDING_FAILED) {
+            return Some("forwarding failed");
+        }
+        // ssh knows no address for a connection through a proxy.
+        if *line == "Connection to UNKNOWN port 65535 timed out" {
+            return Some("Connection timed out");
+        }
+        Some(line.split_once("open failed: connect failed: ")?.1)
+    })?;
+    let message = format!(
+        "ssh: the host cannot be reached through the jump host: {reason}; check its name, and that \
+         it is up and runs sshd"
+    );
+    Some(NodeLoss::new(LossKind::Down, message))
+}
+
+fn last_containing<'a>(lines: &[&'a str], part: &str) -> Option<&'a str> {
+    lines.iter().rev().find(|line| line.contains(part)).copied()
+}
+
+fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
+    if last_containing(lines, "REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
+        let advice = "if the change is expected, remove the old key with `ssh-keygen -R`";
+        return Some(format!("ssh: the host key has changed; {advice}").into());
+    }
+    if last_containing(lines, "Host key verification failed").is_some() {
+        return Some(
+            "ssh: the host key is unknown; connect to the host once with ssh, or add the key to \
+             known_hosts"
+                .to_owned()
+                .into(),
+        );
+    }
+    // The error for an unreachable jump host is not the last line.
+    for line in lines.iter().rev() {
+        if line.starts_with(LOGIN_TIMED_OUT) {
+            return Some(format!("{line}; the host or its login shell may be hung").into());
+        }
+        if line.starts_with("ssh: Could not resolve ") {
+            let message = format!("{line}; correct the name, or define it in ~/.ssh/config");
+            return Some(NodeLoss::new(LossKind::Down, message));
+        }
+        if line.starts_with("ssh: connect to host ") {
+            let message = format!("{line}; check that the host is up and runs sshd");
+            return Some(NodeLoss::new(LossKind::Down, message));
+        }
+    }
+    if let Some(loss) = describe_jump_error(lines) {
+        return Some(loss);
+    }
+    let denied = last_containing(lines, "Permission denied (")?;
+    let denied = denied.split_once(": ").map_or(denied, |(_, rest)| rest);
+    let denied = denied.trim_end_matches('.').replacen('P', "p", 1);
+    Some(format!("ssh: {denied}: check the user and the key that ssh uses for this host").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_include_advice() {
+        let cases = [
+            (
+                Some(255),
+                "root@h: Permission denied (publickey).\r\n",
+                "ssh: permission denied (publickey): check the user and the key that ssh uses for this host",
+            ),
+            (
+                Some(255),
+                "No ED25519 host key is known for [h]:22 and you have requested strict checking.\nHost key verification failed.\n",
+                "ssh: the host key is unknown; connect to the host once with ssh, or add the key to known_hosts",
+            ),
+            (
+                Some(255),
+                "@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @\nHost key verification failed.\n",
+                "ssh: the host key has changed; if the change is expected, remove the old key with `ssh-keygen -R`",
+            ),
+            (
+                Some(255),
+                "ssh: connect to host h port 22: Connection refused\r\n",
+                "ssh: connect to host h port 22: Connection refused; check that the host is up and runs sshd",
+            ),
+            (
+                Some(255),
+                "",
+                "ssh could not connect to the host, or lost the connection",
+            ),
+            (
+                Some(127),
+                "sh: 1: exec: longhaul-agent: not found\n",
+                "sh: 1: exec: longhaul-agent: not found: push the agent with --push, or set its path with `agent` in the inventory",
+            ),
+            (
+                Some(126),
+                "sh: 1: exec: /x: Permission denied\n",
+                "sh: 1: exec: /x: Permission denied: the agent cannot be executed on the host",
+            ),
+            (
+                Some(1),
+                "sudo: a password is required\n",
+                "sudo: a password is required: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the agent",
+            ),
+            (
+                Some(2),
+                "error: no route to 10.0.0.2: look up: ENETUNREACH\n",
+                "the agent has ended: no route to 10.0.0.2: look up: ENETUNREACH",
+            ),
+            (Some(0), "", "the agent has ended"),
+            (None, "", "the connection was lost: ssh was killed"),
+        ];
+        for (code, stderr, expected) in cases {
+            assert_eq!(describe(code, stderr).message, expected);
+        }
+    }
+
+    #[test]
+    fn only_unreachable_host_is_down() {
+        for (code, stderr, kind) in [
+            (255, "ssh: connect to host h port 22", LossKind::Down),
+            (255, "ssh: Could not resolve hostname h", LossKind::Down),
+            (255, "Timeout, server h not responding.", LossKind::Down),
+            (255, "h: Permission denied (publickey).", LossKind::Other),
+            (127, "", LossKind::Other),
+            (0, "", LossKind::Other),
+            (2, "Connection refused", LossKind::Other),
+            (2, STOPPED_BY_PANIC, LossKind::Stopped),
+        ] {
+            assert_eq!(describe(Some(code), stderr).kind, kind, "{stderr}");
+        }
+    }
+
+    #[test]
+    fn errors_behind_a_jump_host_are_not_dropped_logins() {
+        let closed = "kex_exchange_identification: Connection closed by remote host\r\n\
+                      Connection closed by UNKNOWN port 65535\r\n";
+        assert!(is_dropped_login(Some(255), closed));
+        assert!(!is_dropped_login(None, closed));
+        for (error, kind, part) in [
+            (
+                "channel 0: open failed: connect failed: No route to host\nstdio forwarding failed",
+                LossKind::Down,
+                "jump host: No route to host",
+            ),
+            ("stdio forwarding failed", LossKind::Down, "jump host"),
+            (
+                "Connection to UNKNOWN port 65535 timed out",
+                LossKind::Down,
+                "jump host",
+            ),
+            (
+                "ssh: connect to host j port 22: Connection refused",
+                LossKind::Down,
+                "host j port 22",
+            ),
+            (
+                "channel 0: open failed: administratively prohibited: open failed",
+                LossKind::Other,
+                "PermitOpen",
+            ),
+            (
+                "j: Permission denied (publickey).",
+                LossKind::Other,
+                "denied",
+            ),
+        ] {
+            let stderr = format!("{error}\r\n{closed}");
+            assert!(!is_dropped_login(Some(255), &stderr), "{error}");
+            let loss = describe(Some(255), &stderr);
+            assert_eq!(loss.kind, kind, "{error}");
+            assert!(loss.message.contains(part), "{loss:?}");
+        }
+    }
+}

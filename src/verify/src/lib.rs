@@ -1,0 +1,42 @@
+//! The measurements of a verification: delays, full-size packets and link rates.
+
+mod delay_measurement;
+#[cfg(test)]
+mod fixtures;
+pub mod judgement;
+mod large_packets;
+mod link_rates;
+mod links;
+mod live_measurement;
+mod measurement_batches;
+mod other_networks;
+mod pacing;
+mod path_subset;
+mod probe_interval;
+mod remeasurement;
+mod verify_steps;
+
+use std::time::Duration;
+
+pub use delay_measurement::{Measurement, MeasurementOutcome, VerificationInput, pace};
+pub use large_packets::check_large;
+pub use link_rates::{check_rates, rates_take};
+pub use links::check_links;
+pub use live_measurement::{
+    LiveMeasurement, LiveSettings, applied_matrix, expectation, measure_in_force,
+};
+pub use measurement_batches::{MeasurementListener, in_turns};
+pub use pacing::steady_interval;
+pub use probe_interval::default_probes;
+pub use probe_interval::expected_duration;
+pub use verify_steps::{
+    BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, require_untouched, verify,
+    verify_applied,
+};
+
+/// Above this number of nodes, measuring all paths is heavy work for one machine, whose speed then
+/// limits the measurement.
+const MANY_NODES: usize = 50;
+
+/// A callback that receives the name and expected duration of each step.
+pub type StepCallback<'a> = &'a dyn Fn(&str, Duration);

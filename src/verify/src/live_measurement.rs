@@ -1,0 +1,423 @@
+//! Measures a testbed against the delays that its nodes report.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use super::pacing::Pacing;
+use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
+use super::{Measurement, MeasurementListener};
+use crate::judgement::{ExpectedResults, TestbedStatus, caveat_messages, drops_note};
+use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::{Message, labelled};
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::units::{Delay, Span};
+use longhaul_matrix::DelayMatrix;
+use longhaul_measure::{
+    DelayComparison, ImpairmentCheck, PathResult, Tolerance, Verdict, VerdictReason,
+};
+use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, Row};
+use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_testbed::real_delays::RealDelays;
+use longhaul_testbed::{
+    ErrorKind, MeasureOptions, MeasurementData, OperationError, Testbed, TestbedError,
+};
+
+/// Maximum time to wait for probes that may be in a queue.
+const MAX_QUEUEING: Span = Span::from_millis(30_000);
+
+/// Time to wait for replies between hosts, whose own latency may be that of a satellite link.
+const HOST_GRACE: Span = Span::from_millis(2_000);
+
+/// A measurement of the currently applied delays.
+pub struct LiveMeasurement {
+    pub applied: DelayMatrix,
+    pub statuses: Vec<NodeStatus>,
+    pub expected: ExpectedResults,
+    pub comparison: DelayComparison,
+    pub check: ImpairmentCheck,
+    /// The probes as they were measured, without subtracting the latency of the real network.
+    pub raw: MeasurementData,
+    /// False if no delays are applied to a real network, so that only reachability is judged.
+    pub judges_delays: bool,
+    /// True if the applied delays changed during the measurement.
+    pub has_changed: bool,
+    /// Number of packets that the backends dropped unintentionally.
+    pub dropped: u64,
+    /// The statuses after the measurement.
+    pub later_statuses: Vec<NodeStatus>,
+    /// Notes that qualify the verdict.
+    pub notes: Vec<Message>,
+    /// Notes on what was left out or not judged, which rarely differ from one measurement to the
+    /// next.
+    pub details: Vec<Message>,
+}
+
+impl LiveMeasurement {
+    /// Returns `true` if neither a matrix nor `set` has given the testbed any delays.
+    pub fn lacks_delays(&self) -> bool {
+        lacks_delays(&self.statuses)
+    }
+}
+
+fn lacks_delays(statuses: &[NodeStatus]) -> bool {
+    statuses.iter().all(|status| {
+        // `partition`, `heal` and `set` start a backend even if no matrix is applied.
+        let row = &status.row;
+        let has_only_rules = row.rules.is_some()
+            && row.as_applied().paths.is_empty()
+            && row
+                .paths
+                .iter()
+                .all(|path| path.impairment.delay == Delay::ZERO);
+        status.backend.is_none() || has_only_rules
+    })
+}
+
+/// The parameters of [`measure_in_force`].
+#[derive(Clone, Copy)]
+pub struct LiveSettings<'a> {
+    /// Returns the options for measuring these delays.
+    pub options: &'a dyn Fn(&DelayMatrix) -> MeasureOptions,
+    /// True if the probe interval is kept even where it overloads a rate limit.
+    pub is_interval_fixed: bool,
+    /// The time until the next measurement, which the wait for lost probes should not delay.
+    pub period: Option<Span>,
+    pub tolerance: Tolerance,
+    pub listener: MeasurementListener<'a>,
+}
+
+/// Measures every path. Nodes that match the selection but lack their delays fail the measurement.
+pub fn measure_in_force(
+    testbed: &mut ConnectedTestbed,
+    settings: LiveSettings<'_>,
+) -> Result<LiveMeasurement, TestbedError> {
+    if testbed.nodes().len() < 2 {
+        let message =
+            format!("{testbed} has fewer than two available nodes, so there is no path to measure");
+        return Err(TestbedError::new(ErrorKind::NoNodes, message));
+    }
+    let mut before = TestbedStatus::query(testbed.testbed())?;
+    let status = testbed.survey()?;
+    let undelayed = testbed.undelayed(&status, before.answers());
+    before.silent.extend(undelayed);
+    let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
+    let mut options = (settings.options)(&applied);
+    if testbed.testbed().member_hosts().is_some() {
+        options.grace = options.grace.max(host_grace(settings.period));
+    }
+    let network = applied_network(&applied, testbed.nodes(), &before.statuses, options.ipv6);
+    let pacing = Pacing {
+        network: &network,
+        tolerance: settings.tolerance,
+        is_interval_fixed: settings.is_interval_fixed,
+    };
+    let options = pacing.allow_for_slow_links(options);
+    let has_delays = !lacks_delays(&before.statuses);
+    let real = if has_delays {
+        RealDelays::recorded(testbed, &before.statuses)
+    } else {
+        RealDelays::default()
+    };
+    let mut expected = ExpectedResults::from_network(&applied, network.clone(), options);
+    if !real.is_empty() {
+        expected = expected.with_subtracted_base();
+    }
+    let judge = LiveJudge {
+        applied: &applied,
+        expected: &expected,
+        real: &real,
+        pacing: &pacing,
+        // The paths of a lab have no latency of their own.
+        judges_delays: has_delays || testbed.testbed().keeps_delays(),
+    };
+    let (measurement, comparison, check) =
+        judge.measure(testbed.testbed(), options, &before, &settings.listener)?;
+    let mut comparison = comparison.without(before.missing(&measurement.measured));
+    if (settings.listener.is_interrupted)() {
+        comparison = comparison.cut_short();
+    }
+    let mut notes = caveat_messages(&measurement.measured, measurement.faults);
+    notes.extend(real.note());
+    notes.extend(labelled(
+        judge.notes(&comparison, testbed.has_real_network()),
+    ));
+    if comparison.verdict != Verdict::Pass {
+        notes.extend(labelled(pacing.crowding_note(options)));
+    }
+    for (node, why) in &status.absent {
+        comparison.verdict = Verdict::Fail;
+        notes.push(format!("missing: `{node}`: {why}").into());
+    }
+    let mut details = Vec::from_iter(drops_note(&measurement.known.statuses).map(Message::context));
+    let other_networks = super::other_networks::check(
+        testbed.testbed(),
+        Some(&measurement.known),
+        &mut comparison,
+        options.ipv6,
+    )?;
+    if comparison.verdict == Verdict::Pass {
+        details.extend(other_networks);
+    } else {
+        notes.extend(other_networks);
+    }
+    details.extend(labelled(status.notes));
+    details.extend(labelled(unknown_state_notes(
+        testbed.nodes(),
+        &before.statuses,
+    )));
+    let stopped = status.stopped.iter();
+    details
+        .extend(stopped.map(|(node, why)| Message::note(format!("`{node}` is left out: {why}"))));
+    details.extend(expected.messages(&comparison, &check));
+    if !has_delays && judge.judges_delays {
+        notes.push(Message::note(
+            "no delays are applied, so the paths are compared with 0 ms",
+        ));
+    }
+    let mut raw = measurement.measured;
+    // The agent of a container outlives its network, and would report the probes as lost.
+    let exited = (0..applied.len()).filter(|node| testbed.testbed().has_exited(*node));
+    raw.missing
+        .extend(exited.map(|node| (node, "the container has exited".to_owned())));
+    Ok(LiveMeasurement {
+        raw,
+        judges_delays: judge.judges_delays,
+        has_changed: have_rows_changed(&before, &measurement.known),
+        dropped: measurement.faults.dropped,
+        later_statuses: measurement.known.statuses,
+        applied,
+        statuses: before.statuses,
+        expected,
+        comparison,
+        check,
+        notes,
+        details,
+    })
+}
+
+fn host_grace(period: Option<Span>) -> Span {
+    // A silent peer is awaited for up to two and a half times as long.
+    period.map_or(HOST_GRACE, |period| {
+        Span::from_nanos(period.as_nanos() / 5).min(HOST_GRACE)
+    })
+}
+
+/// Returns notes on the nodes that have no known delays, but may be impaired all the same.
+fn unknown_state_notes(nodes: &[Node], statuses: &[NodeStatus]) -> Vec<String> {
+    nodes
+        .iter()
+        .zip(statuses)
+        .filter(|(_, status)| status.backend.is_none())
+        .filter_map(|(node, status)| {
+            Some(format!(
+                "note: `{}`: {}",
+                node.name,
+                status.differences.first()?
+            ))
+        })
+        .collect()
+}
+
+/// Returns `true` if the delays of any node that answered both times have changed.
+fn have_rows_changed(before: &TestbedStatus, after: &TestbedStatus) -> bool {
+    let mut answers = before.answers().zip(after.answers());
+    answers.any(|(before, after)| {
+        before
+            .zip(after)
+            .is_some_and(|(old, new)| old.row != new.row)
+    })
+}
+
+/// Everything that the probes of a running testbed are judged by.
+struct LiveJudge<'a> {
+    applied: &'a DelayMatrix,
+    expected: &'a ExpectedResults,
+    real: &'a RealDelays,
+    pacing: &'a Pacing<'a>,
+    judges_delays: bool,
+}
+
+impl LiveJudge<'_> {
+    /// Measures all paths, and then again those whose probes met a busy machine or a long queue.
+    fn measure(
+        &self,
+        testbed: &mut dyn Testbed,
+        options: MeasureOptions,
+        before: &TestbedStatus,
+        listener: &MeasurementListener<'_>,
+    ) -> Result<(Measurement, DelayComparison, ImpairmentCheck), OperationError> {
+        let all = (0..self.applied.len()).collect();
+        let mut measurement =
+            Measurement::take(testbed, &all, "measure", options, before, listener)?;
+        let (mut comparison, mut beyond) = self.judge(&measurement);
+        for attempt in repeats(self.applied.len()) {
+            let Some(repeat) = Remeasurement::after(&comparison, attempt, listener) else {
+                break;
+            };
+            measurement = repeat.take(testbed, &measurement, options, listener)?;
+            (comparison, beyond) = self.judge(&measurement);
+        }
+        let unanswered =
+            self.behind_queues(&comparison, |path| path.cause == Some(VerdictReason::Lost));
+        let wait = unanswered
+            .values()
+            .max()
+            .copied()
+            .unwrap_or_default()
+            .min(MAX_QUEUEING);
+        if let Some(repeat) =
+            Remeasurement::new(unanswered.into_keys().collect(), ATTEMPTS, listener)
+        {
+            let patient = MeasureOptions {
+                grace: options.grace + wait,
+                ..options
+            };
+            measurement = repeat.take(testbed, &measurement, patient, listener)?;
+            (comparison, beyond) = self.judge(&measurement);
+        }
+        Ok((measurement, comparison, beyond))
+    }
+
+    fn judge(&self, measurement: &Measurement) -> (DelayComparison, ImpairmentCheck) {
+        let Measurement { measured, late, .. } = measurement;
+        let samples = self.real.subtracted_from(&measured.collected.samples);
+        let (comparison, check) = (self.expected).judge(
+            self.applied,
+            &samples,
+            measured,
+            late,
+            self.pacing.tolerance,
+        );
+        if self.judges_delays || check.verdict() == Verdict::Fail {
+            (comparison, check)
+        } else {
+            (comparison.judging_only_reachability(), check)
+        }
+    }
+
+    /// Returns the longest time in queues for those of the `selected` paths that have any.
+    fn behind_queues(
+        &self,
+        comparison: &DelayComparison,
+        selected: fn(&PathResult) -> bool,
+    ) -> BTreeMap<(NodeIndex, NodeIndex), Span> {
+        let paths = comparison.paths.iter().filter(|path| selected(path));
+        paths
+            .map(|path| {
+                (
+                    (path.from, path.to),
+                    self.pacing.longest_queueing((path.from, path.to)),
+                )
+            })
+            .filter(|(_, wait)| *wait > Span::ZERO)
+            .collect()
+    }
+
+    /// Returns notes on what was judged, and on likely causes of failures.
+    fn notes(&self, comparison: &DelayComparison, has_real_network: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.judges_delays {
+            notes.push("note: no delays are applied, so only reachability is judged".to_owned());
+        }
+        let queued = self.behind_queues(comparison, |path| {
+            is_too_slow(path) || path.cause == Some(VerdictReason::Lost)
+        });
+        if let Some(wait) = queued.values().max() {
+            notes.push(format!(
+                "note: on {} of the failed paths, other traffic can fill a queue and hold probes for \
+                 up to {}; measure while the paths are idle",
+                queued.len(),
+                Span::from_millis(wait.as_nanos() / 1_000_000)
+            ));
+        }
+        if has_real_network && self.real.is_empty() && comparison.paths.iter().any(is_too_slow) {
+            notes.push(
+                "note: no latency of the hosts' own is subtracted, as none was recorded before the \
+                 delays were applied".to_owned(),
+            );
+        }
+        notes
+    }
+}
+
+fn is_too_slow(path: &PathResult) -> bool {
+    path.cause == Some(VerdictReason::Delay) && path.error.is_some_and(|error| error.as_nanos() > 0)
+}
+
+/// Builds the delay matrix from the impairments that the nodes report.
+pub fn applied_matrix(
+    nodes: &[Node],
+    statuses: &[NodeStatus],
+) -> Result<DelayMatrix, TestbedError> {
+    let rows: Vec<Row> = statuses.iter().map(|status| status.row.clone()).collect();
+    Row::to_matrix(nodes, &rows)
+        .map_err(|error| format!("cannot combine the nodes' delays into a matrix: {error}").into())
+}
+
+/// Returns the expected results of a measurement, according to the impairments that the nodes
+/// report.
+pub fn expectation(
+    applied: &DelayMatrix,
+    nodes: &[Node],
+    statuses: &[NodeStatus],
+    options: MeasureOptions,
+) -> ExpectedResults {
+    let network = applied_network(applied, nodes, statuses, options.ipv6);
+    ExpectedResults::from_network(applied, network, options)
+}
+
+fn applied_network(
+    applied: &DelayMatrix,
+    nodes: &[Node],
+    statuses: &[NodeStatus],
+    ipv6: bool,
+) -> NetworkImpairments {
+    let count = applied.len();
+    let mut network = NetworkImpairments {
+        paths: vec![PathImpairments::default(); count * count],
+        ..NetworkImpairments::default()
+    };
+    for (from, to) in applied.paths() {
+        let address = nodes.get(to).and_then(|node| node.address(ipv6));
+        network.paths[from * count + to] = match address.zip(statuses.get(from)) {
+            Some((address, status)) => intent_toward(&status.row, address),
+            None => PathImpairments::all(Impairment::delay(applied.delay(from, to))),
+        };
+    }
+    for (node, status) in statuses.iter().enumerate() {
+        network.topology = network.topology.or_else(|| status.row.topology.clone());
+        if let Some(downlink) = &status.row.downlink {
+            network.downlinks.insert(node, downlink.link);
+        }
+    }
+    network
+}
+
+/// Collects the rules of `row` for one address.
+fn intent_toward(row: &Row, address: IpAddr) -> PathImpairments {
+    let mut intent = PathImpairments::all(row.pings_to(address));
+    if !row.has_rules_for_services_to(address) {
+        return intent;
+    }
+    let prefix = IpNet::from(address);
+    for path in &row.paths {
+        for selector in path
+            .selectors
+            .iter()
+            .filter(|selector| selector.canonical().prefix == prefix)
+        {
+            match selector.service {
+                ProtocolPorts::All => intent.all = path.impairment.clone(),
+                service => intent.ports.push((service, path.impairment.clone())),
+            }
+        }
+    }
+    let exclusions = row
+        .exclusions
+        .iter()
+        .filter(|selector| selector.canonical().prefix == prefix);
+    intent.except = exclusions.map(|selector| selector.service).collect();
+    intent
+}
