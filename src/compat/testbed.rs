@@ -10,6 +10,7 @@ use longhaul_measure::{LargePacketReport, NodeClocks, ProbePattern, RateTestRequ
 use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, released};
 use longhaul_sessions::HostTestbed;
 use longhaul_shaping::{BackendChoice, KernelCapabilities};
+use longhaul_testbed::NodeEvent;
 use longhaul_testbed::{
     Connectivity, ContainerChange, MeasureOptions, MeasurementData, MeasurementStart, NodeFailure,
     NodeReplayResult, NodeRole, NodeState, OperationError, Reachability, ReplayAcceptance,
@@ -134,7 +135,13 @@ impl Testbed for HostTestbed {
     }
 
     fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError> {
-        Sessions::follow(self)
+        let events = Sessions::follow(self)?
+            .into_iter()
+            .filter_map(|(node, event)| match event {
+                NodeEvent::Changed(change) => Some((node, change)),
+                NodeEvent::Repaired(_) => None,
+            });
+        Ok(events.collect())
     }
 
     fn as_engine(&mut self) -> Option<&mut dyn longhaul_testbed::Testbed> {

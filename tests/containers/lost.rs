@@ -6,7 +6,7 @@ use super::{in_own_namespaces, wait_until};
 
 const APPLY: &str = "apply regions.csv --split-rtt halves --for 10m";
 
-const UNDELAYED: &str = "no delays: it was started or connected after they were applied";
+const UNDELAYED: &str = "no delays, although the testbed has some";
 
 #[test]
 fn reconnected_container_regains_delays() {

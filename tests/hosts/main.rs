@@ -6,6 +6,7 @@ mod bridged_nodes;
 mod claims;
 mod contract;
 mod deadlines;
+mod drift;
 mod failures;
 mod fixture;
 mod layouts;

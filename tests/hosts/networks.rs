@@ -216,9 +216,11 @@ fn network_that_comes_up_after_sshd_is_restored() {
         site.fixture.shut_down(1);
         site.shell_on(1, "ip address del 10.10.1.2/24 dev eth1");
         site.fixture.boot(1);
-        wait_for("restarted without its delays");
-        site.shell_on(1, "ip address add 10.10.1.2/24 dev eth1");
         wait_for("have been restored");
+        site.shell_on(1, "ip address add 10.10.1.2/24 dev eth1");
+        wait_until("eth1 is restored", || {
+            site.try_run("status --hosts h1,h2").0 == Some(0)
+        });
         site.assert_pairs(&[(0, 1, APPLIED_MS)]);
         holder.kill().unwrap();
         holder.wait().unwrap();

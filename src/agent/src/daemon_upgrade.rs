@@ -6,8 +6,6 @@ use std::os::unix::net::UnixStream;
 use std::thread::sleep;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::handshake::{HandshakeReply, HandshakeRequest, InterfaceOwner, UnexpectedReply};
 use super::interface_lock;
 use super::interim_process::{InterimProcess, InterimProcessError};
@@ -15,7 +13,9 @@ use super::join::{DaemonConnectError, ask, join};
 use super::keeper::{DaemonConfig, HostKernel};
 use super::line_io::write_json;
 use super::protocol::{RequestMessage, ResponseMessage};
+use crate::protocol::{ReplayPhase, Request, Response};
 use longhaul_shaping::Row;
+use longhaul_shaping::{Backend, BackendChoice};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -31,11 +31,8 @@ pub(super) enum UpgradeError {
          finished"
     )]
     Replaying(String),
-    #[error("cannot parse the current delay settings of interface {interface}: {error}")]
-    InvalidRow {
-        interface: String,
-        error: serde_json::Error,
-    },
+    #[error("the agent of interface {0} did not report its delays")]
+    NoStatus(String),
     #[error("the delays of {interface} could not be reapplied: {why}")]
     Reapply { interface: String, why: Box<Self> },
     #[error("cannot replace the agent daemon: {0}")]
@@ -66,27 +63,27 @@ pub(super) fn renew(config: &DaemonConfig, host: &mut dyn HostKernel) -> Result<
     let Some(seconds) = holder.detached_seconds else {
         return Ok(());
     };
-    let status = BlockingSession::join(config, host)?.ask(json!("status"))?;
-    if let Some("armed" | "running") = status
-        .pointer("/status/replay/phase")
-        .and_then(Value::as_str)
+    let Response::Status(status) = BlockingSession::join(config, host)?.ask(Request::Status)?
+    else {
+        return Err(UpgradeError::NoStatus(interface.clone()));
+    };
+    if let Some(ReplayPhase::Armed | ReplayPhase::Running) =
+        status.replay.map(|replay| replay.phase)
     {
         return Err(UpgradeError::Replaying(interface.clone()));
     }
+
     host.probe_early();
-    let (Some(row), Some(backend @ Value::String(_))) = (
-        status.pointer("/status/row"),
-        status.pointer("/status/backend"),
-    ) else {
-        return replace(config, host, seconds, None);
+    let backend = match status.backend {
+        Some(Backend::Netem) => BackendChoice::Netem,
+        Some(Backend::Userspace) => BackendChoice::Userspace,
+        None => return replace(config, host, seconds, None),
     };
-    let apply = json!({ "apply": { "row": row, "backend": backend } });
-    let row =
-        longhaul_core::json::from_ref::<Row>(row).map_err(|error| UpgradeError::InvalidRow {
-            interface: interface.clone(),
-            error,
-        })?;
-    let interim = InterimProcess::start(host, &row)?;
+    let interim = InterimProcess::start(host, &status.row)?;
+    let apply = Request::Apply {
+        row: status.row,
+        backend,
+    };
     let replaced = drain(config, host, &interim, backend)
         .and_then(|()| replace(config, host, seconds, Some(apply)));
     let ended = interim.end(host);
@@ -99,7 +96,7 @@ fn replace(
     config: &DaemonConfig,
     host: &mut dyn HostKernel,
     seconds: u64,
-    apply: Option<Value>,
+    apply: Option<Request>,
 ) -> Result<(), UpgradeError> {
     end(config)?;
     let mut session = BlockingSession::join(config, host)?;
@@ -110,7 +107,9 @@ fn replace(
         })?;
     }
     session
-        .ask(json!({ "detach": { "seconds": seconds.max(1) } }))
+        .ask(Request::Detach {
+            seconds: seconds.max(1),
+        })
         .map(|_| ())
 }
 
@@ -123,11 +122,13 @@ fn drain(
     config: &DaemonConfig,
     host: &mut dyn HostKernel,
     interim: &InterimProcess,
-    backend: &Value,
+    backend: BackendChoice,
 ) -> Result<(), UpgradeError> {
     sleep(interim.longest);
-    BlockingSession::join(config, host)?
-        .ask(json!({ "apply": { "row": Row::default(), "backend": backend } }))?;
+    BlockingSession::join(config, host)?.ask(Request::Apply {
+        row: Row::default(),
+        backend,
+    })?;
     sleep(interim.longest);
     Ok(())
 }
@@ -176,7 +177,7 @@ impl BlockingSession {
         Ok(Self(BufReader::new(stream)))
     }
 
-    fn ask(&mut self, request: Value) -> Result<Value, UpgradeError> {
+    fn ask(&mut self, request: Request) -> Result<Response, UpgradeError> {
         write_json(
             self.0.get_mut(),
             &RequestMessage {
@@ -187,15 +188,11 @@ impl BlockingSession {
         )?;
         let mut answer = String::new();
         self.0.read_line(&mut answer)?;
-        let answer: ResponseMessage<Value> =
+        let answer: ResponseMessage<Response> =
             longhaul_core::json::from_str(&answer).map_err(io::Error::from)?;
-        match answer
-            .response
-            .pointer("/failed/message")
-            .and_then(Value::as_str)
-        {
-            Some(message) => Err(UpgradeError::Rejected(message.to_owned())),
-            None => Ok(answer.response),
+        match answer.response {
+            Response::Failed(why) => Err(UpgradeError::Rejected(why.message)),
+            response => Ok(response),
         }
     }
 }

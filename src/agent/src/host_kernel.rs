@@ -87,7 +87,7 @@ impl HostKernel for LinuxHostKernel {
             tc::beside_others(&link.name, abilities)
         }));
         // Without a monitor, changes are detected at the next status request.
-        self.monitor = LinkMonitor::open().ok();
+        self.monitor = LinkMonitor::open_with_removals().ok();
         privilege::reduce()
     }
 
@@ -160,7 +160,9 @@ impl HostKernel for LinuxHostKernel {
         changes.is_none_or(|changes| {
             changes.iter().any(|change| {
                 self.is_several()
-                    || change.name == self.interface
+                    // A removed qdisc or filter may have been on one of the own devices.
+|| change.name.is_empty()
+|| change.name == self.interface
                     || OWN_DEVICES.contains(&change.name.as_str())
                     || Some(change.index) == self.index
             })

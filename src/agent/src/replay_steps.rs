@@ -9,16 +9,9 @@ use std::sync::Arc;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::protocol::{ReplayRequest, ReplayStep};
+use crate::protocol::ReplayStep;
 use longhaul_core::units::Span;
 use longhaul_shaping::{ImpairmentPool, PackedImpairment, PacketSelector, RowChange, RowPath};
-
-/// The only request that can be too long for a JSON value. The keeper tries this type first.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ForwardedReplay {
-    pub replay: ReplayRequest,
-}
 
 /// A sequence of [`ReplayStep`]s, which is serialized as a list of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -66,6 +59,13 @@ impl ReplaySteps {
 
     pub fn iter(&self) -> impl Iterator<Item = ReplayStep> {
         (0..self.len()).map(move |index| self.unpack(index))
+    }
+
+    /// Replaces the rules of the first step, which apply to all.
+    pub(crate) fn set_rules(&mut self, rules: Option<Box<longhaul_shaping::StoredRules>>) {
+        if let Some((_, RowChange::Whole(first))) = self.rests.first_mut() {
+            first.rules = rules;
+        }
     }
 
     pub(crate) fn instants(&self) -> Vec<Span> {
@@ -183,6 +183,7 @@ impl<'de> Visitor<'de> for StepPacker {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::protocol::ReplayRequest;
     use crate::protocol::Request;
     use longhaul_core::json;
     use longhaul_core::units::Delay;
@@ -229,7 +230,7 @@ mod tests {
             backend: BackendChoice::Auto,
         });
         let text = serde_json::to_string(&request).unwrap();
-        let forwarded: ForwardedReplay = json::from_str(&text).unwrap();
+        let forwarded: Request = json::from_str(&text).unwrap();
         assert_eq!(serde_json::to_string(&forwarded).unwrap(), text);
     }
 

@@ -369,7 +369,7 @@ impl ProbeTracker {
 
 /// Returns the ID of a request that cannot be parsed fully, so that its client still gets a
 /// response.
-fn request_id(line: &str) -> u64 {
+pub(crate) fn request_id(line: &str) -> u64 {
     longhaul_core::json::from_str::<RequestMessage<serde::de::IgnoredAny>>(line)
         .map_or(0, |line| line.id)
 }

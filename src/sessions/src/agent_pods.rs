@@ -3,6 +3,7 @@
 use std::sync::mpsc::channel;
 
 use super::local_namespaces::LocalNamespaces;
+use super::recovery::NodeRecovery;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::Inventory;
 use longhaul_agent::request_failure::{RequestFailure, STOPPED_BY_PANIC};
@@ -44,7 +45,7 @@ impl HostTestbed {
         for (old, connection) in self.connections.iter_mut().enumerate() {
             let new = origins.iter().position(|origin| *origin == Some(old));
             if new != Some(old) {
-                self.observer.cancel_login(old);
+                self.recovery.nodes[old] = NodeRecovery::default();
             }
             match (connection, new) {
                 (HostConnection::Up(session), Some(new)) => session.redirect(new, sender.clone()),
@@ -57,6 +58,7 @@ impl HostTestbed {
             HostConnection::Lost("connecting to its new agent".to_owned().into())
         });
         rearrange(&mut self.interfaces, &origins, || None);
+        rearrange(&mut self.recovery.nodes, &origins, NodeRecovery::default);
         rearrange(&mut self.boot_ids, &origins, String::new);
         rearrange(&mut self.agent_versions, &origins, || None);
         self.nodes = nodes;

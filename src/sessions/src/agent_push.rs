@@ -7,9 +7,10 @@ use std::time::Duration;
 use super::ssh::{OWN_PROGRAM, SshCommandBuilder, run_remote};
 use super::ssh_diagnosis;
 use super::ssh_scripts::{by_sh, pushed_file};
-use crate::inventory::{Host, HostAccess, Inventory};
+use crate::inventory::{Host, HostAccess};
 use longhaul_core::shell_quoting::always_quoted;
 use longhaul_testbed::file_digest::sha256;
+use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 use longhaul_testbed::{TestbedError, parallel};
 
 #[derive(Debug, thiserror::Error)]
@@ -24,32 +25,50 @@ enum PushError {
     Read(io::Error),
     #[error("cannot run `{program}`: {error}")]
     Run { program: String, error: io::Error },
-    #[error("cannot push the agent: {0}")]
-    Failed(String),
+    #[error("cannot push the agent: {}", .0.message)]
+    Failed(NodeLoss),
 }
 
-/// Copies this executable to every host that lacks it. Returns the outcome for each host.
+impl From<PushError> for NodeLoss {
+    fn from(error: PushError) -> Self {
+        let kind = match &error {
+            PushError::Failed(loss) => loss.kind,
+            _ => LossKind::Other,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+/// Copies this executable to every host that lacks it and has not failed `so_far`. Returns the
+/// outcome for each host.
 pub(super) fn push_all(
-    inventory: &Inventory,
+    hosts: &[Host],
+    so_far: Vec<Result<(), NodeLoss>>,
     ssh: &SshCommandBuilder,
     version: &str,
-) -> Result<Vec<Result<(), String>>, TestbedError> {
+) -> Result<Vec<Result<(), NodeLoss>>, TestbedError> {
     let sum = sha256(OWN_PROGRAM.as_ref()).map_err(|error| {
         format!("cannot compute the checksum of the longhaul executable for --push: {error}")
     })?;
-    let outcomes = parallel::map(inventory.hosts.iter().collect(), |host: &Host| {
-        match host.reach {
-            HostAccess::Program => {
-                push(host, ssh, version, &sum).map_err(|error| error.to_string())
+    let outcomes = parallel::map(
+        hosts.iter().zip(so_far).collect(),
+        |(host, so_far): (&Host, Result<(), NodeLoss>)| {
+            so_far?;
+            match host.reach {
+                HostAccess::Program => push(host, ssh, version, &sum).map_err(NodeLoss::from),
+                // Local hosts run this executable directly, and address-only nodes have no agent.
+                _ => Ok(()),
             }
-            // Local hosts run this executable directly, and address-only nodes have no agent.
-            _ => Ok(()),
-        }
-    });
+        },
+    );
     Ok(outcomes
         .into_iter()
         .map(|pushed| {
-            pushed.unwrap_or_else(|| Err("the thread that copies the agent panicked".to_owned()))
+            pushed.unwrap_or_else(|| {
+                Err("the thread that copies the agent panicked"
+                    .to_owned()
+                    .into())
+            })
         })
         .collect())
 }
@@ -100,7 +119,7 @@ fn run(
     if output.code == Some(0) {
         return Ok(output.stdout);
     }
-    let why = ssh_diagnosis::describe(output.code, &output.stderr).message;
+    let why = ssh_diagnosis::describe(output.code, &output.stderr);
     Err(PushError::Failed(why))
 }
 

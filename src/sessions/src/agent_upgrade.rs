@@ -158,7 +158,7 @@ impl HostTestbed {
             }
         }
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        while nodes.iter().any(|node| !self.is_lost(*node)) {
+        while nodes.iter().any(|node| self.is_connected(*node)) {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.incoming.recv_timeout(left) {
                 Ok((node, SessionEvent::Ended)) => drop(self.remove(node)),

@@ -8,7 +8,6 @@ use longhaul_core::program::version;
 use longhaul_testbed::port::program_launcher::AgentLauncher;
 use longhaul_testbed::port::{ConnectedTestbed, TestbedAdapter, TestbedIdentity};
 use longhaul_testbed::{Testbed, TestbedError};
-use std::net::ToSocketAddrs;
 use std::sync::Arc;
 
 /// Connects to the agents of a cluster or a Compose project, which looks up its members itself.

@@ -8,6 +8,7 @@ use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::HostAccess;
 use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
+use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
@@ -15,7 +16,7 @@ use longhaul_testbed::layout::{HostLayout, HostView};
 use longhaul_testbed::node_operations::failure_of;
 use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::{ConnectPurpose, mismatch};
-use longhaul_testbed::{TestbedError, parallel, ping};
+use longhaul_testbed::{TestbedError, ping};
 
 /// An address for documentation, whose route is usually the default one. Nothing is sent to it.
 const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 253));
@@ -25,7 +26,7 @@ impl HostTestbed {
     pub(super) fn discover(&mut self) -> Result<(), TestbedError> {
         if self.members.is_some() {
             // The statuses bring the stored members.
-            self.statuses_without(&BTreeSet::new())?;
+            self.connected_statuses()?;
         }
         let Some(mut members) = self.members.take() else {
             self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
@@ -38,7 +39,40 @@ impl HostTestbed {
         found
     }
 
-    fn is_connected(&self, node: NodeIndex) -> bool {
+    /// Returns the statuses of all connected nodes.
+    pub(super) fn connected_statuses(
+        &mut self,
+    ) -> Result<BTreeMap<NodeIndex, NodeStatus>, TestbedError> {
+        let asked: Vec<NodeIndex> = (0..self.connections.len())
+            .filter(|node| self.is_connected(*node))
+            .collect();
+        let requests = asked.iter().map(|node| (*node, Request::Status)).collect();
+        Ok(asked
+            .iter()
+            .zip(self.ask_agents(requests)?)
+            .filter_map(|(node, answer)| match answer {
+                Ok(Response::Status(status)) => Some((*node, *status)),
+                _ => None,
+            })
+            .collect())
+    }
+
+    /// Returns `true` if a host has other addresses than at the last [`discover`](Self::discover).
+    pub(super) fn have_addresses_changed(&mut self) -> Result<bool, TestbedError> {
+        let surveys = self.survey(&SurveyRequest::default())?;
+        let Some(layout) = self.layout() else {
+            return Ok(false);
+        };
+        Ok(surveys.into_iter().any(|(node, survey)| {
+            let current = HostView {
+                survey,
+                ..HostView::default()
+            };
+            current.addresses().ne(layout.hosts[node].addresses())
+        }))
+    }
+
+    pub(super) fn is_connected(&self, node: NodeIndex) -> bool {
         matches!(self.connections[node], HostConnection::Up(_))
     }
 
@@ -71,25 +105,22 @@ impl HostTestbed {
     }
 
     /// Returns what is known about each host before it is asked.
-    fn views(&self, members: &mut MemberState) -> Vec<HostView> {
+    fn views(&self, members: &MemberState) -> Vec<HostView> {
         let inventory = &self.starter.inventory;
-        let ssh = &self.starter.ssh;
-        if members.ssh_names.is_empty() && inventory.is_name_list() {
-            let names = parallel::map(inventory.hosts.iter().collect(), |host| {
-                [host.ssh.host.clone()]
-                    .into_iter()
-                    .chain(ssh.host_name(host))
-                    .collect()
-            });
-            members.ssh_names = names.into_iter().map(Option::unwrap_or_default).collect();
-        }
         inventory
             .hosts
             .iter()
             .enumerate()
             .map(|(node, host)| HostView {
                 name: host.name.to_string(),
-                ssh_names: members.ssh_names.get(node).cloned().unwrap_or_default(),
+                ssh_names: if inventory.is_name_list() {
+                    [host.ssh.host.clone()]
+                        .into_iter()
+                        .chain(members.host_names[node].clone())
+                        .collect()
+                } else {
+                    Vec::new()
+                },
                 ssh: match &self.connections[node] {
                     HostConnection::Up(session) => session.ssh_connection(),
                     HostConnection::Lost(_) => None,
@@ -215,24 +246,32 @@ impl HostTestbed {
             .collect()
     }
 
+    /// Follows the addresses of each named interface, which the handshake has reported only once.
+    fn update_reported_addresses(&mut self, layout: &HostLayout) {
+        for (node, place) in self.interfaces.iter_mut().enumerate() {
+            if let Some(place) = place
+                && let Some(current) = layout.hosts[node].survey.interfaces.get(&place.interface)
+            {
+                place.addresses =
+                    layout.updated_addresses(node, place.addresses.clone(), &current.addresses);
+            }
+        }
+    }
+
     fn build_nodes(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
         let answering = self.answering_addresses(members);
         let mut inventory = self.starter.inventory.clone();
         let is_name_list = inventory.is_name_list();
+        let is_holding = !self.recovery.held.is_empty();
+        if is_holding {
+            self.update_reported_addresses(&members.layout);
+        }
         let mut reported = self.interfaces.clone();
         let mut obstacle = members.interface_conflict();
         for (node, host) in inventory.hosts.iter_mut().enumerate() {
             if is_name_list && members.layout.hosts[node].is_surveyed() {
                 let found = members.layout.choose_addresses(node, &answering);
-                host.addresses = members.with_stored_addresses(node, &host.name, found.clone());
-                let mut added = found
-                    .iter()
-                    .filter(|address| !host.addresses.contains(address))
-                    .peekable();
-                if added.peek().is_some() && members.layout.peers(node).next().is_some() {
-                    let added = first_items(added.map(ToString::to_string));
-                    members.layout.warnings.push(format!("warning: `{}` also has {added}, which is not impaired until the next change", host.name));
-                }
+                host.addresses = members.choose_addresses(node, host, found, is_holding);
                 reported[node] = None;
                 if host.addresses.is_empty() {
                     obstacle = obstacle.or(Some(no_address(&members.layout.hosts[node])));

@@ -114,7 +114,9 @@ impl HostTestbed {
                 session.send(serde_json::to_string(&CancelMessage { cancel })?);
             }
         }
-        self.start_logins();
+        if self.observer.interval.is_some() {
+            self.start_logins();
+        }
         Ok(answers.into_values().collect())
     }
 

@@ -118,6 +118,7 @@ impl HostTestbed {
         let mut refusals = Vec::new();
         let mut values = Vec::new();
         for (node, request) in requests {
+            self.recovery.note_request(&self.nodes, node, &request);
             let refusal = self
                 .refusal(node, &request)
                 .or_else(|| self.undelayed_network(node, &request));
@@ -144,7 +145,7 @@ impl HostTestbed {
                 let mut response = with_caveat(self.read(node, answer)?, caveat);
                 if let Response::Status(status) = &mut response {
                     self.adopt_status(node, status);
-                    self.reboots.note_status(node, status);
+                    self.recovery.held.on_status(node, status);
                 }
                 Ok(response)
             })

@@ -12,8 +12,8 @@ use longhaul_measure::NodeClocks;
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::real_delays::PathBaselines;
 use longhaul_testbed::{
-    Connectivity, ContainerChange, MeasurementStart, MemberHosts, NodeResponses, NodeRole,
-    NodeState, ProbePlanner, Reachability, Sessions, Testbed, TestbedError,
+    Connectivity, MeasurementStart, MemberHosts, NodeEvent, NodeResponses, NodeRole, NodeState,
+    ProbePlanner, Reachability, Sessions, Testbed, TestbedError,
 };
 
 impl Testbed for HostTestbed {
@@ -22,7 +22,6 @@ impl Testbed for HostTestbed {
     }
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<NodeResponses, TestbedError> {
-        self.reboots.note(&self.nodes, &requests);
         match self.machine() {
             Some(machine) => self.ask_with_machine(machine, requests),
             None => self.ask_nodes(requests),
@@ -91,7 +90,7 @@ impl Testbed for HostTestbed {
         NodeState {
             connectivity,
             has_exited: self.has_exited(node),
-            may_return: self.is_reconnected(node) && !self.is_stopped(node),
+            may_return: self.is_ssh_host(node) && !self.is_stopped(node),
             distant_round_trip: self.round_trip_if_distant(node),
         }
     }
@@ -136,16 +135,16 @@ impl Sessions for HostTestbed {
         // Take the hold under the lock, so that one of two racing commands gets all hosts.
         self.reserve()?;
         let held = self.hold_all(holder);
-        self.reboots.network_sizes = (0..self.nodes.len())
-            .map(|node| self.network_size(node))
-            .collect();
-        self.reboots.holder = held.is_ok().then(|| holder.clone());
+        self.recovery.holder = held.is_ok().then(|| holder.clone());
         self.release();
         held
     }
 
-    fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError> {
-        Ok([self.follow_containers()?, self.follow_reboots()].concat())
+    fn follow(&mut self) -> Result<Vec<(NodeIndex, NodeEvent)>, TestbedError> {
+        let mut events = self.release_departed_containers()?;
+        let back = self.regain_nodes()?;
+        events.extend(self.reconcile(&back));
+        Ok(events)
     }
 
     fn interface(&self, node: NodeIndex) -> Option<&str> {
@@ -160,7 +159,7 @@ impl Sessions for HostTestbed {
 
     fn prepare_round(&mut self, interval: Duration) {
         self.observer.interval = Some(interval);
-        self.reconnect_observer();
+        self.regain_observed_nodes();
     }
 }
 

@@ -17,7 +17,6 @@ pub mod clock;
 mod clock_readings;
 pub mod connector;
 mod container_host;
-mod container_restarts;
 pub mod delay_record;
 mod discovery;
 pub mod engine;
@@ -27,12 +26,13 @@ mod handshake;
 mod host_locking;
 mod interface;
 pub mod inventory;
+mod jump_hosts;
 mod local_namespaces;
 pub mod member_state;
 mod node_list;
 mod observer;
 pub mod panic_cleanup;
-mod reboot_recovery;
+mod recovery;
 pub mod session;
 pub mod ssh;
 mod ssh_diagnosis;
@@ -60,11 +60,10 @@ use longhaul_testbed::{Sessions, Testbed, TestbedError};
 use self::agent_upgrade::SessionStarter;
 use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
-use self::container_restarts::ContainerOutage;
 use self::local_namespaces::LocalNamespaces;
 use self::member_state::MemberState;
 use self::observer::Observer;
-use self::reboot_recovery::RebootRecovery;
+use self::recovery::Recovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
 use crate::inventory::{Host, HostAccess, Inventory};
@@ -113,9 +112,7 @@ pub struct HostTestbed {
     lock_depth: usize,
     starter: SessionStarter,
     local: LocalNamespaces,
-    /// State for restoring delays; set from a container's exit until all containers run again.
-    outage: Option<ContainerOutage>,
-    reboots: RebootRecovery,
+    recovery: Recovery,
     observer: Observer,
     /// `None` if something else keeps the members, such as a cluster or a Compose project.
     members: Option<MemberState>,
@@ -158,16 +155,20 @@ impl HostTestbed {
         shell: &RemoteShell,
         version: &str,
         push: bool,
-        members: Option<MemberState>,
+        mut members: Option<MemberState>,
     ) -> Result<Self, TestbedError> {
         let ssh = SshCommandBuilder::new(shell);
         let mut found = inventory.clone();
         let local = LocalNamespaces::find(&mut found)?;
-        let pushed = if push {
-            agent_push::push_all(&found, &ssh, version)?
-        } else {
-            vec![Ok(()); found.hosts.len()]
-        };
+        let configs = ssh.read_configs(&found.hosts);
+        let mut pushed = jump_hosts::try_each_once(&ssh, &found.hosts, &configs);
+        if push {
+            pushed = agent_push::push_all(&found.hosts, pushed, &ssh, version)?;
+        }
+        if let Some(members) = &mut members {
+            members.host_names = configs.into_iter().map(|config| config.host_name).collect();
+        }
+
         let (sender, incoming) = channel();
         let mut hosts = Self {
             nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
@@ -188,17 +189,14 @@ impl HostTestbed {
                 incoming: sender,
             },
             local,
-            outage: None,
-            reboots: RebootRecovery::default(),
+            recovery: Recovery::new(inventory.hosts.len()),
             observer: Observer::default(),
             checked_at: Instant::now(),
         };
         let mut reached = Vec::new();
         for (node, pushed) in pushed.into_iter().enumerate() {
             let is_reached = if hosts.has_agent(node) {
-                pushed
-                    .map_err(NodeLoss::from)
-                    .and_then(|()| hosts.local.check(node))
+                pushed.and_then(|()| hosts.local.check(node))
             } else {
                 Err(NO_AGENT.to_owned().into())
             };
@@ -230,6 +228,8 @@ impl HostTestbed {
         for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {
                 Ok(hello) => {
+                    let is_new = self.boot_ids[node] != hello.boot || !self.is_ssh_host(node);
+                    self.recovery.held.on_return(node, is_new);
                     self.boot_ids[node] = hello.boot;
                     self.agent_versions[node] = Some(hello.program);
                     self.interfaces[node] = Some(hello.place);
@@ -295,19 +295,12 @@ impl HostTestbed {
     pub fn is_lost(&self, node: NodeIndex) -> bool {
         matches!(self.connections[node], HostConnection::Lost(_))
             && self.has_agent(node)
-            && !self
-                .outage
-                .as_ref()
-                .is_some_and(|outage| outage.is_missing(node))
+            && self.recovery.nodes[node].departure.is_none()
     }
 
     #[doc(hidden)]
     pub fn has_exited(&self, node: NodeIndex) -> bool {
-        self.local.has_ended(node)
-            || self
-                .outage
-                .as_ref()
-                .is_some_and(|outage| outage.is_missing(node))
+        self.local.has_ended(node) || self.recovery.nodes[node].departure.is_some()
     }
 
     #[doc(hidden)]

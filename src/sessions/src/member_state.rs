@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use serde_json::json;
 
 use super::{HostTestbed, node_list};
+use crate::inventory::Host;
 use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
 use longhaul_agent::protocol::{NodeStatus, Request};
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -13,6 +14,7 @@ use longhaul_network::intended::{LookupNode, NameScope, Rules};
 use longhaul_shaping::{Row, RowPath};
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::membership::{Member, MemberRole, Membership};
+use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::ConnectPurpose;
 use longhaul_testbed::real_delays::PathBaselines;
 
@@ -20,8 +22,8 @@ pub struct MemberState {
     pub(super) purpose: ConnectPurpose,
     /// The values of `--interface`.
     given_interfaces: Vec<String>,
-    /// The names by which ssh reaches each host of a list.
-    pub(super) ssh_names: Vec<Vec<String>>,
+    /// The name or address that ssh's configuration gives to each host.
+    pub(super) host_names: Vec<Option<String>>,
     /// The last membership that each host reported. It outlasts a restart of the host.
     pub(super) stored: Vec<Option<Membership>>,
     /// True if another command has chosen other addresses since the nodes were built.
@@ -47,7 +49,7 @@ impl MemberState {
         Self {
             purpose,
             given_interfaces,
-            ssh_names: Vec::new(),
+            host_names: Vec::new(),
             stored: vec![None; hosts],
             is_stale: false,
             layout: HostLayout::default(),
@@ -108,31 +110,43 @@ impl MemberState {
     }
 
     /// Combines the addresses that were `found` with those that the current delays refer to.
-    pub(super) fn with_stored_addresses(
-        &self,
+    pub(super) fn choose_addresses(
+        &mut self,
         node: NodeIndex,
-        name: &NodeName,
-        mut found: Vec<IpAddr>,
+        host: &Host,
+        found: Vec<IpAddr>,
+        is_holding: bool,
     ) -> Vec<IpAddr> {
         if self.stored[node].is_none() {
             return found;
         }
-        let mut stored = self.addresses(node, name);
-        match self.purpose {
-            ConnectPurpose::Apply => stored.retain(|address| found.contains(address)),
+
+        let mut stored = self.addresses(node, &host.name);
+        if self.purpose == ConnectPurpose::Apply && !is_holding {
+            stored.retain(|address| found.contains(address));
+        } else if self.layout.peers(node).next().is_none() {
             // Without peers, an address that all hosts have looks like an own one.
-            ConnectPurpose::Change if self.layout.peers(node).next().is_some() => {
-                stored.retain(|address| {
-                    self.layout
-                        .owners
-                        .get(address)
-                        .is_none_or(|owner| *owner == Some(node))
-                });
-            }
-            ConnectPurpose::Change | ConnectPurpose::Inspect => return stored,
+            return stored;
         }
-        found.retain(|address| !stored.contains(address));
-        [stored, found].concat()
+        let current = self.layout.updated_addresses(node, stored.clone(), &found);
+        if self.purpose != ConnectPurpose::Inspect {
+            return current;
+        }
+
+        match current.strip_prefix(stored.as_slice()) {
+            None => drop(
+                self.layout
+                    .moved
+                    .insert(node, node_list::node(host, &current)),
+            ),
+            Some([]) => {}
+            Some(added) => self.layout.warnings.push(format!(
+                "warning: `{}` also has {}, which is not impaired until the next change",
+                host.name,
+                first_items(added.iter().map(ToString::to_string))
+            )),
+        }
+        stored
     }
 }
 
@@ -177,7 +191,7 @@ impl HostTestbed {
         };
         let hosts = &self.starter.inventory.hosts;
         // A holder follows its hosts to new addresses.
-        let are_labels = self.starter.inventory.is_name_list() && !self.reboots.has_rows();
+        let are_labels = self.starter.inventory.is_name_list() && self.recovery.held.is_empty();
         // Engines give a container's address to the next one.
         if let Some(names) = stored.translate(
             &scope,
@@ -200,11 +214,6 @@ impl HostTestbed {
             status
                 .differences
                 .extend(missed.map(|missed| format!("{missed}; apply them again")));
-        }
-        if self.starter.inventory.is_name_list() {
-            status
-                .differences
-                .extend(members.layout.moved_address(node));
         }
         let own = |known: &Membership| known.members[known.own].node.clone();
         members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
@@ -244,6 +253,7 @@ impl HostTestbed {
         let mut settings = HostSettings {
             clock_lead_ms: members.clock_leads_ms[node],
             is_addition: members.purpose != ConnectPurpose::Apply
+                || self.recovery.is_repairing
                 || matches!(request, Request::Apply { row, .. } if row.applied.is_some()),
             membership: membership.map(|membership| json!(membership).to_string()),
             ..members.layout.settings(node)

@@ -37,7 +37,7 @@ pub(super) fn build(
 
 /// Builds a node. The first address of each family is probed; packets to the others are only
 /// delayed.
-fn node(host: &Host, addresses: &[IpAddr]) -> Node {
+pub(super) fn node(host: &Host, addresses: &[IpAddr]) -> Node {
     let mut node = Node {
         name: host.name.clone(),
         ipv4: None,

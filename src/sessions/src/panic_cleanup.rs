@@ -34,15 +34,16 @@ pub fn clean_all(
     let ssh = &SshCommandBuilder::new(shell);
     let mut inventory = inventory.clone();
     let local = LocalNamespaces::find_places(&mut inventory)?;
-    let pushed = if push {
-        agent_push::push_all(&inventory, ssh, version)?
-    } else {
-        vec![Ok(()); inventory.hosts.len()]
-    };
-    let found = pushed
-        .into_iter()
-        .enumerate()
-        .map(|(node, pushed)| pushed.and_then(|()| local.check(node).map_err(|loss| loss.message)));
+    let configs = ssh.read_configs(&inventory.hosts);
+    let mut pushed = crate::jump_hosts::try_each_once(ssh, &inventory.hosts, &configs);
+    if push {
+        pushed = agent_push::push_all(&inventory.hosts, pushed, ssh, version)?;
+    }
+    let found = pushed.into_iter().enumerate().map(|(node, pushed)| {
+        pushed
+            .and_then(|()| local.check(node))
+            .map_err(|loss| loss.message)
+    });
     let choice = AgentChoice {
         version,
         use_pushed: push,

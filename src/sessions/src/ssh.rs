@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use longhaul_core::child::Start;
 use longhaul_core::child::bounded_command::{self, StdinSource};
+use longhaul_testbed::node_loss::{LossKind, NodeLoss};
+use longhaul_testbed::parallel;
 
 use super::ssh_login::{Login, io_thread};
 use super::ssh_scripts::{AgentChoice, agent_script, arguments, by_sh};
@@ -65,6 +67,14 @@ enum HostTransport {
     Here,
 }
 
+/// What OpenSSH's configuration says about a host.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SshConfig {
+    pub(super) host_name: Option<String>,
+    /// The jump host or the command through which it is reached.
+    pub(super) proxy: Option<String>,
+}
+
 impl SshCommandBuilder {
     /// Creates the command builder. For ssh, this runs the program to query its version.
     pub(super) fn new(shell: &RemoteShell) -> Self {
@@ -102,8 +112,18 @@ impl SshCommandBuilder {
         matches!(self.transport, HostTransport::Ssh { .. })
     }
 
-    /// Returns the name or address that OpenSSH's configuration gives to `host`.
-    pub(super) fn host_name(&self, host: &Host) -> Option<String> {
+    pub(super) fn read_configs(&self, hosts: &[Host]) -> Vec<SshConfig> {
+        if !self.is_ssh() {
+            return vec![SshConfig::default(); hosts.len()];
+        }
+        let configs = parallel::map(hosts.iter().collect(), |host| self.read_config(host));
+        configs
+            .into_iter()
+            .map(|config| config.flatten().unwrap_or_default())
+            .collect()
+    }
+
+    fn read_config(&self, host: &Host) -> Option<SshConfig> {
         let HostTransport::Ssh {
             neutral,
             is_openssh,
@@ -126,22 +146,31 @@ impl SshCommandBuilder {
             MAX_OUTPUT,
         )
         .ok()?;
-        String::from_utf8_lossy(&output.stdout)
-            .lines()
-            .find_map(|line| line.strip_prefix("hostname "))
-            .map(str::to_owned)
+
+        let text = String::from_utf8_lossy(&output.stdout);
+        let value = |key| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(key))
+                .map(str::to_owned)
+        };
+        Some(SshConfig {
+            host_name: value("hostname "),
+            proxy: value("proxyjump ").or_else(|| value("proxycommand ")),
+        })
     }
 
-    /// Logs in to an ssh host and returns its boot ID, or `None` if it is unreachable.
-    pub(super) fn read_boot_id(&self, host: &Host) -> Option<String> {
-        if !self.is_ssh() || host.reach != HostAccess::Program {
-            return None;
-        }
+    /// Logs in to an ssh host and returns its boot ID.
+    pub(super) fn read_boot_id(&self, host: &Host) -> Result<String, NodeLoss> {
         let mut command = self.command(host, &by_sh("cat /proc/sys/kernel/random/boot_id"));
         // Ctrl-C must not make the host look unreachable.
         command.process_group(0);
-        let output = run_remote(command, None, QUERY_TIMEOUT).ok()?;
-        (output.code == Some(0)).then(|| output.stdout.trim().to_owned())
+
+        let output = run_remote(command, None, QUERY_TIMEOUT)
+            .map_err(|error| NodeLoss::new(LossKind::Down, error.to_string()))?;
+        if output.code != Some(0) {
+            return Err(crate::ssh_diagnosis::describe(output.code, &output.stderr));
+        }
+        Ok(output.stdout.trim().to_owned())
     }
 
     pub(super) fn failed(&self, error: &io::Error) -> TestbedError {

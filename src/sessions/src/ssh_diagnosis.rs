@@ -151,18 +151,10 @@ fn last_containing<'a>(lines: &[&'a str], part: &str) -> Option<&'a str> {
 }
 
 fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
-    if last_containing(lines, "REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
-        let advice = "if the change is expected, remove the old key with `ssh-keygen -R`";
-        return Some(format!("ssh: the host key has changed; {advice}").into());
+    if let Some(loss) = describe_refusal(lines) {
+        return Some(loss);
     }
-    if last_containing(lines, "Host key verification failed").is_some() {
-        return Some(
-            "ssh: the host key is unknown; connect to the host once with ssh, or add the key to \
-             known_hosts"
-                .to_owned()
-                .into(),
-        );
-    }
+
     // The error for an unreachable jump host is not the last line.
     for line in lines.iter().rev() {
         if line.starts_with(LOGIN_TIMED_OUT) {
@@ -177,13 +169,41 @@ fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
             return Some(NodeLoss::new(LossKind::Down, message));
         }
     }
-    if let Some(loss) = describe_jump_error(lines) {
-        return Some(loss);
+    describe_jump_error(lines)
+}
+
+fn describe_refusal(lines: &[&str]) -> Option<NodeLoss> {
+    let mut account = None;
+    let reason = if last_containing(lines, "REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
+        "the host key has changed; if the change is expected, remove the old key with `ssh-keygen -R`".to_owned()
+    } else if last_containing(lines, "Host key verification failed").is_some() {
+        "the host key is unknown; connect to the host once with ssh, or add the key to known_hosts"
+            .to_owned()
+    } else if last_containing(lines, "Too many authentication failures").is_some() {
+        "too many keys were refused; name the right one with IdentityFile and IdentitiesOnly"
+            .to_owned()
+    } else {
+        let (start, methods) =
+            last_containing(lines, "Permission denied (")?.split_once("Permission denied ")?;
+        account = start.strip_suffix(": ");
+        let methods = methods.trim_end_matches('.');
+        format!(
+            "permission denied {methods}: check the user and the key that ssh uses for this host"
+        )
+    };
+
+    // If the jump host refuses, the outer ssh then reports that its connection was dropped.
+    if DROPPED
+        .iter()
+        .any(|part| last_containing(lines, part).is_some())
+    {
+        let name = account.map_or_else(String::new, |account| format!(" {account}"));
+        return Some(NodeLoss::new(
+            LossKind::RefusedByJumpHost,
+            format!("ssh: jump host{name}: {reason}"),
+        ));
     }
-    let denied = last_containing(lines, "Permission denied (")?;
-    let denied = denied.split_once(": ").map_or(denied, |(_, rest)| rest);
-    let denied = denied.trim_end_matches('.').replacen('P', "p", 1);
-    Some(format!("ssh: {denied}: check the user and the key that ssh uses for this host").into())
+    Some(NodeLoss::new(LossKind::Refused, format!("ssh: {reason}")))
 }
 
 #[cfg(test)]
@@ -252,7 +272,7 @@ mod tests {
             (255, "ssh: connect to host h port 22", LossKind::Down),
             (255, "ssh: Could not resolve hostname h", LossKind::Down),
             (255, "Timeout, server h not responding.", LossKind::Down),
-            (255, "h: Permission denied (publickey).", LossKind::Other),
+            (255, "h: Permission denied (publickey).", LossKind::Refused),
             (127, "", LossKind::Other),
             (0, "", LossKind::Other),
             (2, "Connection refused", LossKind::Other),
@@ -292,8 +312,8 @@ mod tests {
             ),
             (
                 "j: Permission denied (publickey).",
-                LossKind::Other,
-                "denied",
+                LossKind::RefusedByJumpHost,
+                "jump host j: permission denied",
             ),
         ] {
             let stderr = format!("{error}\r\n{closed}");

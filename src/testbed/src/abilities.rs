@@ -29,8 +29,8 @@ pub trait Sessions: Any {
     /// [`ErrorKind::Held`](crate::ErrorKind::Held) if another command has claimed one of them.
     fn hold(&mut self, holder: &DelayHolder) -> Result<(), TestbedError>;
 
-    /// Regains the lost nodes that are back, and restores their delays. Call this periodically.
-    fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError>;
+    /// Regains the lost nodes that are back, and repairs the held delays. Call this periodically.
+    fn follow(&mut self) -> Result<Vec<(NodeIndex, NodeEvent)>, TestbedError>;
 
     /// Regains the lost nodes that are back, for a command that only measures at this `interval`.
     /// From then on, a silent node is given up early.
@@ -59,6 +59,14 @@ pub trait ProbePlanner {
 
 /// A function that blocks until a testbed has ended.
 pub type WaitForEndFn = Box<dyn FnOnce() + Send>;
+
+/// What has happened to a node while its delays were held.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeEvent {
+    Changed(ContainerChange),
+    /// The node differed from its desired state until now.
+    Repaired(crate::reconcile::Drift),
+}
 
 /// A state change of a container, whose network namespace lasts only while it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

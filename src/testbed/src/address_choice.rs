@@ -103,6 +103,27 @@ impl HostLayout {
         })
     }
 
+    /// Updates the `stored` addresses of a host with those that were `found`. One that has merely
+    /// vanished stays until another replaces it, as its interface may come up again.
+    pub fn updated_addresses(
+        &self,
+        node: NodeIndex,
+        mut stored: Vec<IpAddr>,
+        found: &[IpAddr],
+    ) -> Vec<IpAddr> {
+        let mut added = found.to_vec();
+        added.retain(|address| !stored.contains(address));
+
+        let is_public = |address| self.hosts[node].public.contains(&address);
+        stored.retain(|address| match self.owners.get(address) {
+            Some(owner) => owner.is_none_or(|owner| owner == node),
+            None => {
+                is_public(*address) || added.iter().all(|new| new.is_ipv6() != address.is_ipv6())
+            }
+        });
+        [stored, added].concat()
+    }
+
     /// Returns the addresses to impair, with the best one for probes first. For a host behind
     /// NAT, `answering` has those that reply to pings.
     pub fn choose_addresses(&self, node: NodeIndex, answering: &BTreeSet<IpAddr>) -> Vec<IpAddr> {

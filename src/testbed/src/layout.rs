@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use crate::phrases::first_items;
 use longhaul_agent::host_protocol::{HostSettings, Survey};
-use longhaul_core::topology::NodeIndex;
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_shaping::{PacketSelector, PortRange, PortSide, ProtocolPorts, TransportProtocol};
 use std::net::SocketAddr;
 
@@ -39,6 +39,8 @@ pub struct HostLayout {
     pub ssh_origins: BTreeMap<NodeIndex, (NodeIndex, SshConnection)>,
     /// The hosts whose agents are too old to look up networks or to keep members.
     pub outdated: Vec<NodeIndex>,
+    /// The current addresses of the hosts that have given up one that their peers impair.
+    pub moved: BTreeMap<NodeIndex, Node>,
     /// The reason why delays must not be added.
     pub obstacle: Option<String>,
     pub warnings: Vec<String>,
@@ -249,17 +251,6 @@ impl HostLayout {
             }
         }
         settings
-    }
-
-    /// Describes an address that is impaired as that of `node`, although another host has it now.
-    pub fn moved_address(&self, node: NodeIndex) -> Option<String> {
-        self.hosts.get(node)?.impaired.iter().find_map(|address| {
-            let owner = self.owners.get(address)?.filter(|owner| *owner != node)?;
-            Some(format!(
-                "{address} has moved to `{}`; apply the delays again",
-                self.hosts[owner].name
-            ))
-        })
     }
 
     /// Returns the third member that forwards the packets from `node` to `address`.

@@ -33,6 +33,7 @@ pub mod layout;
 pub mod link_counters;
 pub mod membership;
 pub mod network_namespace;
+pub mod node_link;
 pub mod node_loss;
 pub mod node_marker;
 pub mod node_operations;
@@ -45,6 +46,7 @@ pub mod port;
 pub mod reachability;
 mod reachable_nodes;
 pub mod real_delays;
+pub mod reconcile;
 pub mod rejection;
 mod replay;
 pub mod request_timeouts;
@@ -54,7 +56,7 @@ mod testbed;
 pub mod user_account;
 
 pub use abilities::{
-    ContainerChange, MemberHosts, ProbePlanner, Sessions, Standalone, WaitForEndFn,
+    ContainerChange, MemberHosts, NodeEvent, ProbePlanner, Sessions, Standalone, WaitForEndFn,
 };
 pub use apply::backends_in_words;
 pub use error::{ErrorKind, TestbedError};

@@ -13,8 +13,18 @@ pub enum LossKind {
     Down,
     /// `longhaul panic` has stopped the agent.
     Stopped,
+    /// The host has denied the login, or ssh does not accept its key.
+    Refused,
+    /// The same for a jump host, which the message names.
+    RefusedByJumpHost,
     #[default]
     Other,
+}
+
+impl LossKind {
+    pub const fn is_refusal(self) -> bool {
+        matches!(self, Self::Refused | Self::RefusedByJumpHost)
+    }
 }
 
 impl NodeLoss {

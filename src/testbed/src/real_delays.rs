@@ -218,7 +218,7 @@ pub type PathBaselines = BTreeMap<(NodeIndex, NodeIndex), Vec<ProbeSample>>;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use longhaul_core::topology::NodeName;
+
     use longhaul_core::units::Delay;
 
     #[test]

@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::membership::{
-    MemberRole, Membership, has_network, list, network_members, unnamed_holders,
-};
+use super::membership::{MemberRole, has_network, list, network_members, unnamed_holders};
 use crate::apply::{backend_note, same_backend};
 use crate::node_operations::failure_of;
-use crate::port::rule_edit::{self, UNDELAYED};
-use crate::port::unreachable_nodes::keep_other_paths;
+use crate::port::rule_edit;
 use crate::port::{RuleEdit, RuleEditOutcome, mismatch};
+use crate::reconcile::{Drift, Observation, ObservedNode};
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
-use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_network::intended::Expiry;
 use longhaul_network::intended::{NameScope, RuleChange, RuleError, Rules};
 use longhaul_shaping::Row;
 
@@ -22,14 +20,41 @@ type NodePair = (NodeIndex, NodeIndex);
 type AbsentHosts = BTreeMap<NodeIndex, String>;
 
 /// A host that takes part in a change.
-struct Host {
-    node: NodeIndex,
-    status: NodeStatus,
-    membership: Option<Membership>,
+struct Host<'a> {
+    observed: &'a ObservedNode,
     /// The named hosts, followed by the other members that this one knows.
     scope: NameScope,
-    before: Rules,
+    /// The rules that the host should have, at first without the change.
     after: Rules,
+}
+
+impl<'a> Host<'a> {
+    fn all(observation: &'a Observation, named: &NameScope) -> Vec<Self> {
+        let hosts = observation.nodes.iter().map(|observed| Self {
+            observed,
+            scope: observed.scope(named),
+            after: observation.desired_rules(observed),
+        });
+        hosts.collect()
+    }
+
+    /// Returns the status that a rollback restores.
+    fn rollback(&self) -> NodeStatus {
+        let ObservedNode {
+            node,
+            status,
+            rules,
+            ..
+        } = self.observed;
+        let mut row = self.observed.readdressed(&self.scope.nodes);
+        if crate::membership::is_replaying(status) {
+            row.rules = Some(rules.for_replay(&self.scope, *node).into());
+        }
+        NodeStatus {
+            row,
+            ..status.clone()
+        }
+    }
 }
 
 /// Makes a change on all hosts or none. One that only removes rules goes as far as it can.
@@ -49,20 +74,26 @@ fn change_locked(
     edit: &RuleEdit<'_>,
     expects_network: bool,
 ) -> Result<RuleEditOutcome, TestbedError> {
-    let (mut hosts, mut absent) = read_hosts(testbed, edit)?;
+    let now = Expiry(testbed.now_ns() / 1_000_000);
+    let (statuses, mut absent) = read_hosts(testbed, edit)?;
+    let observation = Observation::new(edit.scope.clone(), statuses, now).map_err(mismatch)?;
+    let mut hosts = Host::all(&observation, &edit.scope);
+
     let nodes = &edit.scope.nodes;
     let mut before = vec![Row::default(); nodes.len()];
     for host in &hosts {
-        before[host.node].clone_from(&host.status.row);
+        before[host.observed.node].clone_from(&host.observed.status.row);
     }
-    let RecordedChange { paths, unknown } = record(&mut hosts, edit, &before)?;
+    let RecordedChange { paths, unknown } = record(testbed, &mut hosts, edit, &before)?;
     let unreachable = unreachable_names(testbed, &absent);
     if let Some(error) = unknown.as_ref().filter(|_| unreachable.is_empty()) {
         return Err(mismatch(error));
     }
     let mut rows = before.clone();
     if edit.change.only_removes() {
-        hosts.retain(|host| host.status.backend.is_some() || host.status.replay.is_some());
+        hosts.retain(|host| {
+            host.observed.status.backend.is_some() || host.observed.status.replay.is_some()
+        });
     } else {
         check_addition(testbed, &hosts, &paths, expects_network)?;
     }
@@ -76,9 +107,8 @@ fn change_locked(
     }
     let mut previous = Vec::new();
     for host in &hosts {
-        let (row, status) = host.new_row();
-        rows[host.node] = row;
-        previous.push((host.node, status));
+        rows[host.observed.node] = host.observed.desired_row(&host.after, &edit.scope);
+        previous.push((host.observed.node, host.rollback()));
     }
     let applied = if edit.change.only_removes() {
         write_where_possible(testbed, &mut previous, &rows, &mut absent)?
@@ -152,8 +182,8 @@ fn failures(testbed: &dyn Testbed, absent: &AbsentHosts) -> Vec<NodeFailure> {
         .collect()
 }
 
-fn describe_unhealed(names: &BTreeSet<NodeName>, hosts: &[Host]) -> Option<String> {
-    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.status).collect();
+fn describe_unhealed(names: &BTreeSet<NodeName>, hosts: &[Host<'_>]) -> Option<String> {
+    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.observed.status).collect();
     (!names.is_empty()).then(|| {
         format!(
             "{} may still hold a partition; repeat this command when they are in the list and reachable",
@@ -166,29 +196,17 @@ fn describe_unhealed(names: &BTreeSet<NodeName>, hosts: &[Host]) -> Option<Strin
 fn read_hosts(
     testbed: &mut dyn Testbed,
     edit: &RuleEdit<'_>,
-) -> Result<(Vec<Host>, AbsentHosts), TestbedError> {
+) -> Result<(Vec<(NodeIndex, NodeStatus)>, AbsentHosts), TestbedError> {
     let mut hosts = Vec::new();
     let mut absent = BTreeMap::new();
     for (node, status) in testbed.statuses()?.into_iter().enumerate() {
         match status {
             _ if testbed.has_exited(node) => drop(absent.insert(node, "it has exited".to_owned())),
             Err(why) => drop(absent.insert(node, why)),
-            Ok(status) => {
-                let membership = Membership::read(&status);
-                hosts.push(Host {
-                    node,
-                    scope: membership
-                        .as_ref()
-                        .map_or_else(|| edit.scope.clone(), |known| known.extend(&edit.scope)),
-                    membership,
-                    before: Rules::stored_in(&status.row).map_err(mismatch)?,
-                    after: Rules::default(),
-                    status,
-                });
-            }
+            Ok(status) => hosts.push((node, status)),
         }
     }
-    let failures = if !hosts.iter().any(|host| testbed.has_agent(host.node)) {
+    let failures = if !hosts.iter().any(|(node, _)| testbed.has_agent(*node)) {
         absent
             .iter()
             .map(|(node, why)| NodeFailure::new(&testbed.nodes()[*node], why.as_str()))
@@ -214,31 +232,44 @@ struct RecordedChange {
 
 /// Records the change in the rules of each host.
 fn record(
-    hosts: &mut [Host],
+    testbed: &dyn Testbed,
+    hosts: &mut [Host<'_>],
     edit: &RuleEdit<'_>,
     base: &[Row],
 ) -> Result<RecordedChange, TestbedError> {
     let number = hosts
         .iter()
-        .map(|host| host.before.last_change() + 1)
-        .fold(now_ns() / 1_000_000, u64::max);
-    let present = hosts
+        .map(|host| host.observed.rules.last_change() + 1)
+        .fold(testbed.now_ns() / 1_000_000, u64::max);
+    let present: BTreeMap<_, _> = hosts
         .iter()
-        .map(|host| &edit.scope.nodes[host.node].name)
+        .map(|host| {
+            (
+                &edit.scope.nodes[host.observed.node].name,
+                &host.observed.rules,
+            )
+        })
         .collect();
+    // A holder may remember changes that only a host which has rebooted since had seen.
+    let any_lacks_network = hosts
+        .iter()
+        .any(|host| testbed.has_agent(host.observed.node) && !has_network(&host.observed.status));
+
     let mut paths = BTreeSet::new();
     let mut unknown = Vec::new();
     // The distinct copies so far, each with a host that has recorded the change in it.
     let mut recorded: Vec<(Rules, usize)> = Vec::new();
     for index in 0..hosts.len() {
         let host = &hosts[index];
-        let name = &edit.scope.nodes[host.node].name;
-        // A host that was cleared, or has been given another network, must not get old rules back.
-        let peers = hosts
+        let name = &edit.scope.nodes[host.observed.node].name;
+        let are_all_present = host
+            .scope
+            .nodes
             .iter()
-            .filter(|peer| host.knows(&edit.scope.nodes[peer.node].name));
-        let mut rules = host.before.caught_up(name, peers.map(|peer| &peer.before));
-        rules.begin_change(name, &edit.scope, &present, number);
+            .all(|peer| present.contains_key(&peer.name))
+            && !(any_lacks_network && has_network(&host.observed.status));
+        let mut rules = host.after.clone();
+        rules.begin_change(name, &edit.scope, &present, are_all_present, number);
         let selected =
             if let Some((_, peer)) = recorded.iter().find(|(known, _)| known.is_alike(&rules)) {
                 rules
@@ -254,13 +285,13 @@ fn record(
             Ok(selected) => paths.extend(selected),
             Err(error @ RuleError::NoSuchPartition(..)) => {
                 // The host may have missed an earlier `heal`, and have caught up just now.
-                if rules.partitions().eq(host.before.partitions()) {
+                if rules.partitions().eq(host.observed.rules.partitions()) {
                     unknown.push(error);
                 }
             }
             Err(error) => return Err(mismatch(error)),
         }
-        rules.set_standalone(!has_network(&host.status));
+        rules.set_standalone(!has_network(&host.observed.status));
         hosts[index].after = rules;
     }
     let is_unknown = unknown.len() == hosts.len();
@@ -273,23 +304,23 @@ fn record(
 /// Fails if a new rule would hide lost delays, or would not take effect.
 fn check_addition(
     testbed: &dyn Testbed,
-    hosts: &[Host],
+    hosts: &[Host<'_>],
     paths: &BTreeSet<NodePair>,
     expects_network: bool,
 ) -> Result<(), TestbedError> {
     let nodes = testbed.nodes();
-    let expected = network_members(nodes, hosts.iter().map(|host| &host.status));
+    let expected = network_members(nodes, hosts.iter().map(|host| &host.observed.status));
     let lacking: Vec<&NodeName> = hosts
         .iter()
-        .filter(|host| testbed.has_agent(host.node) && !has_network(&host.status))
-        .map(|host| &nodes[host.node].name)
+        .filter(|host| testbed.has_agent(host.observed.node) && !has_network(&host.observed.status))
+        .map(|host| &nodes[host.observed.node].name)
         .collect();
     let mut ends = paths.iter().copied().flat_map(<[_; 2]>::from);
     let message = if let Some(name) = lacking
         .iter()
         .find(|name| expects_network || expected.contains(name))
     {
-        format!("host `{name}` has {UNDELAYED}")
+        format!("host `{name}` has {}", Drift::NoDelays)
     } else if let Some(node) = ends.find(|node| !lacking.is_empty() && testbed.is_down(*node)) {
         format!(
             "`{}` is down or unreachable, so its paths cannot be changed; name other paths",
@@ -299,32 +330,6 @@ fn check_addition(
         return Ok(());
     };
     Err(TestbedError::new(ErrorKind::Node, message))
-}
-
-impl Host {
-    fn knows(&self, peer: &NodeName) -> bool {
-        self.status.backend.is_some()
-            && self.membership.as_ref().is_none_or(|known| {
-                known
-                    .find(peer)
-                    .is_some_and(|member| member.role != MemberRole::Former)
-            })
-    }
-
-    /// Returns the row with the new rules, and the status that a rollback restores.
-    fn new_row(&self) -> (Row, NodeStatus) {
-        let mut status = self.status.clone();
-        if let Some(membership) = &self.membership {
-            status.row = membership.readdress(&status.row, &self.scope.nodes);
-        }
-        let mut row = self.after.row(&self.scope, self.node, &status.row);
-        keep_other_paths(&mut row, &status.row, &self.scope.nodes);
-        if super::membership::is_replaying(&status) {
-            row.rules = Some(self.after.for_replay(&self.scope, self.node).into());
-            status.row.rules = Some(self.before.for_replay(&self.scope, self.node).into());
-        }
-        (row, status)
-    }
 }
 
 /// Applies `rows` to the `hosts`, and moves those that fail to `failed`.
@@ -358,7 +363,7 @@ fn write_where_possible(
 fn notes(
     testbed: &dyn Testbed,
     edit: &RuleEdit<'_>,
-    hosts: &[Host],
+    hosts: &[Host<'_>],
     absent: &AbsentHosts,
 ) -> Vec<String> {
     let mut notes: Vec<String> = absent
@@ -378,7 +383,7 @@ fn notes(
             format!("`{name}` {state}, so it did not receive this change{rest}")
         })
         .collect();
-    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.status).collect();
+    let statuses: Vec<&NodeStatus> = hosts.iter().map(|host| &host.observed.status).collect();
     let others = unnamed_holders(&edit.scope, &statuses);
     if !others.is_empty() {
         notes.push(format!(
@@ -393,33 +398,33 @@ fn notes(
 /// second `heal` does not succeed without them.
 fn note_unhealed(
     nodes: &[Node],
-    hosts: &mut [Host],
+    hosts: &mut [Host<'_>],
     unreachable: &BTreeSet<NodeName>,
 ) -> BTreeSet<NodeName> {
     let known = hosts
         .iter()
-        .filter_map(|host| host.membership.as_ref())
+        .filter_map(|host| host.observed.membership.as_ref())
         .flat_map(|known| &known.members);
     let mut names: BTreeSet<NodeName> = known
         .filter(|member| member.role == MemberRole::Former)
         .map(|member| member.node.name.clone())
         .collect();
     // Without a network, an earlier `heal` may have left these hosts nothing to remember with.
-    if hosts
-        .iter()
-        .all(|host| !has_network(&host.status) && host.before.partitions().next().is_none())
-    {
+    if hosts.iter().all(|host| {
+        !has_network(&host.observed.status) && host.observed.rules.partitions().next().is_none()
+    }) {
         names.extend(unreachable.iter().cloned());
     }
     let mut missed = BTreeSet::new();
-    for alike in hosts.chunk_by(|a, b| a.before.is_alike(&b.before) && a.scope == b.scope) {
+    for alike in
+        hosts.chunk_by(|a, b| a.observed.rules.is_alike(&b.observed.rules) && a.scope == b.scope)
+    {
         let Host {
-            before,
+            observed,
             after,
             scope,
-            ..
         } = &alike[0];
-        for (from, _) in after.healed_paths(before, scope) {
+        for (from, _) in after.healed_paths(&observed.rules, scope) {
             let name = &scope.nodes[from].name;
             if from >= nodes.len() || unreachable.contains(name) {
                 missed.insert(name.clone());

@@ -100,8 +100,8 @@ pub fn measure_in_force(
     }
     let mut before = TestbedStatus::query(testbed.testbed())?;
     let status = testbed.survey()?;
-    let undelayed = testbed.undelayed(&status, before.answers());
-    before.silent.extend(undelayed);
+    let differences = testbed.differences(&status, before.answers());
+    before.silent.extend(differences);
     let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
     let mut options = (settings.options)(&applied);
     if testbed.testbed().member_hosts().is_some() {

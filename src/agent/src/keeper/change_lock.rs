@@ -5,12 +5,9 @@
 
 use std::time::SystemTime;
 
-use serde_json::Value;
-
 use super::AgentDaemon;
-use crate::hold_request::{DelayHolder, HoldRequest};
+use crate::hold_request::DelayHolder;
 use crate::protocol::{Request, Response};
-use crate::request_failure::RequestFailure;
 use longhaul_core::sanitize::OneLine;
 
 #[derive(Debug)]
@@ -20,68 +17,45 @@ pub(super) struct NodeChangeLock {
     since: SystemTime,
 }
 
-/// The requests that change the node or its timeline.
-const CHANGES: [&str; 6] = [
-    "apply",
-    "clear",
-    "replay",
-    "begin_replay",
-    "stop_replay",
-    "take_up",
-];
-
 impl AgentDaemon<'_> {
-    /// Answers lock and hold requests, and rejects changes while another session has the lock.
-    /// Returns `None` for all other requests.
+    /// Answers lock requests, and rejects changes while another session has the lock. Returns
+    /// `None` for all other requests.
     pub(super) fn answer_lock_request(
         &mut self,
         session: u64,
-        request: &Value,
+        request: &Request,
     ) -> Option<Response> {
-        let name = request
-            .as_str()
-            .or_else(|| request.as_object()?.keys().next().map(String::as_str))?;
-        match name {
-            "reserve" => {
-                let by = match longhaul_core::json::from_value(request.clone()) {
-                    Ok(Request::Reserve { by }) => by,
-                    Ok(_) => {
-                        return Some(Response::Failed(RequestFailure::unknown_request("reserve")));
-                    }
-                    Err(error) => {
-                        return Some(Response::Failed(RequestFailure::unknown_request(error)));
-                    }
-                };
-                Some(self.taken_by_other(session).unwrap_or_else(|| {
-                    self.lock = Some(NodeChangeLock {
-                        session,
-                        by: OneLine(by).to_string(),
-                        since: SystemTime::now(),
-                    });
-                    Response::Reserved
-                }))
+        match (request, self.taken_by_other(session)) {
+            (Request::Reserve { .. }, Some(taken)) => Some(taken),
+            (Request::Reserve { by }, None) => {
+                self.lock = Some(NodeChangeLock {
+                    session,
+                    by: OneLine(by).to_string(),
+                    since: SystemTime::now(),
+                });
+                Some(Response::Reserved)
             }
-            "hold" => Some(match longhaul_core::json::from_value(request.clone()) {
-                Ok(HoldRequest::Hold(holder)) => self.hold(session, holder),
-                Err(error) => Response::Failed(RequestFailure::unknown_request(error)),
-            }),
-            "release" => {
+            (Request::Release, _) => {
                 self.release_lock(session);
                 Some(Response::Released)
             }
-            name if CHANGES.contains(&name) => {
-                self.taken_by_other(session).map(|taken| match taken {
-                    Response::Taken { by, since } => Response::Failed(
-                        format!("the node is being changed by {by} since {since}").into(),
-                    ),
-                    other => other,
-                })
+            (
+                Request::Apply { .. }
+                | Request::Clear
+                | Request::Replay(_)
+                | Request::BeginReplay { .. }
+                | Request::StopReplay
+                | Request::TakeUp(_),
+                Some(Response::Taken { by, since }),
+            ) => {
+                let message = format!("the node is being changed by {by} since {since}");
+                Some(Response::Failed(message.into()))
             }
             _ => None,
         }
     }
 
-    fn hold(&mut self, session: u64, holder: DelayHolder) -> Response {
+    pub(super) fn hold(&mut self, session: u64, holder: DelayHolder) -> Response {
         let mut holds = self.holds.values();
         if let Some((other, since)) = holds.find(|(other, _)| other.token != holder.token) {
             return Response::Taken {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::{AgentDaemon, PendingRequest};
 use crate::host_protocol::{HostSettings, MemberStatus};
 use crate::kernel_node::{sender_time, uptime};
@@ -19,8 +17,8 @@ impl AgentDaemon<'_> {
         self.host.settings().membership.is_some()
     }
 
-    /// Stores new settings, and returns the request that passes them on to the worker.
-    pub(super) fn configure(&mut self, mut settings: HostSettings) -> Value {
+    /// Stores new settings, and returns those for the worker.
+    pub(super) fn configure(&mut self, mut settings: HostSettings) -> HostSettings {
         let has_delays = self.reconciler.desired.is_some();
         if has_delays && settings.is_addition {
             settings.add(self.host.settings());
@@ -33,10 +31,10 @@ impl AgentDaemon<'_> {
                 self.reconciler.interface_index = self.host.index();
             }
         }
-        json!(Request::Configure(Box::new(self.host.settings().clone())))
+        self.host.settings().clone()
     }
 
-    pub(super) fn add_member_status(&mut self, response: &mut Value) {
+    pub(super) fn add_member_status(&mut self, response: &mut Response) {
         let end = self
             .leases
             .detached_until()
@@ -46,9 +44,9 @@ impl AgentDaemon<'_> {
         let end_ms = left.map(|left| Expiry::at(sender_time(settings).time() + left).0);
         if self.reconciler.desired.is_some()
             && settings.membership.is_some()
-            && let Some(status) = response.get_mut("status")
+            && let Response::Status(status) = response
         {
-            status["member"] = json!(MemberStatus {
+            status.member = Some(MemberStatus {
                 settings: settings.clone(),
                 end_ms,
             });
@@ -73,9 +71,9 @@ impl AgentDaemon<'_> {
             return false;
         }
         if self.is_member() {
-            self.send(PendingRequest::EndNetwork, json!(Request::EndNetwork));
+            self.send(PendingRequest::EndNetwork, Request::EndNetwork);
         } else if self.leases.wanted(now) {
-            self.send(PendingRequest::EndNetwork, json!(Request::Clear));
+            self.send(PendingRequest::EndNetwork, Request::Clear);
         } else {
             return false;
         }
@@ -91,32 +89,25 @@ impl AgentDaemon<'_> {
         has_rules
     }
 
-    /// Fixes the ends of the rules in a request, so that a new worker keeps to the same times.
-    pub(super) fn note_ends(&mut self, request: &Value) {
-        let stored = request
-            .pointer("/apply/row/rules")
-            .or_else(|| request.pointer("/replay/steps/0/change/whole/rules"));
+    /// Fixes the ends of the rules in a row, so that a new worker keeps to the same times.
+    pub(super) fn note_ends(&mut self, row: Option<&Row>) {
         // The worker rejects rules that cannot be read.
-        let row = Row {
-            rules: stored.and_then(|stored| longhaul_core::json::from_ref(stored).ok()),
-            ..Row::default()
-        };
-        let rules = NodeRules::read_any(&row).unwrap_or_default();
+        let rules = row.and_then(|row| NodeRules::read_any(row).unwrap_or_default());
         let now = sender_time(self.host.settings());
         *self.host.timer() = self.host.timer().with_rules(rules, now, uptime());
     }
 
-    pub(super) fn handle_network_end(&mut self, response: Value, now: LeaseTime) {
-        match longhaul_core::json::from_value(response) {
-            Ok(Response::HandedOver {
+    pub(super) fn handle_network_end(&mut self, response: Response, now: LeaseTime) {
+        match response {
+            Response::HandedOver {
                 wanted: Some(rules),
                 seconds: Some(seconds),
-            }) => {
-                self.reconciler.applied(json!(rules));
+            } => {
+                self.reconciler.applied(*rules);
                 self.leases
                     .keep_rules_until(now + Duration::from_secs(seconds));
             }
-            Ok(Response::HandedOver { .. } | Response::Cleared { .. }) => {
+            Response::HandedOver { .. } | Response::Cleared { .. } => {
                 self.reconciler.desired = None;
             }
             _ if self.postpone_end(now) => self.reconciler.needs_check = true,

@@ -3,15 +3,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde_json::{Value, json};
-
 use super::request_forwarding::{PendingRequest, failure};
 use super::saved_replay::{SavedReplay, continues_replay, last_switch_ns};
 use super::{AgentDaemon, LeaseTime};
 use crate::heartbeat::HeartbeatStatus;
 use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::watchdog::WatchdogProcess;
-use crate::protocol::ALL_INTERFACES;
+use crate::protocol::{ALL_INTERFACES, ReplayRequest, Request, Response};
 use crate::replay::now_ns;
 use crate::worker_restarts;
 
@@ -28,7 +26,7 @@ pub(super) struct Reconciler {
     /// The impairments that sessions have requested, if any.
     pub(super) desired: Option<DesiredState>,
     /// A timeline that was accepted and is ready to start.
-    accepted_timeline: Option<String>,
+    accepted_timeline: Option<ReplayRequest>,
     /// The interface's index at the last check.
     pub(super) interface_index: Option<u32>,
     /// True if an interface has changed or an apply request has failed since the last check.
@@ -53,7 +51,7 @@ pub(super) struct DesiredState {
 
 #[derive(Debug)]
 enum DesiredImpairments {
-    Row(Value),
+    Row(Request),
     Timeline(SavedReplay),
 }
 
@@ -83,7 +81,7 @@ impl DesiredState {
 }
 
 impl Reconciler {
-    pub(super) fn applied(&mut self, request: Value) {
+    pub(super) fn applied(&mut self, request: Request) {
         if let Some(replay) = self.timeline().filter(|_| continues_replay(&request)) {
             return replay.set_rules(request);
         }
@@ -93,9 +91,9 @@ impl Reconciler {
     }
 
     /// Records that a timeline was accepted or refused. Either way, any earlier replay has ended.
-    pub(super) fn ordered(&mut self, order: String, response: &Value) {
+    pub(super) fn ordered(&mut self, order: ReplayRequest, response: &Response) {
         self.stopped(response);
-        self.accepted_timeline = response.get("replaying").map(|_| order);
+        self.accepted_timeline = matches!(response, Response::Replaying { .. }).then_some(order);
     }
 
     /// Records that the most recently accepted timeline starts or restarts.
@@ -117,7 +115,7 @@ impl Reconciler {
 
     /// Records the end of a replay, if there was one. The impairments of its last applied step
     /// become the desired state.
-    pub(super) fn stopped(&mut self, response: &Value) {
+    pub(super) fn stopped(&mut self, response: &Response) {
         self.accepted_timeline = None;
         let Some(replay) = self.timeline() else {
             return;
@@ -143,7 +141,7 @@ impl Reconciler {
 
     /// Records the result of reapplying the desired state. After a failure, the next attempt is at
     /// `next`.
-    pub(super) fn reapplied(&mut self, response: &Value, next: LeaseTime) {
+    pub(super) fn reapplied(&mut self, response: &Response, next: LeaseTime) {
         let Some(desired) = &mut self.desired else {
             return;
         };
@@ -164,7 +162,7 @@ impl Reconciler {
     }
 
     /// Removes the desired state, and returns the request that would apply it.
-    pub(super) fn hand_over(&mut self) -> Option<Value> {
+    pub(super) fn hand_over(&mut self) -> Option<Request> {
         self.retry_at = None;
         match self.desired.take()?.state {
             DesiredImpairments::Row(request) => Some(request),
@@ -218,25 +216,19 @@ impl Reconciler {
 
     /// Adds the worker restarts to a status response, and a note if the desired impairments are not
     /// applied.
-    pub(super) fn extend_status(&self, response: &mut Value) {
+    pub(super) fn extend_status(&self, response: &mut Response) {
         let missing = self
             .missing()
             .map(|why| format!("the node's delays are not in place: {why}"));
-        if let (Some(Value::String(message)), Some(missing)) =
-            (response.pointer_mut("/failed/message"), &missing)
-        {
-            *message = format!("{message}; {missing}");
-        }
-        let Some(status) = response.get_mut("status").and_then(Value::as_object_mut) else {
-            return;
-        };
-        if !self.restarts.is_empty() {
-            status.insert("restarts".to_owned(), json!(self.restarts));
-        }
-        if let (Some(missing), Some(Value::Array(differences))) =
-            (missing, status.get_mut("differences"))
-        {
-            differences.push(json!(missing));
+        match (response, missing) {
+            (Response::Failed(failure), Some(missing)) => {
+                failure.message = format!("{}; {missing}", failure.message)
+            }
+            (Response::Status(status), missing) => {
+                status.restarts.clone_from(&self.restarts);
+                status.differences.extend(missing);
+            }
+            _ => {}
         }
     }
 }
@@ -272,7 +264,12 @@ impl AgentDaemon<'_> {
 
     /// Checks for changes to the interface, and reapplies the desired state if it is due.
     pub(super) fn reconcile(&mut self, now: LeaseTime) {
-        if std::mem::take(&mut self.reconciler.needs_check) {
+        // A check that is under way may have looked before the latest change.
+        let is_checking = self
+            .pending
+            .values()
+            .any(|pending| *pending == PendingRequest::Check);
+        if !is_checking && std::mem::take(&mut self.reconciler.needs_check) {
             let index = self.host.index();
             let before = std::mem::replace(&mut self.reconciler.interface_index, index);
             let interface = self.config.interface.clone();
@@ -297,7 +294,7 @@ impl AgentDaemon<'_> {
                 _ if self.reconciler.missing().is_some() => {
                     self.reconciler.retry_at = Some(now + self.hang_timeout / 10);
                 }
-                _ => self.send_once(PendingRequest::Check, "status".into()),
+                _ => self.send_once(PendingRequest::Check, Request::Status),
             }
         }
         if self
@@ -317,7 +314,7 @@ impl AgentDaemon<'_> {
     }
 
     /// Sends one of the keeper's own requests, unless one of the same kind is already pending.
-    fn send_once(&mut self, pending: PendingRequest, request: Value) {
+    fn send_once(&mut self, pending: PendingRequest, request: Request) {
         if !self.pending.values().any(|other| *other == pending) {
             self.send(pending, request);
         }
@@ -325,14 +322,15 @@ impl AgentDaemon<'_> {
 
     /// Handles the worker's response to an integrity check, and replaces the worker if the applied
     /// delays are no longer intact.
-    pub(super) fn handle_check(&mut self, response: &Value) {
+    pub(super) fn handle_check(&mut self, response: &Response) {
         if self.reconciler.desired.is_none() || self.reconciler.missing().is_some() {
             return;
         }
-        let differences = response
-            .pointer("/status/differences")
-            .and_then(Value::as_array);
-        match (failure(response), differences.map_or(0, Vec::len)) {
+        let differences = match response {
+            Response::Status(status) => status.differences.len(),
+            _ => 0,
+        };
+        match (failure(response), differences) {
             (None, 0) => {}
             (None, count) => self.lose_worker(Some(&format!(
                 "another program changed {count} of longhaul's traffic control objects"
@@ -379,7 +377,7 @@ impl AgentDaemon<'_> {
                     return false;
                 }
                 self.reconciler.clear_progress = ClearProgress::UnderWay;
-                self.send(PendingRequest::Clear, "clear".into());
+                self.send(PendingRequest::Clear, Request::Clear);
             }
         }
         false

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use longhaul_core::log::{LogLine, OrLog, Verbosity};
-use serde::Serialize;
-use serde_json::Value;
 
 use super::saved_replay::continues_replay;
 use super::{AgentDaemon, LeaseTime};
+use crate::hold_request::HoldRequest;
+use crate::protocol::ReplayRequest;
 use crate::protocol::{
     CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
 };
-use crate::replay_steps::ForwardedReplay;
 use crate::request_failure::RequestFailure;
+use crate::session::request_id;
 
 /// A request that the worker has yet to answer.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,10 +36,10 @@ pub(super) enum PendingRequest {
 /// The kind of a session's request, with the data that the keeper needs from it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum RequestKind {
-    /// Applies impairments to the node. Contains the whole request as JSON.
-    Apply(Value),
+    /// Applies impairments to the node. Contains the whole request.
+    Apply(Box<Request>),
     Clear,
-    Replay(String),
+    Replay(Box<ReplayRequest>),
     /// Starts the most recently accepted timeline at this time.
     Begin(u64),
     Stop,
@@ -51,20 +51,15 @@ pub(super) enum RequestKind {
 }
 
 impl RequestKind {
-    fn classify(request: &Value) -> Self {
-        let Some((name, body)) = request.as_object().and_then(|object| object.iter().next()) else {
-            return match request.as_str() {
-                Some("clear") => Self::Clear,
-                Some("status") => Self::Status,
-                Some("stop_replay") => Self::Stop,
-                _ => Self::Other,
-            };
-        };
-        match (name.as_str(), body["start_realtime_ns"].as_u64()) {
-            ("apply", _) => Self::Apply(request.clone()),
-            ("switches", _) => Self::Switches,
-            ("replay", _) => Self::Replay(body.to_string()),
-            ("begin_replay", Some(start_ns)) => Self::Begin(start_ns),
+    fn classify(request: &Request) -> Self {
+        match request {
+            Request::Apply { .. } => Self::Apply(Box::new(request.clone())),
+            Request::Clear => Self::Clear,
+            Request::Replay(order) => Self::Replay(Box::new(order.clone())),
+            Request::BeginReplay { start_realtime_ns } => Self::Begin(*start_realtime_ns),
+            Request::StopReplay => Self::Stop,
+            Request::Switches { .. } => Self::Switches,
+            Request::Status => Self::Status,
             _ => Self::Other,
         }
     }
@@ -98,15 +93,22 @@ impl AgentDaemon<'_> {
         if let Some(line) = CancelMessage::read(line) {
             return self.cancel(session, line.cancel);
         }
-        if let Ok(message) = longhaul_core::json::from_slice(line) {
-            return self.handle_replay(session, message);
-        }
-        match longhaul_core::json::from_str::<RequestMessage<Value>>(&String::from_utf8_lossy(line))
+
+        let line = String::from_utf8_lossy(line);
+        if let Ok(RequestMessage {
+            id,
+            request: HoldRequest::Hold(holder),
+            ..
+        }) = longhaul_core::json::from_str(&line)
         {
-            Ok(line) => self.handle_request(session, line),
+            let response = self.hold(session, holder);
+            return self.answer(session, id, response);
+        }
+        match longhaul_core::json::from_str(&line) {
+            Ok(message) => self.handle_request(session, message),
             Err(error) => {
                 let failure = RequestFailure::unknown_request(error);
-                self.answer(session, 0, Response::Failed(failure));
+                self.answer(session, request_id(&line), Response::Failed(failure));
             }
         }
     }
@@ -130,22 +132,39 @@ impl AgentDaemon<'_> {
         }
     }
 
-    fn handle_replay(&mut self, session: u64, message: RequestMessage<ForwardedReplay>) {
-        let RequestMessage { id, request, log } = message;
-        // The keeper needs only the first step, which carries the rules.
-        let head = serde_json::json!({ "replay": { "steps": [request.replay.steps.first()] } });
-        if let Some(response) = self.answer_lock_request(session, &head) {
+    fn handle_request(&mut self, session: u64, message: RequestMessage<Request>) {
+        let RequestMessage {
+            id,
+            mut request,
+            log,
+        } = message;
+        if let Some(response) = self.answer_lock_request(session, &request) {
             return self.answer(session, id, response);
         }
-        let kind = match serde_json::to_string(&request.replay) {
-            Ok(text) => RequestKind::Replay(text),
-            Err(error) => {
-                let failure = RequestFailure::unknown_request(error);
-                return self.answer(session, id, Response::Failed(failure));
+
+        match &mut request {
+            Request::Detach { seconds } => {
+                let response = self.detach(session, Duration::from_secs(*seconds));
+                return self.answer(session, id, response);
             }
-        };
-        self.leases.hold(session);
-        self.note_ends(&head);
+            Request::HandOver => {
+                let response = self.hand_over();
+                return self.answer(session, id, response);
+            }
+            Request::Configure(settings) => **settings = self.configure(std::mem::take(settings)),
+            Request::Apply { row, .. } => {
+                self.leases.hold(session);
+                self.note_ends(Some(row));
+            }
+            Request::Replay(order) => {
+                self.leases.hold(session);
+                // The first step carries the rules.
+                self.note_ends(order.steps.first().as_ref().map(|step| step.change.row()));
+            }
+            _ => {}
+        }
+
+        let kind = RequestKind::classify(&request);
         self.send_logged(
             PendingRequest::Forwarded { session, id, kind },
             request,
@@ -153,51 +172,15 @@ impl AgentDaemon<'_> {
         );
     }
 
-    fn handle_request(&mut self, session: u64, mut line: RequestMessage<Value>) {
-        let id = line.id;
-        if let Some(response) = self.answer_lock_request(session, &line.request) {
-            return self.answer(session, id, response);
+    fn detach(&mut self, session: u64, stay: Duration) -> Response {
+        let stay = if self.is_member() {
+            self.leases.detach_now(session, stay, self.now())
+        } else {
+            self.leases.detach(session, stay)
+        };
+        Response::Detached {
+            seconds: stay.as_secs(),
         }
-        if line.request.get("detach").is_some() {
-            let response = match longhaul_core::json::from_value(line.request) {
-                Ok(Request::Detach { seconds }) => {
-                    let stay = Duration::from_secs(seconds);
-                    let stay = if self.is_member() {
-                        self.leases.detach_now(session, stay, self.now())
-                    } else {
-                        self.leases.detach(session, stay)
-                    };
-                    Response::Detached {
-                        seconds: stay.as_secs(),
-                    }
-                }
-                Ok(_) => Response::Failed(RequestFailure::unknown_request("detach")),
-                Err(error) => Response::Failed(RequestFailure::unknown_request(error)),
-            };
-            return self.answer(session, id, response);
-        }
-        if line.request == "hand_over" {
-            let response = self.hand_over();
-            return self.answer(session, id, response);
-        }
-        // The worker rejects settings that cannot be parsed.
-        if let Some(Ok(settings)) = line
-            .request
-            .get("configure")
-            .map(longhaul_core::json::from_ref)
-        {
-            line.request = self.configure(settings);
-        }
-        let kind = RequestKind::classify(&line.request);
-        if matches!(kind, RequestKind::Apply(_) | RequestKind::Replay(_)) {
-            self.leases.hold(session);
-            self.note_ends(&line.request);
-        }
-        self.send_logged(
-            PendingRequest::Forwarded { session, id, kind },
-            line.request,
-            line.log,
-        );
     }
 
     /// Returns a response with the node's desired impairments, and makes the keeper exit.
@@ -210,21 +193,16 @@ impl AgentDaemon<'_> {
         self.shutdown_reason = Some("the container's networks have changed");
         let wanted = self.reconciler.hand_over();
         Response::HandedOver {
-            wanted: wanted.and_then(|request| longhaul_core::json::from_value(request).ok()),
+            wanted: wanted.map(Box::new),
             seconds: left.map(|left| left.as_secs()),
         }
     }
 
-    pub(super) fn send(&mut self, pending: PendingRequest, request: Value) {
+    pub(super) fn send(&mut self, pending: PendingRequest, request: Request) {
         self.send_logged(pending, request, None);
     }
 
-    fn send_logged(
-        &mut self,
-        pending: PendingRequest,
-        request: impl Serialize,
-        log: Option<Verbosity>,
-    ) {
+    fn send_logged(&mut self, pending: PendingRequest, request: Request, log: Option<Verbosity>) {
         if self.worker.is_none() {
             self.start_worker().or_log("cannot start the worker");
         }
@@ -246,12 +224,12 @@ impl AgentDaemon<'_> {
 
     /// Completes a request that no worker will answer.
     pub(super) fn fail(&mut self, pending: PendingRequest, why: &str) {
-        let response = serde_json::json!(Response::Failed(why.into()));
+        let response = Response::Failed(why.into());
         self.complete(pending, response, Vec::new(), self.now());
     }
 
     pub(super) fn handle_response(&mut self, line: &[u8], now: LeaseTime) {
-        let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Value>>(line) else {
+        let Ok(line) = longhaul_core::json::from_slice::<ResponseMessage<Response>>(line) else {
             return;
         };
         if let Some(pending) = self.pending.remove(&line.id) {
@@ -262,7 +240,7 @@ impl AgentDaemon<'_> {
     fn complete(
         &mut self,
         pending: PendingRequest,
-        mut response: Value,
+        mut response: Response,
         log: Vec<LogLine>,
         now: LeaseTime,
     ) {
@@ -288,9 +266,9 @@ impl AgentDaemon<'_> {
 
     /// Updates the desired state from the response to a session's request, and adds the keeper's
     /// own information to the response.
-    fn track_response(&mut self, kind: RequestKind, response: &mut Value) {
+    fn track_response(&mut self, kind: RequestKind, response: &mut Response) {
         match (kind, failure(response)) {
-            (RequestKind::Apply(request), None) => self.reconciler.applied(request),
+            (RequestKind::Apply(request), None) => self.reconciler.applied(*request),
             // A failed apply may have made partial changes, so check that the delays are intact.
             (RequestKind::Apply(request), Some(_)) => {
                 if !continues_replay(&request) {
@@ -303,7 +281,7 @@ impl AgentDaemon<'_> {
                 self.reconciler.desired = None;
                 self.leases.cleared();
             }
-            (RequestKind::Replay(order), _) => self.reconciler.ordered(order, response),
+            (RequestKind::Replay(order), _) => self.reconciler.ordered(*order, response),
             (RequestKind::Begin(start_ns), None) => self.reconciler.begun(start_ns),
             (RequestKind::Stop, _) | (RequestKind::Clear, Some(_)) => {
                 self.reconciler.stopped(response);
@@ -314,7 +292,7 @@ impl AgentDaemon<'_> {
                         "{}: the replay has not resumed yet: {why}",
                         self.config.interface
                     );
-                    *response = serde_json::json!({ "failed": { "message": message } });
+                    *response = Response::Failed(message.into());
                 }
             }
             (RequestKind::Status, _) => {
@@ -327,12 +305,9 @@ impl AgentDaemon<'_> {
 }
 
 /// Returns the worker's error message if `response` is a failure.
-pub(super) fn failure(response: &Value) -> Option<String> {
-    response.get("failed").map(|failed| {
-        failed
-            .get("message")
-            .and_then(Value::as_str)
-            .unwrap_or("failed")
-            .to_owned()
-    })
+pub(super) fn failure(response: &Response) -> Option<String> {
+    match response {
+        Response::Failed(failure) => Some(failure.message.clone()),
+        _ => None,
+    }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 
-use netlink_packet_core::NetlinkPayload;
+use netlink_packet_core::{NetlinkBuffer, NetlinkPayload};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{LinkAttribute, LinkMessage};
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
@@ -13,6 +13,8 @@ use super::connection::read_messages;
 
 /// `RTMGRP_LINK`: the netlink multicast group for link changes.
 const LINKS: u32 = 1;
+/// `RTMGRP_TC`: the group for qdiscs, classes and filters.
+const TRAFFIC_CONTROL: u32 = 8;
 
 /// Listens for changes of links in the network namespace of the process that opened it.
 pub struct LinkMonitor {
@@ -29,8 +31,19 @@ pub struct LinkChange {
 
 impl LinkMonitor {
     pub fn open() -> io::Result<Self> {
+        Self::subscribe(LINKS)
+    }
+
+    /// Like [`open`](Self::open), but the removal of a qdisc, class or filter also counts as a
+    /// change of its link. Such a change has no name.
+    #[doc(hidden)]
+    pub fn open_with_removals() -> io::Result<Self> {
+        Self::subscribe(LINKS | TRAFFIC_CONTROL)
+    }
+
+    fn subscribe(groups: u32) -> io::Result<Self> {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
-        socket.bind(&SocketAddr::new(0, LINKS))?;
+        socket.bind(&SocketAddr::new(0, groups))?;
         socket.set_non_blocking(true)?;
         Ok(Self {
             socket,
@@ -66,6 +79,10 @@ impl LinkMonitor {
 }
 
 fn read(bytes: &[u8]) -> Option<Vec<LinkChange>> {
+    if let Some(removals) = read_removals(bytes) {
+        return Some(removals);
+    }
+
     let mut changes = Vec::new();
     for message in read_messages::<RouteNetlinkMessage>(bytes).ok()? {
         if let NetlinkPayload::InnerMessage(
@@ -90,4 +107,28 @@ fn change(link: &LinkMessage) -> LinkChange {
         index: link.header.index,
         name: name.unwrap_or_default(),
     }
+}
+
+/// Returns the removals among notifications of traffic control, or `None` for other notifications.
+/// Only headers are read, as the objects of other programs may have unknown attributes.
+fn read_removals(mut bytes: &[u8]) -> Option<Vec<LinkChange>> {
+    let mut changes = Vec::new();
+    while !bytes.is_empty() {
+        let message = NetlinkBuffer::new_checked(bytes).ok()?;
+        match message.message_type() {
+            libc::RTM_NEWLINK | libc::RTM_DELLINK => return None,
+            libc::RTM_DELQDISC | libc::RTM_DELTCLASS | libc::RTM_DELTFILTER => {
+                changes.push(LinkChange {
+                    // `tcm_ifindex` of `struct tcmsg`.
+                    index: u32::from_ne_bytes(message.payload().get(4..8)?.try_into().ok()?),
+                    name: String::new(),
+                })
+            }
+            _ => {}
+        }
+        bytes = bytes
+            .get((message.length() as usize).next_multiple_of(4)..)
+            .unwrap_or_default();
+    }
+    Some(changes)
 }

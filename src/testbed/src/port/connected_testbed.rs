@@ -260,7 +260,7 @@ impl ConnectedTestbed {
         let mut statuses = self.testbed.statuses()?;
         let survey = self.survey()?;
         for (node, why) in
-            self.undelayed(&survey, statuses.iter().map(|status| status.as_ref().ok()))
+            self.differences(&survey, statuses.iter().map(|status| status.as_ref().ok()))
         {
             if let Ok(status) = &mut statuses[node] {
                 status.differences.push(why);

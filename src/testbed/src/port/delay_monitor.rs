@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::SystemTime;
 
+use crate::NodeEvent;
+use crate::reconcile::Drift;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::sanitize::OneLine;
@@ -133,6 +135,22 @@ pub fn follow_restarts(testbed: &mut dyn Testbed) -> Result<Vec<MonitorEvent>, T
     let changes = sessions.follow()?;
     let events = changes.into_iter().map(|(node, change)| {
         let name = &testbed.nodes()[node].name;
+        let change = match change {
+            NodeEvent::Changed(change) => change,
+            NodeEvent::Repaired(drift) => {
+                let cause = match drift {
+                    Drift::OldAddress(peer) => {
+                        format!("did not delay the current addresses of `{peer}`")
+                    }
+                    Drift::MissedChange => "had missed a change".to_owned(),
+                    other => format!("had {other}"),
+                };
+                return MonitorEvent::Gap(DelayGap::now(
+                    name.clone(),
+                    format!("{cause}; its delays have been restored"),
+                ));
+            }
+        };
         let cause = match change {
             ContainerChange::Ended => {
                 return MonitorEvent::Note(format!(
@@ -153,9 +171,9 @@ pub fn follow_restarts(testbed: &mut dyn Testbed) -> Result<Vec<MonitorEvent>, T
                 gap.as_secs_f64()
             ),
             ContainerChange::Reconnected => {
-                "had no delays when it reconnected; its delays have been restored".to_owned()
+                "has reconnected; its delays have been restored".to_owned()
             }
-            ContainerChange::Failed(why) => format!("restarted without its delays: {why}"),
+            ContainerChange::Failed(why) => format!("could not be restored: {why}"),
         };
         MonitorEvent::Gap(DelayGap::now(name.clone(), cause))
     });

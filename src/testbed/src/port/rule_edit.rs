@@ -11,6 +11,7 @@ use super::{TestbedIdentity, mismatch, unreachable_nodes};
 use crate::apply::{backend_note, restore_request, same_backend};
 use crate::membership::is_replaying;
 use crate::node_operations::failure_of;
+use crate::reconcile::Drift;
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
@@ -19,10 +20,6 @@ use longhaul_network::intended::{
     NameScope, NetworkChanges, NetworkState, PathOverride, Regions, RuleChange, Rules,
 };
 use longhaul_shaping::{Row, Topology};
-
-/// The message for a node without delays in a testbed that should have some.
-pub(crate) const UNDELAYED: &str =
-    "no delays: it was started or connected after they were applied; apply them again";
 
 /// A change of the rules, with everything that its names refer to.
 #[derive(Debug)]
@@ -326,7 +323,7 @@ fn require_delays(
     match undelayed.first() {
         Some((node, _)) if !delayed.is_empty() => {
             let name = &testbed.nodes()[*node].name;
-            let message = format!("{} `{name}` has {UNDELAYED}", identity.noun);
+            let message = format!("{} `{name}` has {}", identity.noun, Drift::NoDelays);
             Err(TestbedError::new(ErrorKind::Node, message))
         }
         Some(_) if !testbed.keeps_delays() => Err(format!(

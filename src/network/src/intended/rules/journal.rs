@@ -22,7 +22,24 @@ pub(super) struct Journal {
     entries: Vec<Entry>,
     /// The peers that were away when a partition of theirs was healed.
     unhealed: BTreeSet<NodeName>,
+    /// Set while a peer that the last change did not reach may have earlier changes for the holder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    checkpoint: Option<Checkpoint>,
 }
+
+/// The rules after a change up to which the holder has missed nothing. The journal keeps all later
+/// entries, so a missed one can be put in its place among them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Checkpoint {
+    change: u64,
+    settings: Vec<PathSetting>,
+    cuts: Vec<ResolvedPartition>,
+    /// The later changes that the holder has seen.
+    seen: BTreeSet<u64>,
+}
+
+/// The hosts that a change reaches, with the copies that they had before it.
+type PresentHosts<'a> = BTreeMap<&'a NodeName, &'a Rules>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -53,6 +70,10 @@ impl Journal {
     }
 
     pub(super) fn selections(&mut self) -> impl Iterator<Item = &mut PathSelection> {
+        let saved = self.checkpoint.iter_mut().flat_map(|saved| {
+            let settings = saved.settings.iter_mut().map(|setting| &mut setting.paths);
+            settings.chain(saved.cuts.iter_mut().map(|cut| &mut cut.paths))
+        });
         self.entries
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
@@ -60,9 +81,11 @@ impl Journal {
                 | Operation::Cut(ResolvedPartition { paths, .. }) => Some(paths),
                 Operation::Heal(_) | Operation::Links(_) => None,
             })
+            .chain(saved)
     }
 
     pub(super) fn partitions(&mut self) -> impl Iterator<Item = &mut Partition> {
+        let saved = self.checkpoint.iter_mut().flat_map(|saved| &mut saved.cuts);
         self.entries
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
@@ -70,6 +93,7 @@ impl Journal {
                 Operation::Heal(stated) => stated.as_mut(),
                 Operation::Set(_) | Operation::Links(_) => None,
             })
+            .chain(saved.map(|cut| &mut cut.stated))
     }
 }
 
@@ -112,11 +136,13 @@ impl Rules {
 
     /// Prepares the copy of `holder` for a change among the hosts of `scope`, of which those
     /// that are `present` have caught up. `number` must exceed that of their last changes.
+    /// `are_all_present` is true if the holder knows no other member.
     pub fn begin_change(
         &mut self,
         holder: &NodeName,
         scope: &NameScope,
-        present: &BTreeSet<&NodeName>,
+        present: &PresentHosts<'_>,
+        are_all_present: bool,
         number: u64,
     ) {
         if self.journal.is_none() && self.is_standalone {
@@ -126,14 +152,23 @@ impl Rules {
                 paths.among = Some(members.clone());
             }
         }
+
+        let checkpoint = (!are_all_present).then(|| self.next_checkpoint(holder, present, number));
+        let settled = checkpoint.as_ref().map_or(u64::MAX, |saved| saved.change);
         let (mut entries, mut unhealed) = self
             .journal
             .take()
             .map(|journal| (journal.entries, journal.unhealed))
             .unwrap_or_default();
-        unhealed.retain(|name| !present.contains(name));
+        unhealed.retain(|name| !present.contains_key(name));
         for entry in entries.iter_mut().rev().skip(RECENT_ENTRIES) {
-            entry.recipients.retain(|name| !present.contains(name));
+            let change = entry.id.0;
+            if change <= settled {
+                // A host that catches up only now may be lost before it has stored its copy.
+                entry
+                    .recipients
+                    .retain(|name| !present.get(name).is_some_and(|copy| copy.has_seen(change)));
+            }
         }
         entries.retain(|entry| !entry.recipients.is_empty() && !self.has_dropped(&entry.operation));
         self.members = scope.nodes.iter().map(|node| node.name.clone()).collect();
@@ -142,7 +177,54 @@ impl Rules {
             last_change: number,
             unhealed,
             entries,
+            checkpoint,
         });
+    }
+
+    fn checkpoint(&self) -> Option<&Checkpoint> {
+        self.journal.as_ref()?.checkpoint.as_ref()
+    }
+
+    fn checkpoint_or_current(&self) -> Checkpoint {
+        self.checkpoint().cloned().unwrap_or_else(|| Checkpoint {
+            change: self.last_change(),
+            settings: self.settings.clone(),
+            cuts: self.cuts.clone(),
+            seen: BTreeSet::new(),
+        })
+    }
+
+    fn next_checkpoint(
+        &self,
+        holder: &NodeName,
+        present: &PresentHosts<'_>,
+        number: u64,
+    ) -> Checkpoint {
+        let mut checkpoint = self.checkpoint_or_current();
+        checkpoint.seen.insert(number);
+
+        // What the holder has not taken from these peers belongs to an earlier network.
+        let declined = present
+            .values()
+            .flat_map(|peer| self.missed_entries(holder, peer));
+        checkpoint.seen.extend(declined.map(|entry| entry.id.0));
+        checkpoint
+    }
+
+    fn has_seen(&self, change: u64) -> bool {
+        match self.checkpoint() {
+            Some(saved) => change <= saved.change || saved.seen.contains(&change),
+            None => change <= self.last_change(),
+        }
+    }
+
+    fn missed_entries<'a>(
+        &self,
+        holder: &NodeName,
+        peer: &'a Self,
+    ) -> impl Iterator<Item = &'a Entry> {
+        let entries = peer.journal.iter().flat_map(|journal| &journal.entries);
+        entries.filter(move |entry| !self.has_seen(entry.id.0) && entry.recipients.contains(holder))
     }
 
     /// Returns `true` if the rule that an operation added has ended or has been replaced.
@@ -228,17 +310,15 @@ impl Rules {
     /// Returns the copy of `holder` with the changes that named it, but only reached its `peers`.
     #[must_use]
     pub fn caught_up<'a>(
-        &'a self,
+        &self,
         holder: &NodeName,
         peers: impl IntoIterator<Item = &'a Self>,
     ) -> Self {
         let mut newest = self;
         let mut missed = BTreeMap::new();
         for peer in peers {
-            if let Some(journal) = &peer.journal {
-                let entries = journal.entries.iter().filter(|entry| {
-                    entry.id.0 > self.last_change() && entry.recipients.contains(holder)
-                });
+            if peer.journal.is_some() {
+                let entries = self.missed_entries(holder, peer);
                 missed.extend(entries.map(|entry| (entry.id, entry)));
             } else if self.journal.is_none()
                 && peer.version > newest.version
@@ -249,19 +329,52 @@ impl Rules {
                 newest = peer;
             }
         }
+
         let mut rules = newest.clone();
-        for entry in missed.into_values() {
-            rules.replay(entry.operation.clone());
-            rules.version += 1;
-            let journal = rules.journal.get_or_insert_with(|| Journal {
-                holder: holder.clone(),
-                last_change: 0,
-                unhealed: BTreeSet::new(),
-                entries: Vec::new(),
-            });
-            journal.last_change = entry.id.0;
-            journal.entries.push(entry.clone());
+        if !missed.is_empty() {
+            rules.insert_entries(holder, missed.into_values());
         }
         rules
+    }
+
+    /// Adds missed entries, and repeats all changes since the checkpoint in their order.
+    fn insert_entries<'a>(&mut self, holder: &NodeName, missed: impl Iterator<Item = &'a Entry>) {
+        let mut checkpoint = self.checkpoint_or_current();
+        let mut journal = self.journal.take().unwrap_or_else(|| Journal {
+            holder: holder.clone(),
+            last_change: 0,
+            unhealed: BTreeSet::new(),
+            entries: Vec::new(),
+            checkpoint: None,
+        });
+
+        // Rules that have ended must not return.
+        checkpoint
+            .settings
+            .retain(|setting| setting.until.is_none() || self.settings.contains(setting));
+        checkpoint
+            .cuts
+            .retain(|cut| cut.until.is_none() || self.cuts.contains(cut));
+        journal
+            .entries
+            .retain(|entry| !self.has_dropped(&entry.operation));
+
+        for entry in missed {
+            checkpoint.seen.insert(entry.id.0);
+            journal.last_change = journal.last_change.max(entry.id.0);
+            journal.entries.push(entry.clone());
+            self.version += 1;
+        }
+        journal.entries.sort_by_key(|entry| entry.id);
+
+        self.settings.clone_from(&checkpoint.settings);
+        self.cuts.clone_from(&checkpoint.cuts);
+        for entry in &journal.entries {
+            if entry.id.0 > checkpoint.change {
+                self.replay(entry.operation.clone());
+            }
+        }
+        journal.checkpoint = Some(checkpoint);
+        self.journal = Some(journal);
     }
 }

@@ -1,7 +1,6 @@
 //! Checks rules against a model that keeps the state of every path.
 #![allow(clippy::unwrap_used)]
 
-mod hosts;
 mod links;
 mod model;
 

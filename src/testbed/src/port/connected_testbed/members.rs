@@ -5,14 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use super::{ConnectedTestbed, NodeListing};
 use crate::TestbedError;
-use crate::membership::{has_network, left_behind, list, network_members, unnamed_holders};
+use crate::membership::{list, unnamed_holders};
 use crate::port::AdapterStatus;
-use crate::port::delay_monitor::has_delays;
-use crate::port::rule_edit::UNDELAYED;
+use crate::reconcile::Observation;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_network::intended::Rules;
-use longhaul_shaping::Row;
+use longhaul_network::intended::Expiry;
 
 /// The difference up to which the ends of several hosts count as one.
 const SAME_END: Duration = Duration::from_secs(2);
@@ -66,45 +64,43 @@ impl ConnectedTestbed {
         Ok((!names.is_empty()).then(|| list(&names, &statuses)))
     }
 
-    /// Finds the nodes that lack delays although the testbed should have some, each with the
-    /// reason. A node that did not answer has no status.
-    pub fn undelayed<'a>(
+    /// Finds the nodes that differ from their desired state, each with the difference. A node that
+    /// did not answer has no status.
+    pub fn differences<'a>(
         &self,
         adapter_status: &AdapterStatus,
         statuses: impl IntoIterator<Item = Option<&'a NodeStatus>>,
     ) -> BTreeMap<NodeIndex, String> {
-        let statuses: Vec<Option<&NodeStatus>> = statuses.into_iter().collect();
-        let agents: Vec<(NodeIndex, &NodeStatus)> = (0..)
-            .zip(&statuses)
+        let mut scope = self.scope();
+        for (node, current) in self
+            .testbed
+            .layout()
+            .iter()
+            .flat_map(|layout| &layout.moved)
+        {
+            scope.nodes[*node].clone_from(current);
+        }
+
+        let agents: Vec<(NodeIndex, &NodeStatus)> = statuses
+            .into_iter()
+            .enumerate()
             .filter(|(node, _)| self.testbed.has_agent(*node))
-            .filter_map(|(node, status)| Some((node, (*status)?)))
+            .filter_map(|(node, status)| Some((node, status?)))
             .collect();
-        let rules =
-            Rules::newest(statuses.iter().flatten().map(|status| &status.row)).unwrap_or_default();
-        let expects_network = adapter_status.expects_delays && !rules.is_standalone();
-        let expected = network_members(self.nodes(), agents.iter().map(|(_, status)| *status));
-        let stale = left_behind(self.nodes(), &agents).into_iter().map(|(node, peer)| (node, format!("an earlier network, which `{peer}` has left; apply the delays to all, or clear this host")));
-        let lacking = agents.into_iter().filter(|(node, status)| {
-            if expects_network || expected.contains(&self.nodes()[*node].name) {
-                return !has_network(status);
-            }
-            // A newcomer needs the network too, unless an overlapping list has given it rules.
-            if !expected.is_empty() {
-                return !has_network(status)
-                    && Rules::newest([&status.row]).is_ok_and(|own| own.is_empty());
-            }
-            // Without a network, only the nodes that a rule changes need to have anything.
-            !has_delays(status)
-                && !rules.is_empty()
-                && rules
-                    .row(&self.scope(), *node, &Row::default())
-                    .applied
-                    .is_some()
-        });
-        lacking
-            .map(|(node, _)| (node, UNDELAYED.to_owned()))
-            .chain(stale)
-            .collect()
+        let statuses = agents
+            .iter()
+            .map(|(node, status)| (*node, (*status).clone()));
+        match Observation::new(scope, statuses, Expiry::at(SystemTime::now())) {
+            Ok(observation) => observation
+                .differences(adapter_status.expects_delays)
+                .into_iter()
+                .map(|(node, drift)| (node, drift.to_string()))
+                .collect(),
+            Err(error) => agents
+                .iter()
+                .map(|(node, _)| (*node, error.to_string()))
+                .collect(),
+        }
     }
 }
 

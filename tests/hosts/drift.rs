@@ -1,0 +1,80 @@
+//! Hosts that differ from their desired state. The reconciler's simulation has the long sequences.
+
+use crate::fixture::in_own_namespaces;
+use crate::site::{APPLIED_MS, Layout, Site, assert_line};
+use longhaul_harness::{manual, wait_until};
+
+const NEW_ADDRESS: &str =
+    "ip address del 10.10.1.2/24 dev eth1; ip address add 10.10.1.22/24 dev eth1";
+
+#[test]
+fn missed_change_is_reported_and_outlasts_an_overlapping_list() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::TwoNetworks, 3);
+        site.run("apply net.csv --for 10m --hosts h1,h2,h3", 0);
+        site.fixture.go_offline(2);
+        site.run("set h3 h1 --delay 100ms --hosts h1,h3", 0);
+        site.fixture.come_online(2);
+        site.run("set h3 h2 --delay 150ms --hosts h2,h3", 0);
+
+        assert_line(
+            &site.run("status --hosts h1,h2,h3", 1),
+            &["h3", "missed a change"],
+        );
+        site.run("heal --hosts h1,h2,h3", 0);
+        site.run("status --hosts h1,h2,h3", 0);
+        site.assert_triangle([APPLIED_MS, 150.0, 200.0]);
+    });
+}
+
+#[test]
+fn changed_address_is_reported_until_the_next_change() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        site.run("apply net.csv --for 10m --hosts h1,h2", 0);
+        site.shell_on(1, NEW_ADDRESS);
+
+        assert_line(
+            &site.run("status --hosts h1,h2", 1),
+            &["h1", "an old address of `h2`"],
+        );
+        site.run("heal --hosts h1,h2", 0);
+        site.run("status --hosts h1,h2", 0);
+        site.assert_destination(0, "10.10.1.22", APPLIED_MS);
+    });
+}
+
+#[test]
+fn holder_follows_a_changed_address() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        let _holder = site.hold("h1,h2");
+        site.shell_on(1, NEW_ADDRESS);
+
+        wait_until("h1 is repaired", || {
+            site.try_run("status --hosts h1,h2").0 == Some(0)
+        });
+        site.assert_destination(0, "10.10.1.22", APPLIED_MS);
+    });
+}
+
+#[test]
+fn deleted_filters_return() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 2);
+        // Beside another program's filter, longhaul uses filters too.
+        site.shell_on(0, "tc qdisc add dev eth0 clsact");
+        site.shell_on(
+            0,
+            "tc filter add dev eth0 egress protocol ip u32 match ip dst 192.0.2.9 classid 1:1",
+        );
+        site.run("apply net.csv --for 10m --hosts h1,h2", 0);
+
+        site.shell_on(0, "tc qdisc del dev eth0 clsact");
+        site.wait_for_round_trip(0, 1, APPLIED_MS);
+        assert_line(
+            &site.run("status --hosts h1,h2", 0),
+            &["another program changed"],
+        );
+    });
+}
