@@ -11,7 +11,6 @@ use nix::sys::signal::SigSet;
 
 use super::reconciler::{DelayOwner, Reconciler};
 use longhaul_agent::process_control::{leave_starter, set_name};
-use longhaul_core::child::Start;
 use longhaul_core::log::OrLog;
 use longhaul_core::program::version;
 use longhaul_sessions::delay_record::{DelayRecord, ListedContainer, LockedRecord};

@@ -8,7 +8,7 @@ use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::NodeClocks;
 use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
-use longhaul_testbed::{Testbed, TestbedError};
+use longhaul_testbed::TestbedError;
 
 /// Limits for measuring a host's clock: the number of readings, and the time after which no new
 /// round of readings starts.

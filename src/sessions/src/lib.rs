@@ -46,16 +46,12 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 pub use self::agent_pods::follow_pods;
-pub use self::connector::connect_target;
-pub use self::connector::starts;
-pub use self::panic_cleanup::clean_all;
-pub use self::panic_cleanup::sweep_hosts;
+pub use self::connector::{connect_target, starts};
+pub use self::panic_cleanup::{clean_all, sweep_hosts};
 pub use self::ssh::RemoteShell;
 pub use self::ssh_login::{BackgroundLogin, Login};
 pub use self::ssh_scripts::MARK;
 pub use self::stderr_tail::StderrTail;
-use longhaul_testbed::layout::HostLayout;
-use longhaul_testbed::{Sessions, Testbed, TestbedError};
 
 use self::agent_upgrade::SessionStarter;
 use self::agentless_hosts::NO_AGENT;
@@ -70,8 +66,10 @@ use crate::inventory::{Host, HostAccess, Inventory};
 use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::InterfaceInfo;
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 use longhaul_testbed::port::ConnectPurpose;
+use longhaul_testbed::{Sessions, TestbedError};
 
 /// Timeout from the start of ssh to the first answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

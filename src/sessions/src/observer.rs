@@ -8,7 +8,7 @@ use longhaul_agent::protocol::{Request, RequestMessage};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
-use longhaul_testbed::{MeasurementStart, Sessions, Testbed, TestbedError};
+use longhaul_testbed::{MeasurementStart, Sessions, TestbedError};
 
 /// Upper bound on the interval between pings to an agent whose response is awaited.
 const MAX_PING_INTERVAL: Duration = Duration::from_millis(500);

@@ -5,7 +5,7 @@ use crate::error::system;
 use nix::unistd::{AccessFlags, Uid, access};
 use std::fs::{self};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 

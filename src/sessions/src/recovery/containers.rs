@@ -17,7 +17,7 @@ use longhaul_testbed::apply::same_backend;
 use longhaul_testbed::membership::is_replaying;
 use longhaul_testbed::node_link::{Attempt, Backoff};
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
-use longhaul_testbed::{ContainerChange, NodeEvent, Sessions, Testbed, TestbedError};
+use longhaul_testbed::{ContainerChange, NodeEvent, TestbedError};
 
 /// Interval between checks of the containers' interfaces; also the timeout of a check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

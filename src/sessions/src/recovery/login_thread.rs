@@ -19,7 +19,7 @@ use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_link::{Attempt, Backoff, NodeLink};
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
-use longhaul_testbed::{Sessions, Testbed, TestbedError};
+use longhaul_testbed::{Sessions, TestbedError};
 
 const PING_INTERVAL: Duration = Duration::from_millis(500);
 

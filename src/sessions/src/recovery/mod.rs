@@ -20,7 +20,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::node_link::{Attempt, Backoff, NodeLink};
 use longhaul_testbed::node_loss::LossKind;
 use longhaul_testbed::reconcile::HeldDelays;
-use longhaul_testbed::{ContainerChange, NodeEvent, Testbed, TestbedError};
+use longhaul_testbed::{ContainerChange, NodeEvent, TestbedError};
 
 type NodeEvents = Vec<(NodeIndex, NodeEvent)>;
 

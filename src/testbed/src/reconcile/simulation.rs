@@ -211,7 +211,7 @@ impl World {
             }
         }
 
-        let delay = RULE_FIELDS
+        let delay = *RULE_FIELDS
             .iter()
             .find(|field| field.name == "delay")
             .unwrap();
