@@ -39,7 +39,7 @@ fn containers_need_no_inventory_or_matrix() {
     in_own_namespaces(|| {
         let engine = three();
         let run = |line: &str| assert_exit(&engine.run(&line.split(' ').collect::<Vec<_>>()), 0);
-        let (printed, notes) = run("set --containers one,two one two --rtt 50ms --for 10m");
+        let (printed, notes) = run("set -v --containers one,two one two --rtt 50ms --for 10m");
         assert!((printed + &notes).contains("10.77.0.3"), "{notes}");
         wait_until("the path is delayed", || {
             is_about(engine.ping_ms("one", "two"), 50.0)

@@ -122,7 +122,7 @@ fn detached_delays_can_be_managed_until_they_expire() {
             let (text, _) =
                 fixture.run_expecting(&[&["set", "--hosts", "edge.yaml"], args].concat(), 0);
             assert!(text.contains("set on testbed `edge`"), "{text}");
-            let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 0);
+            let (table, _) = fixture.run_expecting(&["status", "-v", "--hosts", "edge.yaml"], 0);
             table
         };
         let table = set(&["n1", "n3", "--delay", "150ms"]);

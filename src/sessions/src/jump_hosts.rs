@@ -38,7 +38,7 @@ pub(super) fn try_each_once(
         let first = hosts[group[0]].clone();
         let sender = sender.clone();
         io_thread("jump", move || {
-            drop(sender.send((group, ssh.read_boot_id(&first))))
+            drop(sender.send((group, ssh.read_boot_id(&first))));
         })
         .or_log("cannot start a thread to try a jump host");
     }

@@ -129,6 +129,13 @@ impl MemberState {
             return stored;
         }
         let current = self.layout.updated_addresses(node, stored.clone(), &found);
+        if self.purpose == ConnectPurpose::Change && !is_holding {
+            // Peers recognise the hosts of a list by their addresses, so a vanished one must stay.
+            stored.retain(|address| {
+                !self.layout.owners.contains_key(address) && !current.contains(address)
+            });
+            return [current, stored].concat();
+        }
         if self.purpose != ConnectPurpose::Inspect {
             return current;
         }

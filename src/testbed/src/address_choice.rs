@@ -114,14 +114,29 @@ impl HostLayout {
         let mut added = found.to_vec();
         added.retain(|address| !stored.contains(address));
 
-        let is_public = |address| self.hosts[node].public.contains(&address);
-        stored.retain(|address| match self.owners.get(address) {
-            Some(owner) => owner.is_none_or(|owner| owner == node),
-            None => {
-                is_public(*address) || added.iter().all(|new| new.is_ipv6() != address.is_ipv6())
+        let mut still_named = Vec::new();
+        stored.retain(|address| {
+            if let Some(owner) = self.owners.get(address) {
+                return owner.is_none_or(|owner| owner == node);
             }
+
+            let is_replaced = added
+                .iter()
+                .any(|new| self.owners.contains_key(new) && new.is_ipv6() == address.is_ipv6());
+            if !is_replaced || !self.hosts[node].public.contains(address) {
+                return !is_replaced;
+            }
+            // A former address that the host's name still resolves to looks like one of NAT.
+            let mut routes = self
+                .peers(node)
+                .filter_map(|(_, peer)| peer.survey.routes.get(address));
+            let is_translated = routes.all(|route| route.gateway.is_some());
+            if !is_translated {
+                still_named.push(*address);
+            }
+            is_translated
         });
-        [stored, added].concat()
+        [stored, added, still_named].concat()
     }
 
     /// Returns the addresses to impair, with the best one for probes first. For a host behind

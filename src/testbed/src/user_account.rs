@@ -58,6 +58,7 @@ impl UserAccount {
     }
 
     /// Returns the account for use in a user namespace that has a single user.
+    #[must_use]
     pub fn simulated(self) -> Self {
         Self {
             is_mapped: false,

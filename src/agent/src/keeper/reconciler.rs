@@ -222,7 +222,7 @@ impl Reconciler {
             .map(|why| format!("the node's delays are not in place: {why}"));
         match (response, missing) {
             (Response::Failed(failure), Some(missing)) => {
-                failure.message = format!("{}; {missing}", failure.message)
+                failure.message = format!("{}; {missing}", failure.message);
             }
             (Response::Status(status), missing) => {
                 status.restarts.clone_from(&self.restarts);

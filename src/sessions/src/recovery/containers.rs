@@ -78,7 +78,7 @@ impl HostTestbed {
         }
 
         let needs_snapshot = self.recovery.held.is_empty();
-        self.hand_over(&Vec::from_iter(departures.keys().copied()))?;
+        self.hand_over(&departures.keys().copied().collect::<Vec<_>>())?;
         if needs_snapshot {
             self.take_snapshot()?;
         }
@@ -114,10 +114,10 @@ impl HostTestbed {
             match wanted.map(|wanted| *wanted) {
                 // The held row still has the paths to containers that are away.
                 Some(Request::Apply { row, .. }) if held.contains(node) => {
-                    held.adopt_rules(node, &row)
+                    held.adopt_rules(node, &row);
                 }
                 Some(Request::Apply { row, backend }) => {
-                    held.insert(node, row, backend, &self.nodes)
+                    held.insert(node, row, backend, &self.nodes);
                 }
                 _ => held.remove(node),
             }

@@ -122,7 +122,7 @@ fn read_removals(mut bytes: &[u8]) -> Option<Vec<LinkChange>> {
                     // `tcm_ifindex` of `struct tcmsg`.
                     index: u32::from_ne_bytes(message.payload().get(4..8)?.try_into().ok()?),
                     name: String::new(),
-                })
+                });
             }
             _ => {}
         }

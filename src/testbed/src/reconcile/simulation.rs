@@ -338,7 +338,7 @@ impl World {
             3 => {
                 self.nodes[node].ipv4 = Some(Ipv4Addr::from(
                     0x0a01_0000 + u32::try_from(self.seconds).unwrap(),
-                ))
+                ));
             }
             4 if has_holder => self.reboot(node),
             5 if has_holder => self.hosts[node].refuses_holder ^= true,
