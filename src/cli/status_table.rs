@@ -38,7 +38,7 @@ pub(super) fn closing(statuses: &[Result<NodeStatus, String>], is_healthy: bool)
         .any(|status| !status.differences.is_empty())
     {
         messages.push(Message::pointer(
-            "try: `longhaul apply` with the same file, which restores the delays",
+            "try: `longhaul apply` with the same file, which restores the delays and removes all rules",
         ));
     }
 

@@ -78,3 +78,21 @@ fn deleted_filters_return() {
         );
     });
 }
+
+#[test]
+fn unrelated_change_does_not_hide_lost_rules() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::TwoNetworks, 3);
+        site.run("partition h3 h1 --one-way --hosts h1,h2,h3", 0);
+        site.fixture.shut_down(2);
+        site.fixture.boot(2);
+        site.run("set h1 h2 --delay 50ms --hosts h1,h2,h3", 0);
+
+        assert_line(
+            &site.run("status --hosts h1,h2,h3", 1),
+            &["h3", "other rules"],
+        );
+        site.run("partition h3 h1 --one-way --hosts h1,h2,h3", 0);
+        site.run("status --hosts h1,h2,h3", 0);
+    });
+}

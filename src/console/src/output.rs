@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use longhaul_core::message::{Message, Role};
 use longhaul_core::terminal;
 
-/// How much the user wants to read.
+/// The verbosity of the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     Quiet,
@@ -172,7 +172,7 @@ pub fn summarize(
     )
 }
 
-/// Like [`print()`], on standard error. A closed stream is ignored, as it must not prevent a clean-up.
+/// Like [`print()`], on standard error. A closed stream must not prevent a clean-up.
 pub fn eprint(messages: impl IntoIterator<Item: Into<Message>>) {
     let _ = write(
         &mut terminal::errors(),

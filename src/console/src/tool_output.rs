@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_are_told_from_progress() {
+    fn distinguishes_warnings_from_progress() {
         let unset =
             r#"time="2027-01-02T10:00:00Z" level=warning msg="The \"TAG\" variable is not set.""#;
         assert_eq!(

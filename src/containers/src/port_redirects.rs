@@ -1,4 +1,5 @@
-//! Installs the [routes to published ports](longhaul_sessions::engine::published_ports) in the containers, and reports
+//! Installs the [routes to published ports](longhaul_sessions::engine::published_ports) in the
+//! containers, and reports
 //! the packets that the machine relays nevertheless.
 
 use std::collections::{BTreeMap, BTreeSet};

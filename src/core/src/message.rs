@@ -11,7 +11,7 @@ pub enum Role {
     Detail,
     /// A remark for someone who is waiting at a terminal.
     Progress,
-    /// What the command has done or found.
+    /// An action or finding of the command.
     Result,
     /// A circumstance that matters only if the command fails.
     Context,
@@ -20,7 +20,7 @@ pub enum Role {
     /// A sign that the result is not what the user meant.
     Warning,
     Failure,
-    /// Where the details are, or how to get them.
+    /// A reference to the details.
     Pointer,
     /// The last line.
     Verdict,

@@ -1,5 +1,5 @@
-//! The testbed adapter for `--hosts` and `--containers`: lists of names, and inventories of longhaul
-//! and Ansible.
+//! The testbed adapter for `--hosts` and `--containers`: lists of names, and inventories of
+//! longhaul and Ansible.
 
 mod adapter;
 mod ansible;

@@ -1,4 +1,5 @@
-//! Starts and ends the [rejections](longhaul_testbed::rejection) of a lab, and lists them in its folder.
+//! Starts and ends the [rejections](longhaul_testbed::rejection) of a lab, and lists them
+//! in its folder.
 
 use std::fs::{self, File};
 use std::io;

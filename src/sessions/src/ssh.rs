@@ -67,7 +67,7 @@ enum HostTransport {
     Here,
 }
 
-/// What OpenSSH's configuration says about a host.
+/// The settings of a host in OpenSSH's configuration.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SshConfig {
     pub(super) host_name: Option<String>,

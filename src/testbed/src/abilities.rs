@@ -60,7 +60,7 @@ pub trait ProbePlanner {
 /// A function that blocks until a testbed has ended.
 pub type WaitForEndFn = Box<dyn FnOnce() + Send>;
 
-/// What has happened to a node while its delays were held.
+/// An event of a node whose delays are held.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeEvent {
     Changed(ContainerChange),

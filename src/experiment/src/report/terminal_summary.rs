@@ -32,7 +32,7 @@ pub struct TerminalSummary {
     tables: Vec<TerminalTable>,
     /// The legends, settings and caveats below the tables.
     after: String,
-    /// What the brief form shows below the tables.
+    /// The lines below the tables of the brief form.
     brief: Vec<Message>,
     pub(super) answer: Vec<String>,
 }

@@ -59,7 +59,7 @@ impl HostTestbed {
         Ok(gone.collect())
     }
 
-    /// Closes the sessions of departed containers, and leaves their delays to whoever holds them.
+    /// Closes the sessions of departed containers, and leaves their delays to the holder.
     pub(crate) fn drop_departed_containers(&mut self) -> Result<(), TestbedError> {
         for node in self.departures()?.into_keys() {
             let why = "the container has exited or left its network";
@@ -188,7 +188,7 @@ impl HostTestbed {
         back
     }
 
-    /// Updates the namespaces and addresses of the `awaited` containers, and returns those that run.
+    /// Updates the namespaces and addresses of the `awaited` containers. Returns those that run.
     fn locate_again(&mut self, awaited: &[NodeIndex]) -> Result<Vec<NodeIndex>, TestbedError> {
         let mut inventory = self.starter.inventory.clone();
         let found = LocalNamespaces::find_again(&mut inventory, &self.local)?;

@@ -31,6 +31,8 @@ pub enum Drift {
     EarlierNetwork(NodeName),
     #[error("missed a change that its peers have; the next `set`, `partition` or `heal` adds it")]
     MissedChange,
+    #[error("other rules than its peers list; repeat the last changes, or `clear` the hosts")]
+    OtherRules,
     #[error("an old address of `{0}`; the next `set`, `partition` or `heal` updates it")]
     OldAddress(NodeName),
     #[error("no delays on {0}, which now leads to a peer")]
@@ -163,14 +165,38 @@ impl Observation {
 
             let drift = match left.remove(node) {
                 Some(peer) => Some(Drift::EarlierNetwork(peer)),
+                None if lacks_delays && listed.is_standalone() && members.is_empty() => {
+                    Some(Drift::OtherRules)
+                }
                 None if lacks_delays => Some(Drift::NoDelays),
                 // Other testbeds have a process that gives all nodes the same rules.
                 None if observed.membership.is_none() => None,
-                None => self.drift(observed, &self.desired_rules(observed)),
+                None => self
+                    .drift(observed, &self.desired_rules(observed))
+                    .or_else(|| {
+                        self.lacks_listed_rules(observed, &listed)
+                            .then_some(Drift::OtherRules)
+                    }),
             };
             differences.extend(drift.map(|drift| (*node, drift)));
         }
         differences
+    }
+
+    /// Returns `true` if a node without a network disagrees with the rules of all nodes. Such a
+    /// node loses its journal with its last rule, so no journal need show the difference.
+    fn lacks_listed_rules(&self, observed: &ObservedNode, listed: &Rules) -> bool {
+        if has_network(&observed.status) {
+            return false;
+        }
+
+        let [own, listed] = [&observed.rules, listed].map(|rules| self.effect(observed, rules));
+        own.downlink != listed.downlink
+            || self
+                .scope
+                .nodes
+                .iter()
+                .any(|peer| own.to_node(peer) != listed.to_node(peer))
     }
 
     /// Compares a node that has delays with its `desired` rules and its peers' addresses.

@@ -45,7 +45,7 @@ fn scope(nodes: &[Node]) -> NameScope {
 #[derive(Default)]
 struct Host {
     status: NodeStatus,
-    /// Whether the host is unreachable for each of the two operators. The first runs the holder.
+    /// True for each of the two operators that cannot reach the host. The first runs the holder.
     is_away: [bool; 2],
     refuses_holder: bool,
     last_refusal: Option<Instant>,

@@ -203,7 +203,7 @@ impl Rules {
         let mut checkpoint = self.checkpoint_or_current();
         checkpoint.seen.insert(number);
 
-        // What the holder has not taken from these peers belongs to an earlier network.
+        // Entries that the holder has not taken from these peers belong to an earlier network.
         let declined = present
             .values()
             .flat_map(|peer| self.missed_entries(holder, peer));
