@@ -125,7 +125,7 @@ fn watch(
     output::print(
         out,
         [Message::new(
-            Role::Note,
+            Role::Warning,
             "press Ctrl-C to remove the delays",
         )],
     )?;

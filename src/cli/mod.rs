@@ -127,7 +127,7 @@ pub struct Cli {
     /// Print all details, and log each step to standard error; -vv logs more
     #[arg(short, long, global = true, action = clap::ArgAction::Count, display_order = 998)]
     verbose: u8,
-    /// Print only data, notes, warnings and failures
+    /// Print only data, warnings and failures
     #[arg(short, long, global = true, display_order = 998)]
     quiet: bool,
 }

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use longhaul_core::message::Message;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::units::Delay;
 use longhaul_formats::internal::cloud_selection;
 use longhaul_jobs::wrap::WrapSummary;
@@ -96,7 +96,11 @@ pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static 
 /// Returns the closing lines. A command that `is_interrupted` may not have come to send packets.
 pub(super) fn summary_lines(summary: &WrapSummary, is_interrupted: bool) -> Vec<Message> {
     let mut messages: Vec<_> = summary.warnings.iter().map(Message::warning).collect();
-    messages.extend(summary.lateness.note());
+    messages.extend(summary.lateness.note().map(|note| match note.role {
+        // No measurement shows the lateness here, so `--quiet` keeps it.
+        Role::Note => Message::warning(note.text.trim_start_matches("note: ")),
+        _ => note,
+    }));
 
     let is_idle =
         summary.impaired == Some([0, 0]) && summary.carried == 0 && summary.spared.is_empty();

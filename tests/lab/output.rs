@@ -128,6 +128,7 @@ fn commands_of_the_user() {
 
 #[test]
 fn experiments() {
+    skip_without_namespaces!();
     let commands = [
         "run plan.yaml --output one",
         "report one",

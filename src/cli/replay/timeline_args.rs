@@ -30,7 +30,7 @@ pub(in crate::cli) struct TimelineArgs {
     /// topology. With --every, the matrices to switch between
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Switch to the next matrix at this interval, such as 10m
+    /// Time until the next matrix, such as 10m
     #[arg(long, value_name = "DURATION", value_parser = parse_moment)]
     every: Option<Span>,
     /// Number of times to play the timeline, or `forever`

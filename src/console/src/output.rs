@@ -65,12 +65,12 @@ impl Printer {
 
     fn shows(&self, role: Role, occasion: Occasion) -> bool {
         let needed = match role {
-            Role::Note | Role::Warning | Role::Failure => Level::Quiet,
+            Role::Warning | Role::Failure => Level::Quiet,
             Role::Progress if occasion.columns.is_some() => Level::Normal,
             Role::Detail | Role::Progress => Level::Verbose,
             _ if occasion.has_failed => Level::Quiet,
             Role::Context => Level::Verbose,
-            Role::Result | Role::Pointer | Role::Verdict => Level::Normal,
+            Role::Result | Role::Note | Role::Pointer | Role::Verdict => Level::Normal,
         };
         self.level >= needed
     }
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn level_selects_the_messages_of_a_success() {
-        assert_eq!(summary(Level::Quiet, PIPE), "note warning failure");
+        assert_eq!(summary(Level::Quiet, PIPE), "warning failure");
         assert_eq!(
             summary(Level::Normal, PIPE),
             "result note warning failure files verdict"
@@ -256,7 +256,7 @@ mod tests {
             ..PIPE
         };
         assert!(summary(Level::Normal, terminal).starts_with("progress "));
-        assert_eq!(summary(Level::Quiet, terminal), "note warning failure");
+        assert_eq!(summary(Level::Quiet, terminal), "warning failure");
     }
 
     #[test]
