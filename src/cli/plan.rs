@@ -81,7 +81,7 @@ pub(super) struct PlanOverrideArgs {
     /// Number of repetitions of each strategy on each topology
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     repetitions: Option<u32>,
-    /// Random seed of the experiment, overriding the one in the plan
+    /// Random seed, overriding the plan's
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// The run that is resumed

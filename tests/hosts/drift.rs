@@ -2,7 +2,7 @@
 
 use crate::fixture::in_own_namespaces;
 use crate::site::{APPLIED_MS, Layout, Site, assert_line};
-use longhaul_harness::{manual, wait_until};
+use longhaul_harness::wait_until;
 
 const NEW_ADDRESS: &str =
     "ip address del 10.10.1.2/24 dev eth1; ip address add 10.10.1.22/24 dev eth1";

@@ -198,7 +198,7 @@ fn facade_exports_items_by_name() {
         "longhaul_sim as sim",
         "longhaul_sim::{self as sim, Fifo}",
         "longhaul_core::units",
-        "longhaul_testbed::lab::{Lab, addressing}",
+        "longhaul_netns::{Lab, addressing}",
     ] {
         let expected = ["src/lib.rs:1: export each item by name"];
         assert_findings(rule, "src/lib.rs", &format!("pub use {export};"), &expected);

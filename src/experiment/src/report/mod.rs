@@ -82,7 +82,6 @@ use super::run::{
 use crate::kind_traits::{TrialRecord, TrialTables};
 use crate::plan::TrialId;
 use longhaul_core::formats::{VERDICTS, WithFormat};
-use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
@@ -273,23 +272,6 @@ fn nodes(directory: &RunDirectory, description: &RunDescription, id: TrialId) ->
 }
 
 impl Report {
-    /// Formats a summary for a terminal that is `columns` wide.
-    pub fn summary(&self, columns: Option<usize>) -> String {
-        self.summary.text(columns)
-    }
-
-    /// Like [`Self::summary`], without the evidence of the claims that hold.
-    #[doc(hidden)]
-    pub fn brief(&self, columns: Option<usize>) -> Vec<Message> {
-        self.summary.brief(columns)
-    }
-
-    /// Returns the lines that answer the plan's question.
-    #[doc(hidden)]
-    pub fn answer(&self) -> Vec<Message> {
-        self.summary.answer.iter().map(Message::verdict).collect()
-    }
-
     /// Leaves notes that the user has already seen out of the summary. The page keeps them.
     pub fn omit_notes(&mut self, notes: &[String]) {
         for note in notes {

@@ -301,6 +301,25 @@ fn shared_trials(results: &RunResults) -> Option<String> {
     })
 }
 
+impl super::Report {
+    /// Formats a summary for a terminal that is `columns` wide.
+    pub fn summary(&self, columns: Option<usize>) -> String {
+        self.summary.text(columns)
+    }
+
+    /// Like [`Self::summary`], without the evidence of the claims that hold.
+    #[doc(hidden)]
+    pub fn brief(&self, columns: Option<usize>) -> Vec<Message> {
+        self.summary.brief(columns)
+    }
+
+    /// Returns the lines that answer the plan's question.
+    #[doc(hidden)]
+    pub fn answer(&self) -> Vec<Message> {
+        self.summary.answer.iter().map(Message::verdict).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
