@@ -210,7 +210,7 @@ fn overview(is_short: bool) -> StyledStr {
         if common.is_empty() && others.is_empty() {
             continue;
         }
-        if !is_short || title == GROUPS[0].0 {
+        if !is_short {
             text.push('\n');
         }
         let _ = writeln!(text, "{header}{title}:{header:#}");
