@@ -238,17 +238,22 @@ fn fault(example: &str, output: &Output) -> Option<String> {
     let is_piped = example.contains("| kubectl") && !example.contains("--kube");
     let is_misspelt = errors.contains("For more information, try");
     let lacks_testbed = lacks_testbed && !is_misspelt && !(is_piped && has_error);
+    let is_late = printed.contains("schedule was NOT kept") && printed.contains(", 0 not sent");
     let is_expected = match output.status.code() {
         Some(0) => true,
         Some(1) if NEGATIVE.iter().any(|start| example.starts_with(start)) => true,
         // On a busy machine, load may be sent late or a verdict may be inconclusive, but a verdict
         // must never be wrong.
-        Some(1) => printed.contains("schedule was NOT kept") && printed.contains(", 0 not sent"),
+        Some(1) => is_late,
         Some(2) => printed.contains("too busy"),
         Some(124 | 130) => seconds(example) == INTERRUPT_AFTER_SECONDS,
         _ => false,
     };
-    let is_fine = lacks_testbed || (is_expected && !has_error && !printed.contains("FAIL"));
+    let has_failure = printed.lines().any(|line| {
+        line.contains("FAIL")
+            && !(is_late && line.starts_with("FAIL: requests were not sent on time;"))
+    });
+    let is_fine = lacks_testbed || (is_expected && !has_error && !has_failure);
     (!is_fine).then(|| format!("{example}\n{}", describe(output)))
 }
 
