@@ -109,7 +109,8 @@ fn print(
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
     let lateness = LatenessReport::from_statuses(&reachable);
     let overdue = super::timed_change::overdue_line(&rules, &reachable);
-    let is_healthy = !statuses.iter().any(differs) && !survey.has_failed && overdue.is_none();
+    let problem = other_problem(survey.has_failed, overdue.is_some());
+    let is_healthy = !statuses.iter().any(differs) && problem.is_none();
     let code = yes_or_no(is_healthy);
     if json_instead(&args.json, out, formats::STATUS, || {
         let all: serde_json::Map<String, Value> = nodes
@@ -180,9 +181,19 @@ fn print(
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
     lines.extend(testbed.notes(&rows));
     messages.extend(labelled(lines).chain(labelled(survey.notes)));
-    messages.extend(closing(&statuses, is_healthy));
+    messages.extend(closing(&statuses, problem));
     output::summarize(out, is_healthy, messages)?;
     Ok(code)
+}
+
+const fn other_problem(has_failed: bool, is_overdue: bool) -> Option<&'static str> {
+    if has_failed {
+        Some("a program or cluster object has failed")
+    } else if is_overdue {
+        Some("a rule has not ended on time")
+    } else {
+        None
+    }
 }
 
 /// Lists what `longhaul set` has overridden, and its rules, under a heading. A rule that makes no

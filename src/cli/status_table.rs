@@ -19,8 +19,11 @@ pub(super) fn differs(status: &Result<NodeStatus, String>) -> bool {
     !matches!(status, Ok(status) if status.differences.is_empty())
 }
 
-/// Returns the last lines. `is_healthy` also covers the programs and the ends of rules.
-pub(super) fn closing(statuses: &[Result<NodeStatus, String>], is_healthy: bool) -> Vec<Message> {
+/// Returns the last lines. `problem` is a failure beside the nodes' state.
+pub(super) fn closing(
+    statuses: &[Result<NodeStatus, String>],
+    problem: Option<&str>,
+) -> Vec<Message> {
     let mut messages = Vec::new();
     let traffic = statuses
         .iter()
@@ -28,19 +31,11 @@ pub(super) fn closing(statuses: &[Result<NodeStatus, String>], is_healthy: bool)
         .filter_map(|status| status.traffic);
     let dropped: u64 = traffic.map(|traffic| traffic.dropped).sum();
     if dropped > 0 {
-        messages.push(Message::note(format!(
+        messages.push(Message::warning(format!(
             "packets that the emulation dropped by mistake: {dropped}"
         )));
     }
-    if statuses
-        .iter()
-        .flatten()
-        .any(|status| !status.differences.is_empty())
-    {
-        messages.push(Message::pointer(
-            "try: `longhaul apply` with the same file, which restores the delays and removes all rules",
-        ));
-    }
+    messages.extend(next_step(statuses).map(Message::pointer));
 
     let nodes = counted(statuses.len(), "node");
     let wrong = statuses.iter().filter(|status| differs(status)).count();
@@ -49,13 +44,27 @@ pub(super) fn closing(statuses: &[Result<NodeStatus, String>], is_healthy: bool)
         .flatten()
         .all(|status| status.row.paths.is_empty() && status.row.downlink.is_none());
     let drift = format!("{wrong} of {nodes} differ from the desired state");
-    messages.push(Message::verdict(match wrong {
-        1.. => format!("FAIL: {drift}"),
-        _ if !is_healthy => format!("FAIL: see the problem above; {drift}"),
-        _ if is_clear => format!("no delays are applied; {drift}"),
-        _ => format!("PASS: {drift}"),
+    messages.push(Message::verdict(match problem {
+        Some(problem) => format!("FAIL: {problem}; {drift}"),
+        None if wrong > 0 => format!("FAIL: {drift}"),
+        None if is_clear => format!("no delays are applied; {drift}"),
+        None => format!("PASS: {drift}"),
     }));
     messages
+}
+
+/// Repeats the first difference if it has a remedy, which follows a semicolon.
+fn next_step(statuses: &[Result<NodeStatus, String>]) -> Option<String> {
+    let first = statuses
+        .iter()
+        .flatten()
+        .find_map(|status| status.differences.first())?;
+    Some(if first.contains("; ") {
+        format!("drift: {first}")
+    } else {
+        "try: `longhaul apply` with the same file, which restores the delays and removes all rules"
+            .to_owned()
+    })
 }
 
 pub(super) fn table(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> String {

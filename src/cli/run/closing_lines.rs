@@ -71,7 +71,7 @@ pub(super) fn finish(
     } else if failures > 0 {
         writeln!(
             out,
-            "{} showed a violation; the evidence stays in {}",
+            "FAIL: {} showed a violation; the evidence stays in {}",
             counted(failures + session.known_failures(), "trial"),
             folder.join("failed").display()
         )?;

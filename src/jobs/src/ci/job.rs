@@ -426,7 +426,7 @@ impl<'a> Job<'a> {
         let rest = cursor.not_reached();
         if let Some(first) = rest.first() {
             self.frontend.print(format!(
-                "note: the test ended before step {} of {} of the timeline, which was due at +{}",
+                "warning: the test ended before step {} of {} of the timeline, which was due at +{}",
                 first.step + 1,
                 first.step + rest.len(),
                 write_moment(first.at)
