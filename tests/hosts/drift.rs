@@ -36,11 +36,17 @@ fn changed_address_is_reported_until_the_next_change() {
 
         assert_line(
             &site.run("status --hosts h1,h2", 1),
-            &["h1", "an old address of `h2`"],
+            &["h1", "outdated addresses of `h2`"],
         );
+        std::fs::write("/run/hosts", "10.10.1.1 h1\n10.10.1.22 h2\n").unwrap();
         site.run("heal --hosts h1,h2", 0);
         site.run("status --hosts h1,h2", 0);
         site.assert_destination(0, "10.10.1.22", APPLIED_MS);
+        let status = site.run("status --json --hosts h1,h2", 0);
+        assert!(
+            status.contains("10.10.1.22/") && !status.contains("10.10.1.2/"),
+            "{status}"
+        );
     });
 }
 
@@ -70,6 +76,8 @@ fn deleted_filters_return() {
         );
         site.run("apply net.csv --for 10m --hosts h1,h2", 0);
 
+        site.shell_on(0, "tc filter del dev eth0 egress pref 19528");
+        site.wait_for_round_trip(0, 1, APPLIED_MS);
         site.shell_on(0, "tc qdisc del dev eth0 clsact");
         site.wait_for_round_trip(0, 1, APPLIED_MS);
         assert_line(
@@ -94,5 +102,24 @@ fn unrelated_change_does_not_hide_lost_rules() {
         );
         site.run("partition h3 h1 --one-way --hosts h1,h2,h3", 0);
         site.run("status --hosts h1,h2,h3", 0);
+    });
+}
+
+#[test]
+fn missed_heal_is_kept_by_peers_without_rules() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::TwoNetworks, 3);
+        site.run("partition h3 --hosts h1,h2,h3", 0);
+        site.fixture.go_offline(2);
+        site.run("heal --hosts h1,h2,h3", 1);
+        site.fixture.come_online(2);
+
+        assert_line(
+            &site.run("status --hosts h1,h2,h3", 1),
+            &["h3", "missed a change"],
+        );
+        site.run("set h1 h2 --delay 100ms --hosts h1,h2,h3", 0);
+        site.run("status --hosts h1,h2,h3", 0);
+        site.assert_triangle([100.0, 0.0, 0.0]);
     });
 }

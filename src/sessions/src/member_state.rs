@@ -109,6 +109,12 @@ impl MemberState {
         })
     }
 
+    fn is_known_by_login(&self, node: NodeIndex, host: &Host) -> bool {
+        self.stored[node]
+            .as_ref()
+            .is_some_and(|stored| has_same_login(&stored.members[stored.own], host))
+    }
+
     /// Combines the addresses that were `found` with those that the current delays refer to.
     pub(super) fn choose_addresses(
         &mut self,
@@ -129,8 +135,11 @@ impl MemberState {
             return stored;
         }
         let current = self.layout.updated_addresses(node, stored.clone(), &found);
-        if self.purpose == ConnectPurpose::Change && !is_holding {
-            // Peers recognise the hosts of a list by their addresses, so a vanished one must stay.
+        if self.purpose == ConnectPurpose::Change
+            && !is_holding
+            && !self.is_known_by_login(node, host)
+        {
+            // Peers can recognise this host only by its addresses, so a vanished one must stay.
             stored.retain(|address| {
                 !self.layout.owners.contains_key(address) && !current.contains(address)
             });
@@ -204,7 +213,7 @@ impl HostTestbed {
             &scope,
             node,
             |peer| !hosts[peer].reach.is_local(),
-            are_labels,
+            |member, peer| are_labels && !has_same_login(member, &hosts[peer]),
         ) {
             member.settings.membership = Some(json!(stored).to_string());
             // Unreadable rules are reported where they are needed.
@@ -336,4 +345,9 @@ fn impairs(row: &Row, address: IpAddr) -> bool {
         .iter()
         .flat_map(|path| &path.selectors)
         .any(|selector| selector.prefix.contains(&address))
+}
+
+/// Returns `true` if a list names `host` just as the one that stored `member`.
+fn has_same_login(member: &Member, host: &Host) -> bool {
+    member.node.name == host.name && member.target == Some(host.ssh.to_string())
 }

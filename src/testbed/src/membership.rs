@@ -99,13 +99,13 @@ impl Membership {
     /// `own`. Returns the old and new name of every member, if any differs.
     ///
     /// A member is recognised by its address if that is `is_stable`, and otherwise by its name.
-    /// Names that `are_labels` may be reused, so they count only without an address.
+    /// A name that `may_be_reused` for another node counts only without an address.
     pub fn translate(
         &mut self,
         scope: &NameScope,
         own: NodeIndex,
         is_stable: impl Fn(NodeIndex) -> bool,
-        are_labels: bool,
+        may_be_reused: impl Fn(&Member, NodeIndex) -> bool,
     ) -> Option<Vec<(LookupNode, NodeName)>> {
         let owners: BTreeMap<_, NodeIndex> = (0..scope.nodes.len())
             .filter(|node| *node != own && is_stable(*node))
@@ -139,7 +139,7 @@ impl Membership {
                 Some(node)
                     if found.is_some()
                         || !(matches.contains(&Some(node))
-                            || are_labels
+                            || may_be_reused(member, node)
                                 && [&member.node, &scope.nodes[node]]
                                     .iter()
                                     .all(|node| node.addresses().next().is_some())) =>

@@ -29,7 +29,7 @@ impl RuleTimer {
         let Some(rules) = rules else {
             return Self::default();
         };
-        let ends = rules.rules.expiries().map(|end| {
+        let ends = rules.rules.deadlines().map(|end| {
             let local = (now + Duration::from_millis(end.0))
                 .saturating_sub(Duration::from_millis(sender_time.0));
             (end, self.ends.get(&end).copied().unwrap_or(local))

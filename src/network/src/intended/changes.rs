@@ -46,7 +46,14 @@ impl NetworkState {
         let network = if cut.is_empty() && !rules.has_port_filters() {
             network_of(scope, rows)
         } else {
-            network_of(scope, &rules.without_partitions().rows(scope, rows))
+            let mut uncut = rules.without_partitions().rows(scope, rows);
+            for (uncut, row) in uncut.iter_mut().zip(rows) {
+                // A node that did not answer has an empty row, whatever the rules say.
+                if *row == Row::default() {
+                    *uncut = Row::default();
+                }
+            }
+            network_of(scope, &uncut)
         };
         Self {
             network,

@@ -155,6 +155,14 @@ impl HostTestbed {
             if self.defers_to_peer(node) {
                 self.recovery.nodes[node].login = None;
             }
+
+            // Only the user can end a refusal, so it replaces the first reason for the loss.
+            let failure = self.link(node).failure().cloned();
+            if let Some(refusal) = failure.filter(|loss| loss.kind.is_refusal())
+                && !self.is_connected(node)
+            {
+                self.lose(node, &refusal.message);
+            }
         }
         self.start_logins();
         Ok([self.adopt_logins()?, self.rejoin_containers()].concat())

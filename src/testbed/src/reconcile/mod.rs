@@ -33,7 +33,7 @@ pub enum Drift {
     MissedChange,
     #[error("other rules than its peers list; repeat the last changes, or `clear` the hosts")]
     OtherRules,
-    #[error("an old address of `{0}`; the next `set`, `partition` or `heal` updates it")]
+    #[error("outdated addresses of `{0}`; the next `set`, `partition` or `heal` updates them")]
     OldAddress(NodeName),
     #[error("no delays on {0}, which now leads to a peer")]
     NewRoute(String),

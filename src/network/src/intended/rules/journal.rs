@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::link_rules::LinkRules;
 use super::node_selection::PathSelection;
 use super::setting::{PathSetting, SettingEffect};
-use super::{NameScope, Partition, ResolvedPartition, RuleError, Rules, compaction};
+use super::{Expiry, NameScope, Partition, ResolvedPartition, RuleError, Rules, compaction};
 use longhaul_core::topology::NodeName;
 
 /// The number of entries that are kept although all hosts have got them. One may reboot before the
@@ -25,6 +25,10 @@ pub(super) struct Journal {
     /// Set while a peer that the last change did not reach may have earlier changes for the holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     checkpoint: Option<Checkpoint>,
+    /// The end of the rules that an absent peer may have. The holder stays until then, even without
+    /// delays and rules of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kept_until: Option<Expiry>,
 }
 
 /// The rules after a change up to which the holder has missed nothing. The journal keeps all later
@@ -153,6 +157,13 @@ impl Rules {
             }
         }
 
+        let kept_until = if are_all_present {
+            None
+        } else if present.len() < scope.nodes.len() {
+            self.deadlines().max()
+        } else {
+            self.kept_until()
+        };
         let checkpoint = (!are_all_present).then(|| self.next_checkpoint(holder, present, number));
         let settled = checkpoint.as_ref().map_or(u64::MAX, |saved| saved.change);
         let (mut entries, mut unhealed) = self
@@ -178,7 +189,17 @@ impl Rules {
             unhealed,
             entries,
             checkpoint,
+            kept_until,
         });
+    }
+
+    fn kept_until(&self) -> Option<Expiry> {
+        self.journal.as_ref()?.kept_until
+    }
+
+    /// Returns the ends of the rules, and that of the changes which are kept for absent peers.
+    pub fn deadlines(&self) -> impl Iterator<Item = Expiry> {
+        self.expiries().chain(self.kept_until())
     }
 
     fn checkpoint(&self) -> Option<&Checkpoint> {
@@ -346,6 +367,7 @@ impl Rules {
             unhealed: BTreeSet::new(),
             entries: Vec::new(),
             checkpoint: None,
+            kept_until: None,
         });
 
         // Rules that have ended must not return.

@@ -61,7 +61,7 @@ impl Rules {
         from: NodeIndex,
     ) -> Option<Box<StoredRules>> {
         let mut stored = stored?;
-        if self.next_expiry().is_some() || self.links.converging().next().is_some() {
+        if self.deadlines().next().is_some() || self.links.converging().next().is_some() {
             stored.schedule = Some(serde_json::json!((scope, from)).to_string());
         }
         Some(stored)
