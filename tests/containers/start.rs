@@ -5,6 +5,7 @@ use nix::unistd::Pid;
 
 use super::engine::Engine;
 use super::{assert_exit, in_own_namespaces, wait_until};
+use longhaul_harness::shaping;
 
 const INVENTORY: &str = "\
 apiVersion: longhaul/v1
@@ -236,5 +237,25 @@ fn peers_apply_full_round_trip_to_agentless_node() {
         );
         assert_exit(&engine.run(&[&["clear"], &hosts[..]].concat()), 0);
         engine.assert_clean();
+    });
+}
+
+#[test]
+fn root_qdisc_shapes_delayed_packets() {
+    in_own_namespaces(|| {
+        let engine = three();
+        let ping = format!("{} {}", shaping::PING, engine.address("two"));
+        engine.run_in(
+            "one",
+            &format!("tc qdisc add dev eth0 root {}", shaping::QDISC),
+        );
+
+        let set = "set --containers one,two one two --delay 50ms --loss 0.0001%";
+        assert_exit(&engine.run(&set.split(' ').collect::<Vec<_>>()), 0);
+        assert!(shaping::is_shaped(&engine.run_in("one", &ping)));
+        wait_until("the path is delayed once", || {
+            is_about(engine.ping_ms("one", "two"), 50.0)
+        });
+        assert_exit(&engine.run(&["clear", "--containers", "one,two"]), 0);
     });
 }

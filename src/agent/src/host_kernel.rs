@@ -87,7 +87,7 @@ impl HostKernel for LinuxHostKernel {
             tc::beside_others(&link.name, abilities)
         }));
         // Without a monitor, changes are detected at the next status request.
-        self.monitor = LinkMonitor::open_with_removals().ok();
+        self.monitor = LinkMonitor::open_with_traffic_control().ok();
         privilege::reduce()
     }
 

@@ -27,6 +27,8 @@ const LARGE_BUFFER: c_int = 32 << 20;
 /// Target for the combined buffer size of all capture sockets. Packets roll over to the next socket
 /// when one is three quarters full.
 const TOTAL_BUFFER: usize = 80 << 20;
+/// The position of a frame's source, after the offload header and the destination.
+const SOURCE_ADDRESS: std::ops::Range<usize> = 16..22;
 pub(crate) const MAX_SOCKETS: usize = 64;
 /// Number of sockets that each thread closes when the capture sockets are closed in parallel.
 const SOCKETS_PER_THREAD: usize = 4;
@@ -179,6 +181,10 @@ impl CaptureSockets {
             // SAFETY: the kernel has filled in this header, and its control buffer is still alive.
             let stamp = unsafe { stamp(&header.msg_hdr) };
             let end = header.msg_len as usize;
+            if buffer.bytes_mut(end).get(SOURCE_ADDRESS) == Some(&crate::CAPTURE_ADDRESS[..]) {
+                continue;
+            }
+
             let start = if link_layer == LinkLayer::Bare {
                 offload_header::unframe(buffer.bytes_mut(end))
             } else {

@@ -120,6 +120,8 @@ pub(crate) struct SenderStatus {
     pub(crate) numbers: AtomicCounters,
     /// True if large segments may be sent through the interface's egress.
     pub(crate) kernel_segments: AtomicBool,
+    /// True if all packets must be sent that way.
+    pub(crate) uses_qdisc: AtomicBool,
     pub(crate) priority: OnceLock<CpuPriority>,
     failure: Mutex<Option<String>>,
 }

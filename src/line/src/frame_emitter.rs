@@ -1,4 +1,4 @@
-//! Sends frames directly to the driver of the real interface, bypassing its qdiscs and filters.
+//! Sends frames on the real interface: directly to its driver, unless its qdisc may shape them.
 //!
 //! A driver returns the same error for a large segment that it cannot split as for a full queue. A
 //! rejected segment is therefore split here, which works in both cases: its frames are either sent
@@ -6,7 +6,7 @@
 //! are sent through the interface's egress path, if that is allowed.
 //!
 //! That is the case on a veth without a queue under the BPF capture, which recognises these
-//! segments by their priority. They are the only delayed packets that the interface's taps see.
+//! segments by their priority.
 #![allow(unsafe_code)] // `sendmmsg` has no safe wrapper that takes buffers of many owners.
 #![allow(clippy::cast_possible_truncation)] // Constants of the kernel and sizes of small structures.
 
@@ -17,7 +17,6 @@ use std::mem;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::ptr;
 
-use super::EMITTED_PRIORITY;
 use super::error::LineError;
 use super::frame_parser::{LinkFraming, LinkLayer};
 use super::ingress_framing;
@@ -26,6 +25,8 @@ use super::offload_header::{OffloadHeader, SegmentKind};
 use super::packet_buffer::{BufferPool, Packet};
 use super::packet_socket as socket;
 use super::segmentation;
+use super::{EMITTED_MARK, EMITTED_PRIORITY};
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 
 const BATCH: usize = 64;
@@ -53,6 +54,8 @@ pub(crate) struct FrameEmitter {
     /// True if large segments may be sent through the interface's egress path for the kernel to
     /// split.
     pub(crate) kernel_segments: bool,
+    /// True if all packets take the egress path.
+    pub(crate) uses_qdisc: bool,
     /// For a downlink, the medium of the interface that its packets return to.
     pub(crate) returns_to: Option<LinkLayer>,
     queue: VecDeque<OutgoingFrame>,
@@ -76,7 +79,7 @@ struct OutgoingFrame {
     packet: Packet,
     /// True if this is the last frame of a captured packet.
     last: bool,
-    /// True if the kernel should split this packet.
+    /// True if the packet takes the egress path, where the kernel splits it if necessary.
     by_egress: bool,
 }
 
@@ -114,6 +117,7 @@ impl FrameEmitter {
             socket: fd,
             egress: None,
             kernel_segments: false,
+            uses_qdisc: false,
             returns_to: None,
             queue: VecDeque::new(),
             link_layer,
@@ -148,7 +152,8 @@ impl FrameEmitter {
             pool.recycle(mem::replace(&mut packet, Packet::Copied(tagged.into())));
         }
         let is_refused = large(&packet).is_some_and(|kind| now < self.split_until[kind as usize]);
-        let by_egress = is_refused && self.kernel_segments && self.open_egress();
+        let by_egress =
+            (self.uses_qdisc || is_refused && self.kernel_segments) && self.open_egress();
         if is_refused
             && !by_egress
             && let Some(frames) = split(&packet, self.link_layer)
@@ -170,7 +175,12 @@ impl FrameEmitter {
         if self.egress.is_none() {
             let index = self.protocols[0].sll_ifindex;
             let option = (libc::SOL_SOCKET, libc::SO_PRIORITY);
-            self.egress = open(index, option, EMITTED_PRIORITY.cast_signed()).ok();
+            self.egress = open(index, option, EMITTED_PRIORITY.cast_signed())
+                .and_then(|fd| {
+                    socket::set(fd.as_fd(), libc::SOL_SOCKET, libc::SO_MARK, EMITTED_MARK)
+                        .map(|()| fd)
+                })
+                .or_log("cannot open the socket for the interface's egress");
         }
         self.egress.is_some()
     }
@@ -196,13 +206,19 @@ impl FrameEmitter {
                 Err(error) => {
                     // A segment that the kernel has split is not sent again, as some of its frames
                     // may have left.
-                    let is_split = self.queue.front().is_some_and(|first| first.by_egress);
+                    let by_egress = self.queue.front().is_some_and(|first| first.by_egress);
+                    if by_egress && self.uses_qdisc && error.raw_os_error() == Some(libc::ENOBUFS) {
+                        // The qdisc has dropped the packet, as it would without longhaul.
+                        self.sent(1, now, &mut flush, pool);
+                        continue;
+                    }
+
                     let refused = match error.raw_os_error() {
                         Some(libc::EAGAIN) => true,
-                        Some(libc::ENOBUFS) => !is_split,
+                        Some(libc::ENOBUFS) => !by_egress,
                         _ => false,
                     };
-                    if refused && self.split_first(pool) {
+                    if refused && !self.uses_qdisc && self.split_first(pool) {
                         continue;
                     }
                     self.rejected_kind = None;

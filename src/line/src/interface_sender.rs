@@ -304,6 +304,7 @@ impl InterfaceSender {
         batch.packets += 1;
         batch.bytes += packet.size();
         self.emitter.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
+        self.emitter.uses_qdisc = self.shared.uses_qdisc.load(Ordering::Relaxed);
         self.emitter.push(packet, now, pool);
     }
 

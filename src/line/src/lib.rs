@@ -115,6 +115,16 @@ pub const THREAD_NAME: &str = "longhaul-line";
 /// [`DelayLine::let_kernel_segment`].
 pub const EMITTED_PRIORITY: u32 = 0x6c68_0000;
 
+/// Mark of the same packets, as filters cannot read a priority. It avoids the bits that Kubernetes,
+/// its common network plug-ins and Tailscale route by.
+#[doc(hidden)]
+pub const EMITTED_MARK: u32 = 0x106c;
+
+/// Hardware address of the capture devices. A line drops frames from it, such as the DHCP requests
+/// of a network manager that has adopted the device.
+#[doc(hidden)]
+pub const CAPTURE_ADDRESS: [u8; 6] = *b"\x02lhaul";
+
 #[doc(hidden)]
 #[deprecated(since = "0.3.0", note = "renamed to `raise_priority`")]
 pub fn hurry() -> i32 {
@@ -331,6 +341,18 @@ impl DelayLine {
                 .shared
                 .kernel_segments
                 .store(is_allowed, Ordering::Relaxed);
+        }
+    }
+
+    /// Sends all packets through the interface's qdisc. The capture must then let those with
+    /// [`EMITTED_PRIORITY`] or [`EMITTED_MARK`] pass. A central line always bypasses the qdisc.
+    #[doc(hidden)]
+    pub fn use_qdisc(&self, is_used: bool) {
+        if let Some(own) = &self.own {
+            own.handle
+                .shared
+                .uses_qdisc
+                .store(is_used, Ordering::Relaxed);
         }
     }
 

@@ -18,6 +18,7 @@ pub mod programs;
 mod runner_tests;
 pub mod scheduling;
 pub mod seeds;
+pub mod shaping;
 mod skip;
 mod wait;
 

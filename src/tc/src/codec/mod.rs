@@ -6,6 +6,7 @@
 
 pub(super) mod attributes;
 pub(super) mod htb;
+pub(super) mod mark_filter;
 pub(super) mod netem;
 mod tc_object;
 pub(super) mod u32_filter;

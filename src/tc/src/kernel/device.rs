@@ -251,6 +251,10 @@ pub(super) fn pass_through_attributes(kind: DeviceKind) -> Vec<LinkAttribute> {
     let no_addresses = LinkAttribute::AfSpecUnspec(vec![AfSpecUnspec::Inet6(vec![mode])]);
     match kind {
         DeviceKind::Ifb => vec![no_addresses],
-        DeviceKind::Veth => vec![no_addresses, LinkAttribute::Mtu(MAX_MTU)],
+        DeviceKind::Veth => vec![
+            no_addresses,
+            LinkAttribute::Mtu(MAX_MTU),
+            LinkAttribute::Address(longhaul_line::CAPTURE_ADDRESS.into()),
+        ],
     }
 }

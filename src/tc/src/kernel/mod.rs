@@ -14,6 +14,7 @@ mod offloads;
 mod preflight;
 mod qdisc_cache;
 mod read;
+mod root_qdisc;
 mod sweep;
 mod tc_objects;
 mod traffic_counters;
@@ -38,6 +39,7 @@ pub use self::namespace_cleanup::{RemovalReport, remove_all};
 use self::netlink_requests::{ImpliedDeletions, request};
 pub use self::preflight::{examine, is_up};
 use self::read::{HookQdisc, TcSnapshot};
+pub use self::root_qdisc::classifies_by_metadata;
 pub use self::sweep::sweep;
 pub use self::traffic_counters::TrafficCounters;
 use super::bpf::CaptureProgram;
@@ -311,6 +313,10 @@ impl KernelTc {
         what: String,
         snapshot: &mut TcSnapshot,
     ) -> Result<(), TcError> {
+        if std::mem::take(&mut snapshot.capture.has_pass_filter) {
+            root_qdisc::delete_pass_filter(&mut self.connection, clsact.interface)?;
+        }
+
         let Some(device) = snapshot.device.as_mut().filter(|device| device.owns_hook) else {
             return Ok(());
         };
@@ -384,7 +390,10 @@ impl TrafficControl for KernelTc {
         // A new read invalidates a snapshot that was prepared for earlier operations.
         self.ready = None;
         let begun = Instant::now();
-        let snapshot = self.snapshot()?;
+        let mut snapshot = self.snapshot()?;
+        // The qdisc may have changed. A failure must not keep the interface from being cleared.
+        self.follow_root_qdisc(&mut snapshot)
+            .or_log("cannot use the root qdisc");
         let mut state = snapshot.state();
         if let Some(line) = self.line.as_ref().filter(|line| !line.is_stale(&snapshot)) {
             let paths = line.line.paths().into_iter();
@@ -433,7 +442,7 @@ impl TrafficControl for KernelTc {
                 &implied_deletions,
             )?;
         }
-        Ok(())
+        self.follow_root_qdisc(&mut snapshot)
     }
 
     fn get_ready(&mut self) -> Result<(), TcError> {

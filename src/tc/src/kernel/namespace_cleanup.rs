@@ -8,6 +8,7 @@ use std::time::Instant;
 use netlink_packet_route::RouteNetlinkMessage;
 
 use super::qdisc_cache::QdiscCache;
+use super::root_qdisc::{delete_pass_filter, is_pass_filter};
 use super::sweep;
 use super::tc_objects::filters_at;
 use super::u32_rules::{FilterOwnership, HashTableIndex, family_of, preference};
@@ -177,6 +178,10 @@ impl StateRemover<'_> {
                 device.map_or(0, |device| device.link.index),
             )?;
         }
+        if !self.dry && filters.iter().any(is_pass_filter) {
+            delete_pass_filter(self.connection, link.index)?;
+        }
+
         let Some(device) = device.filter(|device| device.owns_hook) else {
             return Ok(());
         };
@@ -185,7 +190,7 @@ impl StateRemover<'_> {
         }
         let others = filters
             .iter()
-            .filter(|object| family_of(object.preference()).is_none())
+            .filter(|object| family_of(object.preference()).is_none() && !is_pass_filter(object))
             .count();
         let ingress = filters_at(self.connection, link.index, Handle::INGRESS)?.len();
         if others + ingress == 0 && self.removal.left.is_empty() {

@@ -42,6 +42,22 @@ impl QdiscCache {
         Ok(self.0.get(&key))
     }
 
+    /// Returns `true` if an interface has an egress qdisc with a handle, which the kernel's defaults
+    /// lack.
+    pub(super) fn has_configured(
+        &mut self,
+        connection: &mut Connection,
+        interface: u32,
+    ) -> Result<bool, TcError> {
+        self.under(connection, interface, Handle::ROOT)?;
+        Ok(self.0.values().any(|qdisc| {
+            qdisc.interface == interface
+                && qdisc.parent != Handle::CLSACT
+                && qdisc.handle != Handle::default()
+                && qdisc.kind != "noqueue"
+        }))
+    }
+
     /// Returns the leaf qdisc of a class, whose handle the kernel reports in the class's `info`.
     pub(super) fn leaf(
         &mut self,

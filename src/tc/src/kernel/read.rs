@@ -8,6 +8,7 @@ use netlink_packet_route::RouteNetlinkMessage;
 use super::device::{self, CaptureDevice};
 use super::downlink_filters::{self, DownlinkObjects};
 use super::qdisc_cache::QdiscCache;
+use super::root_qdisc::is_pass_filter;
 use super::tc_objects::{dump, filters_at};
 use super::u32_rules::{
     FilterOwnership, HashTableIndex, TableHandleLookup, class_of, family_of, is_interim_filter,
@@ -43,6 +44,7 @@ pub(super) struct FilterIndex {
     /// True if another program has a u32 filter here, whose hash tables share a number space with
     /// longhaul's.
     pub(super) other_u32: bool,
+    pub(super) has_pass_filter: bool,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,7 @@ pub(super) struct TcSnapshot {
     /// The veth end that packets are redirected to, for a delay line that runs alongside netem.
     pub(super) side: Option<CaptureDevice>,
     pub(super) hook: HookQdisc,
+    pub(super) has_configured_qdisc: bool,
     pub(super) capture: FilterIndex,
     /// Foreign filters on the interface's ingress.
     pub(super) ingress: FilterIndex,
@@ -87,6 +90,8 @@ impl TcSnapshot {
             hook: index.map_or(Ok(HookQdisc::Absent), |index| {
                 hook(connection, &mut qdiscs, index)
             })?,
+            has_configured_qdisc: index
+                .map_or(Ok(false), |index| qdiscs.has_configured(connection, index))?,
             capture: FilterIndex::default(),
             ingress: FilterIndex::default(),
             downlink: DownlinkObjects::default(),
@@ -249,6 +254,7 @@ fn filters(
     let mut own_objects: [Vec<(TcObject, u32_filter::U32Options)>; 2] = Default::default();
     for object in dump(connection, at, RouteNetlinkMessage::GetTrafficFilter)? {
         match family_of(object.preference()).filter(|_| object.chain == 0) {
+            None if is_pass_filter(&object) => book.has_pass_filter = true,
             None => book.note_other(&object),
             Some(_) if object.kind != u32_filter::KIND => return Err(foreign(location, &object)),
             Some(family) if object.options().is_empty() => {

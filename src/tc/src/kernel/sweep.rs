@@ -41,6 +41,7 @@ pub fn sweep(interface: &str) -> Result<(), TcError> {
         for family in IpFamily::ALL {
             delete_list(&mut connection, index, family, interface)?;
         }
+        super::root_qdisc::delete_pass_filter(&mut connection, index)?;
     }
     let Some(device) = device::find(&mut connection, &device::DeviceNames::only(), interface)?
     else {

@@ -15,6 +15,8 @@ use super::connection::read_messages;
 const LINKS: u32 = 1;
 /// `RTMGRP_TC`: the group for qdiscs, classes and filters.
 const TRAFFIC_CONTROL: u32 = 8;
+/// `TC_H_ROOT`.
+const ROOT_PARENT: [u8; 4] = [0xff; 4];
 
 /// Listens for changes of links in the network namespace of the process that opened it.
 pub struct LinkMonitor {
@@ -34,10 +36,10 @@ impl LinkMonitor {
         Self::subscribe(LINKS)
     }
 
-    /// Like [`open`](Self::open), but the removal of a qdisc, class or filter also counts as a
-    /// change of its link. Such a change has no name.
+    /// Like [`open`](Self::open), but a new root qdisc and the removal of a qdisc, class or filter
+    /// also count as a change of its link. Such a change has no name.
     #[doc(hidden)]
-    pub fn open_with_removals() -> io::Result<Self> {
+    pub fn open_with_traffic_control() -> io::Result<Self> {
         Self::subscribe(LINKS | TRAFFIC_CONTROL)
     }
 
@@ -79,7 +81,7 @@ impl LinkMonitor {
 }
 
 fn read(bytes: &[u8]) -> Option<Vec<LinkChange>> {
-    if let Some(removals) = read_removals(bytes) {
+    if let Some(removals) = read_traffic_control(bytes) {
         return Some(removals);
     }
 
@@ -109,15 +111,20 @@ fn change(link: &LinkMessage) -> LinkChange {
     }
 }
 
-/// Returns the removals among notifications of traffic control, or `None` for other notifications.
+/// Returns the changes that notifications of traffic control stand for, or `None` for other ones.
 /// Only headers are read, as the objects of other programs may have unknown attributes.
-fn read_removals(mut bytes: &[u8]) -> Option<Vec<LinkChange>> {
+fn read_traffic_control(mut bytes: &[u8]) -> Option<Vec<LinkChange>> {
     let mut changes = Vec::new();
     while !bytes.is_empty() {
         let message = NetlinkBuffer::new_checked(bytes).ok()?;
         match message.message_type() {
             libc::RTM_NEWLINK | libc::RTM_DELLINK => return None,
-            libc::RTM_DELQDISC | libc::RTM_DELTCLASS | libc::RTM_DELTFILTER => {
+            // `tcm_parent` of `struct tcmsg`.
+            libc::RTM_NEWQDISC if message.payload().get(12..16)? != ROOT_PARENT => {}
+            libc::RTM_NEWQDISC
+            | libc::RTM_DELQDISC
+            | libc::RTM_DELTCLASS
+            | libc::RTM_DELTFILTER => {
                 changes.push(LinkChange {
                     // `tcm_ifindex` of `struct tcmsg`.
                     index: u32::from_ne_bytes(message.payload().get(4..8)?.try_into().ok()?),
