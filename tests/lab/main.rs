@@ -27,6 +27,7 @@ mod relays;
 mod replay;
 mod results;
 mod run;
+mod runtime_folder;
 mod set;
 mod tcp;
 mod until_eof;

@@ -45,13 +45,13 @@ pub fn enter_node(
         || hosts_file(lab.nodes()),
         std::env::vars_os(),
     ));
+    let folder = registry::folder(&lab.info().name)?;
     if namespaces.user.is_some() {
         // The default folder depends on the user ID, which is 0 inside.
-        let root = std::path::absolute(longhaul_testbed::runtime_folder::root())
+        let root = std::path::absolute(folder.parent().unwrap_or(&folder))
             .map_err(system("cannot find the runtime folder"))?;
         command.env(longhaul_testbed::runtime_folder::ROOT_VARIABLE, root);
     }
-    let folder = registry::folder(&lab.info().name)?;
     let relay =
         StopRelay::start().map_err(system("cannot start the process that passes on signals"))?;
     enter(&namespaces)?;

@@ -20,8 +20,8 @@ use longhaul_core::storage;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::lock_file_name;
 use longhaul_testbed::runtime_folder::{
-    LOCK_TIMEOUT, check_root, create_root, in_folder, is_own_root, is_removal, make_root,
-    remove_root, root,
+    self, LOCK_TIMEOUT, create_root, in_folder, is_own_root, is_removal, make_root, remove_root,
+    root,
 };
 
 /// Format version of a lab's directory. It also applies to directories without `lab.json`, which
@@ -67,10 +67,10 @@ pub fn check_name(name: &str) -> Result<(), TestbedError> {
 /// Returns the path of a lab's control socket. Fails if another user could have created it.
 pub(super) fn socket_path(name: &str) -> Result<PathBuf, TestbedError> {
     check_name(name)?;
-    let root = root();
-    match check_root(&root) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(in_folder(&root)(error)),
-        _ => Ok(root.join(name).join("control")),
+    let folder = runtime_folder::entry(name);
+    match runtime_folder::check_entry(&folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(in_folder(&root())(error)),
+        _ => Ok(folder.join("control")),
     }
 }
 
@@ -85,8 +85,13 @@ impl RegistryEntry {
     /// Registers the lab `name`, replacing any files left by a dead lab of that name.
     pub(super) fn create(name: &str) -> Result<Self, TestbedError> {
         check_name(name)?;
+        let former = runtime_folder::entry(name);
+        if former != root().join(name) {
+            remove_if_dead(&former);
+        }
+
         make_root()?;
-        let folder = root().join(name);
+        let folder = runtime_folder::entry(name);
         let entry = Self::acquire(&folder).map_err(in_folder(&folder))?;
         entry.ok_or_else(|| {
             let advice =
@@ -214,7 +219,7 @@ impl LivenessHandle {
     pub(super) fn open(name: &str) -> Option<Self> {
         OpenOptions::new()
             .write(true)
-            .open(root().join(name).join("lock"))
+            .open(runtime_folder::entry(name).join("lock"))
             .ok()
             .map(Self)
     }
@@ -231,15 +236,8 @@ impl LivenessHandle {
 
 /// Returns the sorted names of the running labs, and removes the entries of dead ones.
 pub fn living() -> Vec<String> {
-    if check_root(&root()).is_err() {
-        return Vec::new();
-    }
-    let Ok(entries) = fs::read_dir(root()) else {
-        return Vec::new();
-    };
     let is_own_root = is_own_root(&root());
-    let living = entries
-        .flatten()
+    let living = runtime_folder::entries()
         .filter(|entry| match FolderKind::read(&entry.path()) {
             FolderKind::Lab => true,
             FolderKind::Blank => is_own_root,
@@ -250,6 +248,7 @@ pub fn living() -> Vec<String> {
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
     names.sort();
+    names.dedup();
     names
 }
 

@@ -19,7 +19,7 @@ use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::DelayGap;
-use longhaul_testbed::runtime_folder::{check_root, make_root, remove_root, root};
+use longhaul_testbed::runtime_folder::{check_entry, entries, entry, make_root, remove_root};
 
 const FORMAT: &str = "longhaul/containers/v1";
 
@@ -78,13 +78,14 @@ pub struct LockedRecord {
 
 /// Returns the path of a testbed's record. The `@` keeps it distinct from any lab name.
 fn path_of(testbed: &str) -> PathBuf {
-    root().join(format!("{FILE_PREFIX}{}", testbed.replace('/', "_")))
+    entry(&format!("{FILE_PREFIX}{}", testbed.replace('/', "_")))
 }
 
 /// Opens a testbed's record, unless another user could have written it.
 fn open(testbed: &str) -> Option<File> {
-    check_root(&root()).ok()?;
-    File::open(path_of(testbed)).ok()
+    let path = path_of(testbed);
+    check_entry(&path).ok()?;
+    File::open(path).ok()
 }
 
 fn gaps_beside(record: &Path) -> PathBuf {
@@ -116,10 +117,7 @@ impl DelayRecord {
 
     /// Returns the names under which records may exist.
     pub fn testbeds() -> Vec<String> {
-        fs::read_dir(root())
-            .into_iter()
-            .flatten()
-            .flatten()
+        entries()
             .filter_map(|entry| entry.file_name().into_string().ok())
             .filter_map(|name| name.strip_prefix(FILE_PREFIX).map(str::to_owned))
             .collect()
@@ -192,7 +190,7 @@ impl DelayRecord {
 impl LockedRecord {
     /// Writes `record` to `path` atomically and keeps the file locked.
     fn create(path: &Path, record: &DelayRecord) -> io::Result<Self> {
-        let mut new = tempfile::NamedTempFile::new_in(root())?;
+        let mut new = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
         new.as_file().lock()?;
         new.write_all(&serde_json::to_vec(record)?)?;
         Ok(Self {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::membership::Membership;
 use crate::port::ConnectedTestbed;
-use crate::runtime_folder::{check_root, make_root, remove_root, root};
+use crate::runtime_folder::{check_entry, entry, make_root, remove_root, root};
 use crate::{MeasureOptions, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
@@ -139,7 +139,7 @@ impl RealDelays {
     }
 
     fn from_file(testbed: &ConnectedTestbed) -> Self {
-        let is_trusted = testbed.has_real_network() && check_root(&root()).is_ok();
+        let is_trusted = testbed.has_real_network() && check_entry(&path_of(testbed)).is_ok();
         let bytes = fs::read(path_of(testbed)).ok().filter(|_| is_trusted);
         let stored = bytes.and_then(|bytes| longhaul_core::json::from_slice::<Self>(&bytes).ok());
         stored
@@ -206,7 +206,7 @@ fn unmeasured_paths(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> 
 
 /// The `@` keeps the file distinct from any lab name.
 fn path_of(testbed: &ConnectedTestbed) -> PathBuf {
-    root().join(format!(
+    entry(&format!(
         "latency@{}",
         testbed.identity.name.replace('/', "_")
     ))

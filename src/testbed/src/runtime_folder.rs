@@ -18,28 +18,81 @@ const OWN_ROOT: u32 = 0o1700;
 /// How long to retry locking a lab's name. Processes that list labs may hold the lock briefly.
 pub const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Returns the folder of this user's labs: `$LONGHAUL_RUNTIME_DIR`, else
-/// `$XDG_RUNTIME_DIR/longhaul`, else `/run/longhaul` for root, else a folder in `/tmp`.
+/// Returns the folder for this user's new labs.
 pub fn root() -> PathBuf {
+    candidates().0
+}
+
+/// Returns the folder for new labs, and the one that logins used up to version 0.6.0.
+///
+/// The folder depends on the user ID, as cron and sudo lack a login's variables. A login's own
+/// folder would also vanish at logout.
+fn candidates() -> (PathBuf, Option<PathBuf>) {
     let enclosing = crate::node_marker::enclosing_folder().and_then(Path::parent);
     if let Some(path) = std::env::var_os(ROOT_VARIABLE) {
-        return PathBuf::from(path);
+        return (path.into(), None);
     }
     if let Some(path) = enclosing.filter(|path| usable(path)) {
-        return path.to_owned();
+        return (path.to_owned(), None);
     }
-    let uid = Uid::effective();
-    let given = std::env::var_os("XDG_RUNTIME_DIR")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute() && usable(path));
-    match given {
-        Some(path) => path.join("longhaul"),
-        // The root user of a user namespace, as inside a lab, cannot write to /run.
-        None if uid.is_root() && access("/run", AccessFlags::W_OK).is_ok() => {
-            PathBuf::from("/run/longhaul")
+
+    let mut uid = Uid::effective().as_raw();
+    let given = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
+    if let Some(path) = given.filter(|path| path.is_absolute() && usable(path)) {
+        // Inside a user namespace, only the name of the login's folder has the real ID.
+        match login_uid(&path) {
+            Some(real) => uid = real,
+            None => return (path.join("longhaul"), None),
         }
-        None => PathBuf::from(format!("/tmp/longhaul-{uid}")),
     }
+
+    // The root user of a user namespace, as inside a lab, cannot write to /run.
+    let root = if uid == 0 && access("/run", AccessFlags::W_OK).is_ok() {
+        "/run/longhaul".to_owned()
+    } else {
+        format!("/tmp/longhaul-{uid}")
+    };
+    (
+        root.into(),
+        Some(format!("/run/user/{uid}/longhaul").into()),
+    )
+}
+
+fn login_uid(folder: &Path) -> Option<u32> {
+    folder
+        .strip_prefix("/run/user")
+        .ok()?
+        .to_str()?
+        .parse()
+        .ok()
+}
+
+/// Returns all folders in which this user may have labs.
+pub fn roots() -> impl Iterator<Item = PathBuf> {
+    let (root, former) = candidates();
+    [root].into_iter().chain(former)
+}
+
+fn trusted_roots() -> impl Iterator<Item = PathBuf> {
+    roots().filter(|root| check_root(root).is_ok())
+}
+
+/// Lists the contents of the folders that are safe to use.
+pub fn entries() -> impl Iterator<Item = fs::DirEntry> {
+    trusted_roots().flat_map(fs::read_dir).flatten().flatten()
+}
+
+/// Returns the path of the entry `name`, or else the one at which to create it.
+pub fn entry(name: &str) -> PathBuf {
+    let mut paths = trusted_roots().map(|root| root.join(name));
+    paths
+        .find(|path| path.exists())
+        .unwrap_or_else(|| root().join(name))
+}
+
+/// Fails if another user could have created an [`entry`].
+pub fn check_entry(path: &Path) -> io::Result<()> {
+    check_root(path.parent().unwrap_or(path))
 }
 
 /// Returns `true` if a runtime directory belongs to this user. `su` and `sudo` leave another user's

@@ -30,7 +30,7 @@ use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::AdapterStatus;
 use longhaul_testbed::rejection::{RejectOutcome, RejectRequest, RejectRule};
-use longhaul_testbed::runtime_folder::root;
+use longhaul_testbed::runtime_folder::roots;
 use longhaul_testbed::{NodeResponses, Reachability};
 
 /// Timeout for the holder's reply. It may first have to wait for the engine or a measurement.
@@ -98,17 +98,24 @@ pub(super) struct ProjectDescription {
     pub(super) ways: Vec<Vec<[Reachability; 2]>>,
 }
 
-/// Returns the addresses of a project's holder: one for those who have its `token`, and one for the
+/// Returns the addresses of a project's holder: one for those who have its `token`, and some for the
 /// commands of the same user.
 fn addresses(project: &str, token: Option<&str>) -> io::Result<Vec<SocketAddr>> {
-    let folder = std::path::absolute(root())?;
-    let own = format!("{} {}", Uid::effective(), folder.display());
-    let keys = token.into_iter().chain([own.as_str()]);
-    keys.map(|key| {
-        let hash = fnv1a(format!("{project} {key}").bytes());
-        SocketAddr::from_abstract_name(format!("longhaul-holder-{hash:016x}"))
-    })
-    .collect()
+    let mut keys = Vec::from_iter(token.map(str::to_owned));
+    for root in roots() {
+        keys.push(format!(
+            "{} {}",
+            Uid::effective(),
+            std::path::absolute(root)?.display()
+        ));
+    }
+
+    keys.iter()
+        .map(|key| {
+            let hash = fnv1a(format!("{project} {key}").bytes());
+            SocketAddr::from_abstract_name(format!("longhaul-holder-{hash:016x}"))
+        })
+        .collect()
 }
 
 fn peer(stream: &UnixStream) -> io::Result<Uid> {

@@ -113,12 +113,8 @@ impl RemoteLauncher {
         let at = if plain {
             None
         } else {
-            allow_namespaces().map_err(|error| {
-                format!(
-                    "{error}. Alternatively, log in to the host as root, or set `sudo: true` in \
-                     the inventory"
-                )
-            })?;
+            allow_namespaces()
+                .map_err(|error| format!("{error}. Alternatively, log in to the host as root"))?;
             Some(MountPoint::new().map_err(system("cannot create a folder in /tmp"))?)
         };
         let seen = at.as_ref().map_or(folder, MountPoint::path);

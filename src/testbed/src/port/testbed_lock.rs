@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::DelayHolder;
-use crate::runtime_folder::{check_root, make_root, remove_root, root};
+use crate::runtime_folder::{check_entry, entries, entry, make_root, remove_root, root};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::interface_lock::user_name;
 use longhaul_agent::replay::now_ns;
@@ -90,12 +90,12 @@ pub fn lock_file_name(kind: &str, name: &str) -> String {
 }
 
 fn path_of(kind: &str, name: &str) -> PathBuf {
-    root().join(lock_file_name(kind, name))
+    entry(&lock_file_name(kind, name))
 }
 
 /// Reads a lock file. Returns `None` unless its holder is still running.
 fn read(path: &Path) -> Option<LockFileContents> {
-    check_root(&root()).ok()?;
+    check_entry(path).ok()?;
     let file = File::open(path).ok()?;
     matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
         .then(|| longhaul_core::json::from_reader(io::BufReader::new(file)).ok())?
@@ -175,13 +175,10 @@ impl TestbedLock {
     pub fn other_holders(kind: &str, name: &str) -> Vec<LockOwnerSettings> {
         let prefix = lock_file_name(kind, "");
         let own = lock_file_name(kind, name);
-        fs::read_dir(root())
-            .into_iter()
-            .flatten()
-            .flatten()
+        entries()
             .filter_map(|entry| entry.file_name().into_string().ok())
             .filter(|file| file.starts_with(&prefix) && *file != own)
-            .filter_map(|file| read(&root().join(file)))
+            .filter_map(|file| read(&entry(&file)))
             .map(|contents| contents.settings)
             .collect()
     }
@@ -191,7 +188,7 @@ impl TestbedLock {
     pub fn revoke(kind: &str, name: &str) -> bool {
         let path = path_of(kind, name);
         let is_held = read(&path).is_some();
-        if check_root(&root()).is_ok() && fs::remove_file(path).is_ok() {
+        if check_entry(&path).is_ok() && fs::remove_file(path).is_ok() {
             remove_root(&root());
         }
         is_held
