@@ -1,7 +1,6 @@
 # An inventory of hosts. Put in your own: longhaul reaches them with your ssh, and delays packets between their addresses.
 apiVersion: longhaul/v1
 testbed: edge
-defaults: {user: root}
 hosts:
   - {name: paris, ssh: paris.example.org, addresses: [192.0.2.1]}
   - {name: oslo, ssh: oslo.example.org, addresses: [192.0.2.2]}

@@ -22,21 +22,44 @@ use longhaul_tc::line::CpuPriority;
 use longhaul_testbed::TestbedError;
 use longhaul_uml::{Kernel, UmlError};
 
-/// Check what works on this machine, and suggest fixes.
+/// Check what works on this machine or on hosts, and suggest fixes.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   longhaul doctor
+  longhaul doctor --hosts edge.yaml
   longhaul doctor --json | jq .abilities.netem
 
 Each feature is tested in a temporary network namespace. Kernel modules loaded for the tests stay loaded.
-Exit code: 0 labs work here, 1 they do not.")]
+Exit code: 0 labs work here, or all --hosts are ready; 1 otherwise.")]
 pub(super) struct DoctorArgs {
+    /// Check the login, rights, agent, backend and peers of these ssh hosts instead
+    #[arg(long = "hosts", value_name = "NAMES|FILE")]
+    inventory: Option<std::path::PathBuf>,
+    /// Use only the hosts of an Ansible inventory that match this pattern
+    #[arg(long, value_name = "PATTERN", requires = "inventory")]
+    limit: Option<String>,
+    /// First copy the longhaul agent to hosts that do not have it
+    #[arg(long, requires = "inventory")]
+    push: bool,
     #[command(flatten)]
     json: JsonOutputArgs,
 }
 
 pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let Some(hosts) = &args.inventory else {
+        return check_this_machine(args, out);
+    };
+
+    let selection = longhaul_hosts::InventorySelection {
+        inventory: super::testbed_selection::read_hosts(hosts, args.limit.as_deref())?,
+        push: args.push,
+        interfaces: Vec::new(),
+    };
+    super::doctor_hosts::run(&selection, &args.json, out)
+}
+
+fn check_this_machine(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let lab = longhaul_netns::preflight();
     let features = lab.as_ref().ok();
     let abilities = abilities::probe();

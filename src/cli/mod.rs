@@ -9,6 +9,7 @@ mod command_aliases;
 mod compare;
 mod custom_policies;
 mod doctor;
+mod doctor_hosts;
 mod dry_run;
 mod example;
 mod exit_codes;
@@ -233,6 +234,7 @@ pub fn main() -> ExitCode {
                 steward: |folder: &Path| serve(folder, false),
             });
         }
+        Some("--agent") => return finish(|_| Err(exec_as_agent(&arguments[2..]).into())),
         _ if is_agent(arguments.first()) => return agent::command(),
         _ => {}
     }
@@ -275,6 +277,14 @@ fn reexec(args: &[String]) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("longhaul").args(args);
     command
+}
+
+/// Restarts this program under the agent's name, which neither sh nor sudo can give it.
+fn exec_as_agent(args: &[std::ffi::OsString]) -> std::io::Error {
+    Command::new("/proc/self/exe")
+        .arg0("longhaul-agent")
+        .args(args)
+        .exec()
 }
 
 /// Returns `true` if the program was invoked as `longhaul-agent`, with or without a version suffix.

@@ -207,7 +207,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 42] = [
+    const INPUTS: [&str; 43] = [
         // Never replaced, and extended only if it is a trace.
         "append",
         "base",
@@ -229,6 +229,7 @@ mod tests {
         "first",
         "from",
         "hosts",
+        "inventory",
         "jitter",
         "kubeconfig",
         "lab",

@@ -85,6 +85,9 @@ pub(super) struct RemoteTestbedArgs {
     /// no delay
     #[arg(long, value_name = "REGION", requires = "compose")]
     host_region: Option<String>,
+    /// Use only the hosts of an Ansible inventory that match this pattern, such as 'edge:!bastion'
+    #[arg(long, value_name = "PATTERN", requires = "hosts")]
+    limit: Option<String>,
     /// Copy the longhaul agent to hosts that do not have it
     #[arg(long, requires = "hosts")]
     push: bool,
@@ -96,6 +99,15 @@ pub(super) struct RemoteTestbedArgs {
     /// The hosts or containers, which are read once, as `--hosts` may be a pipe or a slow script.
     #[arg(skip)]
     inventory: OnceLock<Box<Inventory>>,
+}
+
+/// Reads the values of `--hosts` and `--limit`.
+pub(super) fn read_hosts(
+    value: &std::path::Path,
+    limit: Option<&str>,
+) -> anyhow::Result<Inventory> {
+    output::eprint(longhaul_hosts::hosts_option_warning(value).map(Message::warning));
+    Ok(longhaul_hosts::read_hosts_option(value, limit)?)
 }
 
 fn parse_interface(name: &str) -> Result<String, &'static str> {
@@ -322,10 +334,7 @@ impl RemoteTestbedArgs {
         let inventory = if let Some(names) = &self.containers {
             Inventory::from_container_names(names).context("--containers")?
         } else if let Some(value) = &self.hosts {
-            if let Some(warning) = longhaul_hosts::hosts_option_warning(value) {
-                output::eprint([format!("warning: {warning}")]);
-            }
-            longhaul_hosts::read_hosts_option(value)?
+            read_hosts(value, self.limit.as_deref())?
         } else {
             return Ok(None);
         };
@@ -339,6 +348,10 @@ impl RemoteTestbedArgs {
         ensure!(
             self.interface.is_empty() || self.hosts.is_some(),
             "--interface needs --hosts; remove the option"
+        );
+        ensure!(
+            self.limit.is_none() || self.hosts.is_some(),
+            "--limit needs --hosts; remove the option"
         );
         let Some(inventory) = self.inventory()? else {
             return Ok(None);
@@ -364,6 +377,9 @@ impl RemoteTestbedArgs {
         let Some(file) = &self.hosts else {
             return String::new();
         };
+        let limit = self.limit.as_ref().map_or_else(String::new, |pattern| {
+            format!(" --limit {}", quoted(pattern))
+        });
         let push = if self.push { " --push" } else { "" };
         let interface = if self.interface.is_empty() {
             String::new()
@@ -371,7 +387,7 @@ impl RemoteTestbedArgs {
             format!(" --interface {}", quoted(&self.interface.join(",")))
         };
         format!(
-            " --hosts {}{push}{interface}",
+            " --hosts {}{limit}{push}{interface}",
             quoted(&file.display().to_string())
         )
     }

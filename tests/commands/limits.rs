@@ -111,6 +111,7 @@ fn limits() -> BTreeMap<&'static str, String> {
 #[test]
 fn documented_limits_match_code() {
     let (sizes, _) = PAGE.split_once("## Accuracy").unwrap();
+    let (_, sizes) = sizes.split_once("## Size").unwrap();
     let rows = sizes.lines().filter_map(|line| {
         let cells = line.strip_prefix("| ")?.strip_suffix(" |")?;
         cells.split_once(" | ")

@@ -51,7 +51,7 @@ fn commands() -> BTreeMap<String, Vec<Input>> {
         let arguments = command.get_arguments();
         let inputs = arguments
             .filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
-            // `-q` and `-v` are read once for all commands; tests/lab/output.rs shows their effects.
+            // `-q` and `-v` are global; tests/lab/output.rs shows their effects.
             .filter(|argument| !argument.is_global_set())
             .map(|argument| {
                 let name = argument.get_long().map_or_else(

@@ -35,7 +35,7 @@ fn ssh_errors_leave_hosts_unchanged() {
             &fixture.ssh_config("other_key", "known_hosts"),
         );
         let (_, error) = fixture.run_expecting(&apply, 2);
-        let denied = "  n2: ssh: permission denied (publickey): check the user and the key that ssh uses for this host\n";
+        let denied = "@10.9.0.2: Permission denied (publickey); check the user and the key that ssh uses for this host\n";
         assert!(
             error.starts_with("error: 3 nodes failed:\n") && error.contains(denied),
             "{error}"
@@ -44,7 +44,7 @@ fn ssh_errors_leave_hosts_unchanged() {
         fixture.write("empty", "");
         fixture.write("ssh_config", &fixture.ssh_config("user_key", "empty"));
         let (_, error) = fixture.run_expecting(&apply, 2);
-        let unknown = "ssh: the host key is unknown; connect to the host once with ssh, or add the key to known_hosts\n";
+        let unknown = "ssh: Host key verification failed; connect to the host once with ssh, or add the key to known_hosts\n";
         assert!(error.contains(unknown), "{error}");
 
         // Settings for interactive sessions must not interfere.
@@ -57,9 +57,7 @@ fn ssh_errors_leave_hosts_unchanged() {
         let (_, error) = fixture.run_expecting(&apply, 2);
         assert!(
             error.starts_with("error: node `n2`: ")
-                && error.contains(
-                    "longhaul-agent: not found: push the agent with --push, or set its path with `agent` in the inventory\n"
-                ),
+                && error.contains("the host has no working longhaul; copy it there with --push\n"),
             "{error}"
         );
 

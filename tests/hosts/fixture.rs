@@ -164,7 +164,7 @@ impl Fixture {
         let config = format!(
             "Port 22\nKexAlgorithms curve25519-sha256\nHostKey {}\nAuthorizedKeysFile {}\nUsePAM no\nStrictModes no\n\
              PidFile none\nPasswordAuthentication no\nKbdInteractiveAuthentication no\nPrintMotd no\nUseDNS no\n\
-             SetEnv PATH={}:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin XDG_CACHE_HOME={} BASH_ENV={} HOME={}\n",
+             SetEnv PATH={}:/usr/bin:/bin:/usr/sbin:/sbin XDG_CACHE_HOME={} BASH_ENV={} HOME={}\n",
             self.path("host_key").display(),
             self.path("authorized_keys").display(),
             own.join("bin").display(),

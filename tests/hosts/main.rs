@@ -9,6 +9,7 @@ mod deadlines;
 mod drift;
 mod failures;
 mod fixture;
+mod fleets;
 mod layouts;
 mod life;
 mod lists;

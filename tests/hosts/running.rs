@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Child;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -19,6 +19,7 @@ pub(crate) struct Running(pub(crate) Child);
 impl Running {
     /// Waits until the output in `file` contains `part`, and returns that output.
     pub(crate) fn wait_for_output(&mut self, file: &Path, part: &str) -> String {
+        let started = Instant::now();
         loop {
             let output = fs::read_to_string(file).unwrap();
             if output.contains(part) {
@@ -28,6 +29,10 @@ impl Running {
                 let error = fs::read_to_string(stderr_path(file)).unwrap_or_default();
                 panic!("longhaul ended with {status} without saying `{part}`: {output}\n{error}");
             }
+            assert!(
+                started.elapsed() < Duration::from_mins(5),
+                "no `{part}` in: {output}"
+            );
             std::thread::sleep(Duration::from_millis(10));
         }
     }

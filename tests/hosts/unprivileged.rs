@@ -24,7 +24,7 @@ fn ping_sockets_are_enough_to_measure() {
             executable::write(bin.join("id"), "#!/bin/sh\necho 1000\n");
             executable::write(
                 bin.join("sudo"),
-                "#!/bin/sh\necho 'sudo: a password is required' >&2\nexit 1\n",
+                "#!/bin/sh\necho 'sudo: a password is required' >&2\n: > ~/refused\nexit 1\n",
             );
         }
         assert_line(&site.run("measure --hosts h1,h2", 2), &["ping_group_range"]);
@@ -35,7 +35,14 @@ fn ping_sockets_are_enough_to_measure() {
                 "echo $(id -g) $(id -g) > /proc/sys/net/ipv4/ping_group_range",
             );
         }
+        let refused = site.fixture.path("h0/refused");
+        fs::remove_file(&refused).unwrap();
         site.run("measure --probes 5 --append day.csv --hosts h1,h2,h3", 0);
+        assert!(!refused.exists());
+        assert_line(
+            &site.run("doctor --hosts h1,h2,h3", 1),
+            &["h1", "measure only", "2 of 2 answer"],
+        );
         let record = read(&site, "day.csv");
         let complete = record
             .lines()
@@ -44,7 +51,7 @@ fn ping_sockets_are_enough_to_measure() {
 
         for change in ["apply net.csv --for 1m", "set h1 h3 --delay 5ms", "clear"] {
             let printed = site.run(&format!("{change} --hosts h1,h2,h3"), 2);
-            assert_line(&printed, &["CAP_NET_ADMIN", "NOPASSWD"]);
+            assert_line(&printed, &["sudo: a password is required"]);
         }
         site.wait_until_clean();
 

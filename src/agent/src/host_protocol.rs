@@ -13,6 +13,10 @@ pub const PROTOCOL: u32 = 10;
 /// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
 pub const ROUTED_INTERFACES: &str = "auto:routes";
 
+/// The difference that an agent without privileges reports while another user's keeper runs.
+pub const HIDDEN_KEEPER: &str =
+    "a privileged agent may be impairing this host; log in as root to see how";
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SurveyRequest {
@@ -31,6 +35,12 @@ pub struct Survey {
     pub names: BTreeMap<String, Vec<IpAddr>>,
     /// The routes to the destinations, except for own and unreachable ones.
     pub routes: BTreeMap<IpAddr, HostRoute>,
+    /// True if the keeper belongs to a login, with which systemd may end it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_login: bool,
+    /// False up to version 0.6.0, whose delay line bypasses every root qdisc.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_root_qdisc: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +50,9 @@ pub struct HostInterface {
     /// The bridge or bond that this is a port of.
     pub controller: Option<String>,
     pub addresses: Vec<IpAddr>,
+    /// The ways in which other programs' filters may conflict with an impairment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,6 +14,7 @@ use super::line_io::{read_only_line, write_json};
 use super::privilege;
 use super::process_control::{close_all_but, fork_off, leave_starter, set_name};
 use super::scheduling_group;
+use longhaul_core::log::OrLog;
 
 /// Timeout for connecting to the daemon, in addition to the lease duration (the time after which a
 /// hung daemon is replaced).
@@ -204,6 +205,9 @@ fn start_keeper<'a>(
             error,
         })?
         .ok_or(DaemonStartError::Taken)?;
-    scheduling_group::raise_weight();
+
+    let needs_weight = scheduling_group::raise_weight();
+    // Surveys report a keeper that has stayed.
+    crate::login_scope::leave(needs_weight).or_log("cannot create a systemd scope");
     AgentDaemon::start(config.clone(), listener, host).map_err(DaemonStartError::Other)
 }

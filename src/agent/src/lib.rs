@@ -41,6 +41,7 @@ mod kernel_node;
 pub mod lab_link;
 pub mod lease;
 pub mod line_io;
+mod login_scope;
 mod multicast_routes;
 pub mod network_namespace;
 mod observer;

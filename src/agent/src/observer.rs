@@ -10,6 +10,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
+use crate::interface_lock::{HeldLock, SocketPeer};
 use crate::kernel_node::find_place;
 use crate::prober::interrupt;
 use crate::protocol::{
@@ -20,8 +21,10 @@ use crate::replay::{Replay, now_ns};
 use crate::request_failure::RequestFailure;
 use crate::session::{MeasurementRunner, NodeControl, serve};
 use crate::{interface_lock, privilege};
+use longhaul_core::log::OrLog;
 use longhaul_measure::{IcmpProber, MAX_RUN, ProbeReport, ProbeRequest, Prober, StopSignal};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
+use longhaul_tc::netlink::{Connection, link};
 
 /// A node that can be measured, but not changed.
 pub(crate) struct Observer {
@@ -35,14 +38,7 @@ impl Observer {
     /// Returns an observer if this process may open ping sockets, but cannot start a keeper.
     pub(crate) fn if_unprivileged(interface: &str, lease: Duration) -> Option<Self> {
         let refusal = privilege::check().err()?.to_string();
-        socket(
-            AddressFamily::Inet,
-            SockType::Datagram,
-            SockFlag::SOCK_CLOEXEC,
-            SockProtocol::Icmp,
-        )
-        .ok()?;
-        Some(Self {
+        has_ping_sockets().then(|| Self {
             interface: interface.to_owned(),
             lease,
             refusal,
@@ -88,11 +84,10 @@ impl NodeControl for Observer {
         let locks = interface_lock::all()
             .map_err(|error| format!("cannot look for other agents: {error}"))?;
         let mut status = NodeStatus::default();
-        if !locks.is_empty() {
-            status.differences.push(
-                "a privileged agent may be impairing this host; log in as root to see how"
-                    .to_owned(),
-            );
+        if !locks.is_empty() || has_device() {
+            status
+                .differences
+                .push(crate::host_protocol::HIDDEN_KEEPER.to_owned());
         }
         Ok(status)
     }
@@ -163,4 +158,45 @@ impl Read for LeasedInput {
         }
         self.file.read(buffer)
     }
+}
+
+fn has_ping_sockets() -> bool {
+    socket(
+        AddressFamily::Inet,
+        SockType::Datagram,
+        SockFlag::SOCK_CLOEXEC,
+        SockProtocol::Icmp,
+    )
+    .is_ok()
+}
+
+/// Returns the answer of `longhaul-agent rights`, from which a login decides whether to use sudo.
+pub(crate) fn rights() -> io::Result<&'static str> {
+    let locks = interface_lock::all()?;
+    Ok(if privilege::check().is_ok() && locks.iter().all(is_own) {
+        "change"
+    } else if has_ping_sockets() && locks.is_empty() && !has_device() {
+        "measure"
+    } else {
+        "none"
+    })
+}
+
+fn is_own(lock: &HeldLock) -> bool {
+    let stream = interface_lock::connect(&lock.interface).ok().flatten();
+    let peer = stream.and_then(|stream| SocketPeer::from_stream(&stream).ok());
+    peer.is_none_or(|peer| peer.uid == nix::unistd::Uid::effective())
+}
+
+/// Returns `true` if one of longhaul's devices exists, as it does after its keeper was killed.
+fn has_device() -> bool {
+    let links = Connection::open().and_then(|mut kernel| link::list(&mut kernel));
+    links
+        .or_log("cannot list the interfaces")
+        .into_iter()
+        .flatten()
+        .any(|link| {
+            link.alias
+                .is_some_and(|alias| alias.starts_with("longhaul:"))
+        })
 }

@@ -46,10 +46,15 @@ pub(crate) fn check() -> anyhow::Result<()> {
     let Some(missing) = missing(permitted()?) else {
         return Ok(());
     };
-    let program = std::env::current_exe().unwrap_or_else(|_| "longhaul-agent".into());
+
+    // With capabilities, `longhaul` itself could no longer start commands in a user's lab.
+    let program = match std::env::current_exe() {
+        Ok(program) if !program.ends_with("longhaul") => program,
+        _ => "on a copy named longhaul-agent".into(),
+    };
     anyhow::bail!(
-        "longhaul-agent lacks {missing} in this network namespace; run it as root (in an \
-         inventory, set `sudo: true`; sudo needs a NOPASSWD rule), or grant the capabilities: \
+        "longhaul-agent lacks {missing} in this network namespace; run it as root (sudo \
+         needs a NOPASSWD rule), or grant the capabilities: \
          setcap cap_net_admin,cap_net_raw,cap_sys_nice+ep {}; only to measure, it is enough that \
          the sysctl net.ipv4.ping_group_range includes the user's group",
         program.display()

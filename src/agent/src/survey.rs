@@ -25,6 +25,8 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
     };
     let mut survey = Survey {
         names: resolve(&request.names),
+        is_in_login: crate::login_scope::is_inside() && crate::privilege::check().is_ok(),
+        uses_root_qdisc: true,
         ..Survey::default()
     };
     for link in links.iter().filter(|link| link.up) {
@@ -32,6 +34,9 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
             kind: link.kind.clone().unwrap_or_default(),
             controller: link.controller.and_then(name_of),
             addresses: link::addresses(&mut kernel, link)?,
+            caveats: longhaul_tc::filter_caveats(&mut kernel, link.index)
+                .or_log("cannot list the filters of an interface")
+                .unwrap_or_default(),
         };
         survey.interfaces.insert(link.name.clone(), interface);
     }

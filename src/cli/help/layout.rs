@@ -53,6 +53,7 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
             "compose",
             "project",
             "host_region",
+            "limit",
             "push",
             "interface",
         ],

@@ -33,6 +33,8 @@ pub enum HostSourceError {
     NameFile(String, NameListError),
     #[error("{0}: {1}")]
     Ansible(String, AnsibleError),
+    #[error("--limit needs an Ansible inventory, which {0} is not; name only the hosts to use")]
+    NotAnsible(String),
     #[error(transparent)]
     Inventory(#[from] InventoryError),
 }
@@ -45,32 +47,38 @@ enum HostFileFormat {
 }
 
 /// Reads a list of names, a file of names, an Ansible inventory or a longhaul inventory. Call
-/// it once, as `value` may be a pipe or a slow script.
-pub fn read_hosts_option(value: &Path) -> Result<Inventory, HostSourceError> {
+/// it once, as `value` may be a pipe or a slow script. `limit` is a pattern of Ansible.
+pub fn read_hosts_option(value: &Path, limit: Option<&str>) -> Result<Inventory, HostSourceError> {
     let name = value.display().to_string();
     if could_run_by_mistake(value) && is_file_name(&name) {
         return Err(HostSourceError::Ambiguous(name));
     }
     if could_run_by_mistake(value) || (!value.exists() && !is_file_name(&name)) {
+        if limit.is_some() {
+            return Err(HostSourceError::NotAnsible(name));
+        }
         return Inventory::from_ssh_names(&name)
             .map_err(|error| HostSourceError::List(name, error));
     }
     if value.is_dir() {
         let name = format!("the folder {name}, as an Ansible inventory");
-        return ansible::load(value).map_err(|error| HostSourceError::Ansible(name, error));
+        return ansible::load(value, limit).map_err(|error| HostSourceError::Ansible(name, error));
     }
     let unreadable = |error| HostSourceError::Read(name.clone(), error);
     let bytes = limited_reader::read(value).map_err(unreadable)?;
     let text = decode(&bytes).map_err(unreadable)?;
     match detect_format(value, &text) {
+        HostFileFormat::Longhaul | HostFileFormat::Names if limit.is_some() => {
+            Err(HostSourceError::NotAnsible(name))
+        }
         HostFileFormat::Longhaul => Ok(parse(&name, &text)?),
         HostFileFormat::Names => Inventory::from_name_lines(&text)
             .map_err(|error| HostSourceError::NameFile(name, error)),
         HostFileFormat::Ansible => {
             let inventory = if is_stream(value) {
-                ansible::load_text(&text)
+                ansible::load_text(&text, limit)
             } else {
-                ansible::load(value)
+                ansible::load(value, limit)
             };
             inventory.map_err(|error| HostSourceError::Ansible(name, error))
         }

@@ -260,7 +260,17 @@ fn lines_for_causes(
             };
             let paths = counted(count, "path");
             let reason = cause_text(comparison, verdict_reason);
-            (count > 0).then(|| format!("{verdict}: {paths}: {reason}"))
+            let is_blocked = verdict_reason == VerdictReason::Lost
+                && comparison
+                    .paths
+                    .iter()
+                    .any(|path| path.cause == Some(verdict_reason) && path.rtt.is_none());
+            let hint = if is_blocked {
+                "; do firewalls admit pings (ICMP)?"
+            } else {
+                ""
+            };
+            (count > 0).then(|| format!("{verdict}: {paths}: {reason}{hint}"))
         })
         .collect()
 }
@@ -420,7 +430,7 @@ mod tests {
             cause_lines(&comparison),
             [
                 "failed: 1 path: the median delay is outside the tolerance",
-                "failed: 1 path: too many probes were lost to determine the delay",
+                "failed: 1 path: too many probes were lost to determine the delay; do firewalls admit pings (ICMP)?",
                 "not measured: 2 paths: probes were sent up to 1.807s late: this machine is too busy",
             ]
         );

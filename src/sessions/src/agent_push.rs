@@ -1,126 +1,135 @@
-//! Copies this executable to hosts as their agent, over ssh, unless they already have it.
+//! Copies this executable to the hosts that lack an agent of its version, over ssh.
 
 use std::fs::File;
 use std::io;
 use std::time::Duration;
 
+use super::agent_script::{AgentChoice, HostFacts, pushed_file};
 use super::ssh::{OWN_PROGRAM, SshCommandBuilder, run_remote};
-use super::ssh_diagnosis;
-use super::ssh_scripts::{by_sh, pushed_file};
+use super::ssh_diagnosis::last_lines;
+use super::ssh_scripts::by_sh;
 use crate::inventory::{Host, HostAccess};
-use longhaul_core::shell_quoting::always_quoted;
 use longhaul_testbed::file_digest::sha256;
-use longhaul_testbed::node_loss::{LossKind, NodeLoss};
+use longhaul_testbed::node_loss::NodeLoss;
 use longhaul_testbed::{TestbedError, parallel};
+
+/// The exit code of [`receive_script`] if the copy does not run.
+const DOES_NOT_RUN: i32 = 126;
+
+const REMEDY: &str = if cfg!(target_feature = "crt-static") {
+    "install longhaul on the host"
+} else {
+    "install longhaul on the host, or push the static program that `dist/program` builds"
+};
 
 #[derive(Debug, thiserror::Error)]
 enum PushError {
     #[error(
-        "the host's architecture is {machine}, but this longhaul is built for {}; install \
-         longhaul for {machine} on the host",
+        "the host is {machine}, but this longhaul is built for {}; install longhaul for {machine} there",
         std::env::consts::ARCH
     )]
     Architecture { machine: String },
-    #[error("cannot read the longhaul executable: {0}")]
-    Read(io::Error),
-    #[error("cannot run `{program}`: {error}")]
-    Run { program: String, error: io::Error },
-    #[error("cannot push the agent: {}", .0.message)]
-    Failed(NodeLoss),
+    #[error("the copy does not run: {0}; {REMEDY}")]
+    DoesNotRun(String),
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
-impl From<PushError> for NodeLoss {
-    fn from(error: PushError) -> Self {
-        let kind = match &error {
-            PushError::Failed(loss) => loss.kind,
-            _ => LossKind::Other,
-        };
-        Self::new(kind, error.to_string())
-    }
-}
-
-/// Copies this executable to every host that lacks it and has not failed `so_far`. Returns the
-/// outcome for each host.
+/// Copies this executable to each host that needs it, and whose outcome is no error yet. Returns a
+/// warning for each host that cannot take it, but has an agent of another version.
 pub(super) fn push_all(
     hosts: &[Host],
-    so_far: Vec<Result<(), NodeLoss>>,
+    outcomes: &mut [Result<(), NodeLoss>],
     ssh: &SshCommandBuilder,
     version: &str,
-) -> Result<Vec<Result<(), NodeLoss>>, TestbedError> {
+) -> Result<Vec<String>, TestbedError> {
     let sum = sha256(OWN_PROGRAM.as_ref()).map_err(|error| {
         format!("cannot compute the checksum of the longhaul executable for --push: {error}")
     })?;
-    let outcomes = parallel::map(
-        hosts.iter().zip(so_far).collect(),
-        |(host, so_far): (&Host, Result<(), NodeLoss>)| {
-            so_far?;
-            match host.reach {
-                HostAccess::Program => push(host, ssh, version, &sum).map_err(NodeLoss::from),
-                // Local hosts run this executable directly, and address-only nodes have no agent.
-                _ => Ok(()),
-            }
-        },
-    );
-    Ok(outcomes
-        .into_iter()
-        .map(|pushed| {
-            pushed.unwrap_or_else(|| {
-                Err("the thread that copies the agent panicked"
-                    .to_owned()
-                    .into())
-            })
+
+    // Local hosts run this executable directly, and address-only nodes have no agent.
+    let (hosts, outcomes): (Vec<_>, Vec<_>) = hosts
+        .iter()
+        .zip(outcomes)
+        .filter(|(host, outcome)| {
+            outcome.is_ok() && host.reach == HostAccess::Program && !host.is_this_machine()
         })
-        .collect())
-}
+        .unzip();
+    let pushes = parallel::map(hosts, |host| push(host, ssh, version, &sum));
 
-fn push(host: &Host, ssh: &SshCommandBuilder, version: &str, sum: &str) -> Result<(), PushError> {
-    let file = pushed_file(version);
-    let script = format!("uname -m; if [ -x {file} ]; then sha256sum < {file}; fi");
-    let stdout = run(host, ssh, &script, None)?;
-    let mut fields = stdout.split_whitespace();
-    let machine = fields.next().unwrap_or_default();
-    if architecture(machine) != std::env::consts::ARCH {
-        return Err(PushError::Architecture {
-            machine: machine.to_owned(),
-        });
+    let mut warnings = Vec::new();
+    for (outcome, pushed) in outcomes.into_iter().zip(pushes) {
+        let pushed =
+            pushed.ok_or_else(|| "the thread that copies the agent panicked".to_owned())?;
+        *outcome = pushed.map(|warning| warnings.extend(warning));
     }
-    if fields.next() == Some(sum) {
-        return Ok(());
-    }
-    let own = File::open(OWN_PROGRAM).map_err(PushError::Read)?;
-    run(host, ssh, &receive_script(&file, sum), Some(own)).map(|_| ())
+    Ok(warnings)
 }
 
-/// Returns a script that reads the executable from standard input, verifies its checksum and
-/// installs it atomically.
-fn receive_script(file: &str, sum: &str) -> String {
-    let wrong = always_quoted("error: the copied agent has the wrong checksum");
-    format!(
-        "set -e; f={file}; t=\"$f.$$\"; mkdir -p \"${{f%/*}}\"; trap 'rm -f \"$t\"' EXIT; cat > \"$t\"; \
-         s=$(sha256sum < \"$t\"); [ \"${{s%% *}}\" = {sum} ] || {{ echo {wrong} >&2; exit 1; }}; \
-         chmod 755 \"$t\"; mv -f \"$t\" \"$f\""
-    )
-}
-
-fn run(
+fn push(
     host: &Host,
     ssh: &SshCommandBuilder,
-    script: &str,
-    input: Option<File>,
-) -> Result<String, PushError> {
-    // A copy over a slow link may take any time, and ssh notices a dead connection itself.
-    let output =
-        run_remote(ssh.command(host, &by_sh(script)), input, Duration::MAX).map_err(|error| {
-            PushError::Run {
-                program: ssh.name.clone(),
-                error,
-            }
-        })?;
-    if output.code == Some(0) {
-        return Ok(output.stdout);
+    version: &str,
+    sum: &str,
+) -> Result<Option<String>, NodeLoss> {
+    let facts = ssh.read_facts(host, AgentChoice::new(version, true))?;
+    tracing::debug!(?facts, "[{}] looked for an agent", host.name);
+    if facts.has_agent_like(version, sum) {
+        return Ok(None);
     }
-    let why = ssh_diagnosis::describe(output.code, &output.stderr);
-    Err(PushError::Failed(why))
+
+    let script = receive_script(&pushed_file(version), sum);
+    match copy(host, ssh, &facts, &script) {
+        Ok(()) => Ok(None),
+        Err(error) if facts.version.is_empty() => {
+            Err(format!("cannot push the agent: {error}").into())
+        }
+        Err(error) => Ok(Some(format!(
+            "warning: `{}` keeps its agent {}: {error}",
+            host.name, facts.version
+        ))),
+    }
+}
+
+fn copy(
+    host: &Host,
+    ssh: &SshCommandBuilder,
+    facts: &HostFacts,
+    script: &str,
+) -> Result<(), PushError> {
+    if architecture(&facts.machine) != std::env::consts::ARCH {
+        return Err(PushError::Architecture {
+            machine: facts.machine.clone(),
+        });
+    }
+
+    // A copy over a slow link may take any time, and ssh notices a dead connection itself.
+    let output = run_remote(
+        ssh.command(host, &by_sh(script)),
+        Some(File::open(OWN_PROGRAM)?),
+        Duration::MAX,
+    )?;
+    match output.code {
+        Some(0) => Ok(()),
+        Some(DOES_NOT_RUN) => Err(PushError::DoesNotRun(last_lines(&output.stderr))),
+        _ => Err(PushError::Failed(last_lines(&output.stderr))),
+    }
+}
+
+/// Returns a script that reads the executable from standard input, verifies its checksum, runs it,
+/// and only then installs it. Several hosts may share the folder.
+fn receive_script(file: &str, sum: &str) -> String {
+    format!(
+        "set -e; f={file}; mkdir -p \"${{f%/*}}\"; d=$(mktemp -d \"${{f%/*}}/push.XXXXXX\"); \
+         trap 'rm -rf \"$d\"' EXIT; t=$d/longhaul-agent; cat > \"$t\"; s=$(sha256sum < \"$t\"); \
+         [ \"${{s%% *}}\" = {sum} ] || {{ echo the copy has the wrong checksum >&2; exit 1; }}; \
+         chmod 755 \"$t\"; [ -x \"$t\" ] || \
+         {{ echo \"${{f%/*}} is mounted noexec; install longhaul on the host\" >&2; exit 1; }}; \
+         (cd \"$d\"; ./longhaul-agent --version) || exit {DOES_NOT_RUN}; \
+         mv -f \"$t\" \"$f\""
+    )
 }
 
 /// Maps the output of `uname -m` to Rust's architecture name.
@@ -167,11 +176,13 @@ mod tests {
     }
 
     #[test]
-    fn copy_is_installed_atomically() {
-        // The SHA-256 of `abc`, from the standard (FIPS 180).
-        let sum = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(received(b"abc", sum), (true, vec!["agent".to_owned()]));
-        assert_eq!(received(b"ab", sum), (false, vec![]));
+    fn only_a_complete_copy_that_runs_is_installed() {
+        let sum = "c22995adc29757a99bc9242926a5d5b5a8007ecc78f30943161cf072af42d9d2";
+        assert_eq!(received(b"exit 0", sum), (true, vec!["agent".to_owned()]));
+        assert_eq!(received(b"exit", sum), (false, vec![]));
+
+        let sum = "1a21be8bb1dc4721d30cc1850ead617faa55ae9aebf416da4369668bdeaf0824";
+        assert_eq!(received(b"exit 1", sum), (false, vec![]));
     }
 
     #[test]

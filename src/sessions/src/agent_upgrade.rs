@@ -7,10 +7,10 @@ use std::process::Command;
 use std::sync::mpsc::Sender;
 use std::time::Instant;
 
+use super::agent_script::{AgentChoice, NeededRights};
 use super::clock::MonotonicClock;
 use super::session::{Session, SessionEvent};
 use super::ssh::SshCommandBuilder;
-use super::ssh_scripts::AgentChoice;
 use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, ssh_scripts};
 use crate::inventory::Inventory;
 use longhaul_agent::peer_version::PeerVersion;
@@ -28,6 +28,7 @@ pub(super) struct SessionStarter {
     pub(super) version: String,
     /// True if this executable was copied to the hosts as their agent (`--push`).
     pub(super) pushed: bool,
+    pub(super) rights: NeededRights,
     pub(super) incoming: Sender<(NodeIndex, SessionEvent)>,
 }
 
@@ -65,6 +66,7 @@ impl SessionStarter {
             version: &self.version,
             use_pushed: self.pushed,
             by_route: self.inventory.is_name_list(),
+            rights: self.rights,
         };
         let mut args = ssh_scripts::session_args(&self.inventory, node, renew);
         let keep_awake = longhaul_agent::awake::setting().map_err(|error| error.to_string())?;

@@ -1,7 +1,7 @@
 //! Connects to agents whose members a cluster or a Compose project looks up.
 
+use super::agent_script::AgentChoice;
 use super::ssh::SshCommandBuilder;
-use super::ssh_scripts::AgentChoice;
 use super::{HostTestbed, RemoteShell};
 use crate::inventory::Inventory;
 use longhaul_core::program::version;
@@ -52,11 +52,7 @@ pub fn starts(
             let host = host.clone();
             let version = version.to_owned();
             Box::new(move |args| {
-                let choice = AgentChoice {
-                    version: &version,
-                    use_pushed: push,
-                    by_route: false,
-                };
+                let choice = AgentChoice::new(&version, push);
                 let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
                 ssh.agent(&host, choice, &args)
             })

@@ -218,6 +218,9 @@ impl HostTestbed {
             );
             layout.warnings.push(format!("warning: the older agents of {outdated} impair only the network of ssh; to impair all, clear the hosts, and use --push from then on"));
         }
+        layout
+            .warnings
+            .extend(members.push_warnings.iter().cloned());
         members.layout = layout;
         Ok(())
     }
@@ -308,6 +311,7 @@ impl HostTestbed {
         layout.obstacle = obstacle;
         if members.purpose != ConnectPurpose::Inspect {
             layout.warnings.extend(layout.router_warnings());
+            layout.warnings.extend(crate::host_warnings::find(layout));
         }
         layout.ssh_origins = (0..self.nodes.len())
             .filter_map(|node| Some((node, layout.find_ssh_origin(node)?)))

@@ -11,8 +11,10 @@
 
 mod agent_pods;
 mod agent_push;
+mod agent_script;
 mod agent_upgrade;
 mod agentless_hosts;
+pub mod checkup;
 pub mod clock;
 mod clock_readings;
 pub mod connector;
@@ -24,6 +26,7 @@ mod exchange;
 pub mod follower;
 mod handshake;
 mod host_locking;
+mod host_warnings;
 mod interface;
 pub mod inventory;
 mod jump_hosts;
@@ -53,6 +56,7 @@ pub use self::ssh_login::{BackgroundLogin, Login};
 pub use self::ssh_scripts::MARK;
 pub use self::stderr_tail::StderrTail;
 
+use self::agent_script::NeededRights;
 use self::agent_upgrade::SessionStarter;
 use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
@@ -153,17 +157,38 @@ impl HostTestbed {
         shell: &RemoteShell,
         version: &str,
         push: bool,
-        mut members: Option<MemberState>,
+        members: Option<MemberState>,
     ) -> Result<Self, TestbedError> {
+        let (mut hosts, reached) = Self::prepare(inventory, shell, version, push, members)?;
+        hosts.log_in(&reached)?;
+        hosts.discover()?;
+        Ok(hosts)
+    }
+
+    /// Returns the testbed without sessions, and the nodes that are ready for one.
+    fn prepare(
+        inventory: &Inventory,
+        shell: &RemoteShell,
+        version: &str,
+        push: bool,
+        mut members: Option<MemberState>,
+    ) -> Result<(Self, Vec<NodeIndex>), TestbedError> {
         let ssh = SshCommandBuilder::new(shell);
         let mut found = inventory.clone();
         let local = LocalNamespaces::find(&mut found)?;
         let configs = ssh.read_configs(&found.hosts);
         let mut pushed = jump_hosts::try_each_once(&ssh, &found.hosts, &configs);
+        let mut warnings = Vec::new();
         if push {
-            pushed = agent_push::push_all(&found.hosts, pushed, &ssh, version)?;
+            warnings = agent_push::push_all(&found.hosts, &mut pushed, &ssh, version)?;
         }
+
+        let mut rights = NeededRights::Change;
         if let Some(members) = &mut members {
+            if members.purpose == ConnectPurpose::Inspect {
+                rights = NeededRights::Measure;
+            }
+            members.push_warnings = warnings;
             members.host_names = configs.into_iter().map(|config| config.host_name).collect();
         }
 
@@ -184,6 +209,7 @@ impl HostTestbed {
                 ssh,
                 version: version.to_owned(),
                 pushed: push,
+                rights,
                 incoming: sender,
             },
             local,
@@ -203,9 +229,7 @@ impl HostTestbed {
                 .connections
                 .push(HostConnection::Lost(is_reached.err().unwrap_or_default()));
         }
-        hosts.log_in(&reached)?;
-        hosts.discover()?;
-        Ok(hosts)
+        Ok((hosts, reached))
     }
 
     /// Starts sessions with hosts that have none. Those whose handshake fails remain lost.
@@ -232,7 +256,10 @@ impl HostTestbed {
                     self.agent_versions[node] = Some(hello.program);
                     self.interfaces[node] = Some(hello.place);
                 }
-                Err(why) => self.lose(node, &why),
+                Err(why) => match self.sudo_refusal(node) {
+                    Some(refusal) => self.lose(node, &format!("{refusal}. Without sudo, {why}")),
+                    None => self.lose(node, &why),
+                },
             }
         }
         Ok(())

@@ -18,12 +18,16 @@ use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::ConnectPurpose;
 use longhaul_testbed::real_delays::PathBaselines;
 
+/// The difference by which two readings of the same clocks may vary.
+const MAX_LEAD_ERROR_MS: i64 = 5_000;
+
 pub struct MemberState {
     pub(super) purpose: ConnectPurpose,
     /// The values of `--interface`.
     given_interfaces: Vec<String>,
     /// The name or address that ssh's configuration gives to each host.
     pub(super) host_names: Vec<Option<String>>,
+    pub(super) push_warnings: Vec<String>,
     /// The last membership that each host reported. It outlasts a restart of the host.
     pub(super) stored: Vec<Option<Membership>>,
     /// True if another command has chosen other addresses since the nodes were built.
@@ -50,6 +54,7 @@ impl MemberState {
             purpose,
             given_interfaces,
             host_names: Vec::new(),
+            push_warnings: Vec::new(),
             stored: vec![None; hosts],
             is_stale: false,
             layout: HostLayout::default(),
@@ -205,6 +210,13 @@ impl HostTestbed {
         let (Some(members), Some(member)) = (&mut self.members, &mut status.member) else {
             return;
         };
+
+        // The agent converts its end with the lead that its clock had at the last change.
+        let step_ms = members.clock_leads_ms[node] - member.settings.clock_lead_ms;
+        if step_ms.abs() > MAX_LEAD_ERROR_MS {
+            member.end_ms = member.end_ms.map(|end| end.saturating_add_signed(-step_ms));
+        }
+
         let hosts = &self.starter.inventory.hosts;
         // A holder follows its hosts to new addresses.
         let are_labels = self.starter.inventory.is_name_list() && self.recovery.held.is_empty();

@@ -1,10 +1,12 @@
 //! The timing of a command that only measures. No round waits for a silent node.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::session::Session;
 use super::{HostConnection, HostTestbed};
-use longhaul_agent::protocol::{Request, RequestMessage};
+use longhaul_agent::host_protocol::HIDDEN_KEEPER;
+use longhaul_agent::protocol::{NodeStatus, Request, RequestMessage};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
@@ -118,10 +120,43 @@ impl HostTestbed {
             .or_log("cannot find the networks of the hosts");
     }
 
+    /// Logs in again where a change has started a keeper, which takes sudo to read.
+    fn join_hidden_keepers(
+        &mut self,
+        statuses: &BTreeMap<NodeIndex, NodeStatus>,
+    ) -> Result<(), TestbedError> {
+        let mut nodes = Vec::new();
+        for (&node, status) in statuses {
+            if status.differences.iter().any(|text| text == HIDDEN_KEEPER)
+                && self.starter.inventory.hosts[node].sudo
+                && self.is_ssh_host(node)
+                && self.sudo_refusal(node).is_none()
+            {
+                nodes.push(node);
+            }
+        }
+        if nodes.is_empty() {
+            return Ok(());
+        }
+
+        self.end_sessions(&nodes);
+        self.log_in(&nodes)?;
+        self.discover()
+    }
+
+    /// Returns sudo's refusal, if a node's session has had to do without it.
+    pub(super) fn sudo_refusal(&self, node: NodeIndex) -> Option<String> {
+        match &self.connections[node] {
+            HostConnection::Up(session) => session.sudo_refusal(),
+            HostConnection::Lost(_) => None,
+        }
+    }
+
     fn rediscover(&mut self, has_returns: bool) -> Result<(), TestbedError> {
         if self.members.is_some() {
             // The statuses bring the stored members.
-            self.connected_statuses()?;
+            let statuses = self.connected_statuses()?;
+            self.join_hidden_keepers(&statuses)?;
         }
         let is_stale = self
             .members

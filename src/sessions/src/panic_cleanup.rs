@@ -6,10 +6,11 @@ use std::io;
 use std::process::Command;
 use std::time::Duration;
 
+use super::agent_script::AgentChoice;
 use super::agentless_hosts::NO_AGENT;
 use super::local_namespaces::LocalNamespaces;
 use super::ssh::{RemoteShell, SshCommandBuilder, run_remote};
-use super::ssh_scripts::{AgentChoice, panic_args};
+use super::ssh_scripts::panic_args;
 use super::{agent_push, ssh_diagnosis};
 use crate::inventory::{Host, HostAccess, Inventory};
 use longhaul_core::program::version;
@@ -37,18 +38,15 @@ pub fn clean_all(
     let configs = ssh.read_configs(&inventory.hosts);
     let mut pushed = crate::jump_hosts::try_each_once(ssh, &inventory.hosts, &configs);
     if push {
-        pushed = agent_push::push_all(&inventory.hosts, pushed, ssh, version)?;
+        // An agent of any version can clean up.
+        agent_push::push_all(&inventory.hosts, &mut pushed, ssh, version)?;
     }
     let found = pushed.into_iter().enumerate().map(|(node, pushed)| {
         pushed
             .and_then(|()| local.check(node))
             .map_err(|loss| loss.message)
     });
-    let choice = AgentChoice {
-        version,
-        use_pushed: push,
-        by_route: false,
-    };
+    let choice = AgentChoice::new(version, push);
     let args = panic_args(dry_run);
     let hosts = inventory.hosts.iter().zip(found).collect();
     let cleanups = parallel::map(hosts, |(host, pushed): (&Host, _)| match pushed {

@@ -106,6 +106,10 @@ impl Session {
         self.login.connection
     }
 
+    pub(super) fn sudo_refusal(&self) -> Option<String> {
+        ssh_diagnosis::sudo_refusal(&self.login.stderr.so_far())
+    }
+
     /// Sends the further events of this session to `incoming`, as those of `node`.
     pub(super) fn redirect(&self, node: NodeIndex, incoming: EventSender) {
         *lock(&self.incoming) = Some((node, incoming));

@@ -13,8 +13,9 @@ use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 use longhaul_testbed::parallel;
 
+use super::agent_script::{AgentChoice, HostFacts};
 use super::ssh_login::{Login, io_thread};
-use super::ssh_scripts::{AgentChoice, agent_script, arguments, by_sh};
+use super::ssh_scripts::{arguments, by_sh};
 use crate::inventory::{Host, HostAccess};
 use longhaul_testbed::TestbedError;
 
@@ -24,12 +25,17 @@ pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
 /// Timeout for reading ssh's version or configuration, or a boot ID after the login.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Timeout for trying the agents of a host, and for the checksum of one.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Maximum number of bytes that are kept of a command's output.
 const MAX_OUTPUT: u64 = 4 << 20;
 
 /// Options that override settings meant for interactive use, each with the OpenSSH release that
 /// introduced it. Earlier releases exit on an unknown option.
-const NEUTRAL: [(&str, (u32, u32)); 5] = [
+const NEUTRAL: [(&str, (u32, u32)); 6] = [
+    // The user's later logins would end with this one. An existing master is still used.
+    ("ControlMaster=no", (0, 0)),
     // Another session may already hold the forwarded ports.
     ("ClearAllForwardings=yes", (0, 0)),
     ("RemoteCommand=none", (7, 6)),
@@ -131,7 +137,7 @@ impl SshCommandBuilder {
         else {
             return None;
         };
-        if !*is_openssh || host.reach != HostAccess::Program {
+        if !*is_openssh || host.reach != HostAccess::Program || host.is_this_machine() {
             return None;
         }
         let mut command = Command::new(&self.name);
@@ -167,10 +173,21 @@ impl SshCommandBuilder {
 
         let output = run_remote(command, None, QUERY_TIMEOUT)
             .map_err(|error| NodeLoss::new(LossKind::Down, error.to_string()))?;
-        if output.code != Some(0) {
-            return Err(crate::ssh_diagnosis::describe(output.code, &output.stderr));
-        }
-        Ok(output.stdout.trim().to_owned())
+        Ok(output.into_stdout()?.trim().to_owned())
+    }
+
+    pub(super) fn read_facts(
+        &self,
+        host: &Host,
+        choice: AgentChoice<'_>,
+    ) -> Result<HostFacts, NodeLoss> {
+        let output = run_remote(
+            self.command(host, &choice.facts_script(host)),
+            None,
+            FACTS_TIMEOUT,
+        )
+        .map_err(|error| self.failed(&error).to_string())?;
+        Ok(HostFacts::parse(&output.into_stdout()?))
     }
 
     pub(super) fn failed(&self, error: &io::Error) -> TestbedError {
@@ -189,7 +206,7 @@ impl SshCommandBuilder {
         let agent = host.agent.as_deref().unwrap_or("longhaul-agent");
         let mut command = match self.transport {
             HostTransport::Ssh { .. } => {
-                return self.command(host, &agent_script(host, choice, args));
+                return self.command(host, &choice.start_script(host, args));
             }
             HostTransport::Here => Command::new(agent),
             HostTransport::Exec => {
@@ -209,6 +226,14 @@ impl SshCommandBuilder {
 
     /// Builds the ssh command that runs the shell command `remote` on `host`.
     pub(super) fn command(&self, host: &Host, remote: &str) -> Command {
+        if host.is_this_machine() {
+            let mut shell = Command::new("sh");
+            // These describe the user's own login.
+            shell.env_remove("SSH_CONNECTION").env_remove("SSH_CLIENT");
+            shell.args(["-c", remote]);
+            return shell;
+        }
+
         let neutral = match &self.transport {
             HostTransport::Ssh { neutral, .. } => neutral.as_slice(),
             _ => &[],
@@ -231,6 +256,15 @@ pub(super) struct RemoteOutput {
     /// The output without that of the login shell.
     pub(super) stdout: String,
     pub(super) stderr: String,
+}
+
+impl RemoteOutput {
+    fn into_stdout(self) -> Result<String, NodeLoss> {
+        if self.code != Some(0) {
+            return Err(crate::ssh_diagnosis::describe(self.code, &self.stderr));
+        }
+        Ok(self.stdout)
+    }
 }
 
 /// Runs a command on a host. If it still runs `timeout` after the login, it is killed and the error
@@ -340,14 +374,14 @@ mod tests {
         for (version, options) in [
             (
                 "OpenSSH_9.2p1 Debian-2+deb12u3, OpenSSL 3.0.15 3 Sep 2024",
-                5,
+                6,
             ),
-            ("OpenSSH_for_Windows_8.1p1, LibreSSL 3.0.2", 2),
-            ("OpenSSH_7.6p1", 2),
-            ("OpenSSH_7.4p1, OpenSSL 1.0.2k-fips", 1),
-            ("OpenSSH_10.0p2", 5),
-            ("", 5),
-            ("ssh: unknown option -- V", 5),
+            ("OpenSSH_for_Windows_8.1p1, LibreSSL 3.0.2", 3),
+            ("OpenSSH_7.6p1", 3),
+            ("OpenSSH_7.4p1, OpenSSL 1.0.2k-fips", 2),
+            ("OpenSSH_10.0p2", 6),
+            ("", 6),
+            ("ssh: unknown option -- V", 6),
         ] {
             assert_eq!(neutral_options(version).len(), options, "{version}");
         }

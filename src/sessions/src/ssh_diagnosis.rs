@@ -1,11 +1,14 @@
 //! Turns the exit status and error output of ssh or the remote agent into an actionable message.
 //! Performs no I/O.
 
+use crate::agent_script::SUDO_FAILED;
 use longhaul_agent::request_failure::STOPPED_BY_PANIC;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
 const SSH_FAILED: i32 = 255;
+
+const QUOTED_LINES: usize = 3;
 
 /// The starts of ssh's errors for a host that cannot be reached.
 const UNREACHABLE: [&str; 5] = [
@@ -41,6 +44,26 @@ const PERMANENT: [&str; 11] = [
     "Host key verification failed",
 ];
 
+/// Parts of ssh's errors for a refused login, each with the remedy.
+const REFUSALS: [(&str, &str); 4] = [
+    (
+        "REMOTE HOST IDENTIFICATION HAS CHANGED",
+        "if the change is expected, remove the old key with `ssh-keygen -R`",
+    ),
+    (
+        "Host key verification failed",
+        "connect to the host once with ssh, or add the key to known_hosts",
+    ),
+    (
+        "Too many authentication failures",
+        "name the right key with IdentityFile and IdentitiesOnly",
+    ),
+    (
+        "Permission denied (",
+        "check the user and the key that ssh uses for this host",
+    ),
+];
+
 /// The errors for a jump host that cannot connect, without and with a master connection to it.
 const FORWARDING_FAILED: &str = "stdio forwarding failed";
 const SHARED_FORWARDING_FAILED: &str = "Stdio forwarding request failed";
@@ -57,6 +80,7 @@ pub(super) fn is_dropped_login(code: Option<i32>, stderr: &str) -> bool {
 
 /// Describes why a session ended, given its exit code, if any, and its standard error.
 pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
+    tracing::debug!(?code, stderr, "a remote command has ended");
     let lines: Vec<&str> = stderr
         .lines()
         .map(str::trim)
@@ -71,57 +95,71 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
     if ssh_failed && let Some(loss) = describe_ssh_error(&lines) {
         return loss;
     }
-    if let Some(line) = last_containing(&lines, "sudo:") {
-        if line.ends_with("command not found") && line.starts_with("sudo: ") {
-            return format!("{line}; copy the agent to the host with --push").into();
-        }
-        return format!(
-            "{line}: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the \
-             agent"
-        )
-        .into();
+    if code == Some(1)
+        && let Some(refusal) = sudo_refusal(stderr)
+    {
+        return NodeLoss::new(LossKind::Refused, refusal);
     }
-    // Skip the final line of `kubectl exec`, which adds no information.
-    let mut own = lines
-        .iter()
-        .rev()
-        .filter(|line| !line.starts_with("command terminated with exit code"));
-    let last = own
-        .next()
-        .map(|line| line.strip_prefix("error: ").unwrap_or(line));
-    let message = match (code, last) {
-        (Some(127), Some(line)) => {
-            format!(
-                "{line}: push the agent with --push, or set its path with `agent` in the inventory"
-            )
-        }
-        (Some(127), None) => {
-            "longhaul-agent is not installed on the host; copy it there with --push".to_owned()
-        }
-        (Some(126), Some(line)) => format!("{line}: the agent cannot be executed on the host"),
-        (Some(SSH_FAILED), Some(line)) => return quote_ssh_error(line),
-        (Some(SSH_FAILED), None) => {
+
+    let quote = last_lines(stderr);
+    let message = match (code, quote.is_empty()) {
+        (Some(SSH_FAILED), true) => {
             "ssh could not connect to the host, or lost the connection".to_owned()
         }
-        (None, last) => {
-            let last = last.map_or(String::new(), |line| format!(": {line}"));
-            format!("the connection was lost: ssh was killed{last}")
+        (None, true) => "the connection was lost: ssh was killed".to_owned(),
+        (Some(0), true) => "the agent has ended".to_owned(),
+        (Some(code), true) => format!("the agent has ended with exit code {code}"),
+        (Some(SSH_FAILED), false) => {
+            let last = lines
+                .last()
+                .map_or("", |line| line.trim_start_matches("ssh: "));
+            let is_down = UNREACHABLE.iter().any(|start| last.starts_with(start));
+            let kind = if is_down {
+                LossKind::Down
+            } else {
+                LossKind::Other
+            };
+            return NodeLoss::new(kind, format!("ssh: {}", quote.trim_start_matches("ssh: ")));
         }
-        (Some(0), None) => "the agent has ended".to_owned(),
-        (Some(code), None) => format!("the agent has ended with exit code {code}"),
-        (Some(_), Some(line)) => format!("the agent has ended: {line}"),
+        (None, false) => format!("the connection was lost: ssh was killed: {quote}"),
+        // The shell has not started the agent.
+        (Some(126 | 127), false) => quote,
+        (Some(_), false) => format!("the agent has ended: {quote}"),
     };
     message.into()
 }
 
-fn quote_ssh_error(line: &str) -> NodeLoss {
-    let error = line.strip_prefix("ssh: ").unwrap_or(line);
-    let kind = if UNREACHABLE.iter().any(|start| error.starts_with(start)) {
-        LossKind::Down
-    } else {
-        LossKind::Other
-    };
-    NodeLoss::new(kind, format!("ssh: {error}"))
+/// Quotes the reason why sudo has not started a session, if that has happened.
+pub(super) fn sudo_refusal(stderr: &str) -> Option<String> {
+    let (own, rest) = stderr.split_once(SUDO_FAILED)?;
+    let agent = rest.lines().next().unwrap_or_default();
+    Some(format!(
+        "{}; a login other than root must be able to run `sudo -n {agent}`",
+        last_lines(own)
+    ))
+}
+
+/// Joins the last lines of an error output. An error of longhaul needs none before it.
+pub(super) fn last_lines(stderr: &str) -> String {
+    let mut lines: Vec<&str> = stderr.lines().map(str::trim).collect();
+    // The final line of `kubectl exec` adds no information.
+    lines.retain(|line| {
+        !line.is_empty()
+            && !line.starts_with(SUDO_FAILED)
+            && !line.starts_with("command terminated with exit code")
+    });
+    lines.dedup();
+
+    match lines.last().and_then(|line| line.strip_prefix("error: ")) {
+        Some(error) => error.to_owned(),
+        None => {
+            let last = &lines[lines.len().saturating_sub(QUOTED_LINES)..];
+            let clauses = last
+                .iter()
+                .map(|line| line.trim_start_matches("error: ").trim_end_matches('.'));
+            clauses.collect::<Vec<_>>().join("; ")
+        }
+    }
 }
 
 fn describe_jump_error(lines: &[&str]) -> Option<NodeLoss> {
@@ -173,34 +211,26 @@ fn describe_ssh_error(lines: &[&str]) -> Option<NodeLoss> {
 }
 
 fn describe_refusal(lines: &[&str]) -> Option<NodeLoss> {
-    let mut account = None;
-    let reason = if last_containing(lines, "REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
-        "the host key has changed; if the change is expected, remove the old key with `ssh-keygen -R`".to_owned()
-    } else if last_containing(lines, "Host key verification failed").is_some() {
-        "the host key is unknown; connect to the host once with ssh, or add the key to known_hosts"
-            .to_owned()
-    } else if last_containing(lines, "Too many authentication failures").is_some() {
-        "too many keys were refused; name the right one with IdentityFile and IdentitiesOnly"
-            .to_owned()
-    } else {
-        let (start, methods) =
-            last_containing(lines, "Permission denied (")?.split_once("Permission denied ")?;
-        account = start.strip_suffix(": ");
-        let methods = methods.trim_end_matches('.');
-        format!(
-            "permission denied {methods}: check the user and the key that ssh uses for this host"
-        )
-    };
+    let (line, advice) = REFUSALS
+        .iter()
+        .find_map(|(part, advice)| Some((last_containing(lines, part)?, advice)))?;
+    // ssh explains a key that it cannot use before it is refused.
+    let key =
+        last_containing(lines, "Load key ").or_else(|| last_containing(lines, "no such identity"));
+    let quote: Vec<&str> = key
+        .into_iter()
+        .chain([line.trim_matches(['@', ' ', '.'])])
+        .collect();
+    let reason = format!("{}; {advice}", quote.join("; "));
 
     // If the jump host refuses, the outer ssh then reports that its connection was dropped.
     if DROPPED
         .iter()
         .any(|part| last_containing(lines, part).is_some())
     {
-        let name = account.map_or_else(String::new, |account| format!(" {account}"));
         return Some(NodeLoss::new(
             LossKind::RefusedByJumpHost,
-            format!("ssh: jump host{name}: {reason}"),
+            format!("ssh: jump host: {reason}"),
         ));
     }
     Some(NodeLoss::new(LossKind::Refused, format!("ssh: {reason}")))
@@ -216,17 +246,17 @@ mod tests {
             (
                 Some(255),
                 "root@h: Permission denied (publickey).\r\n",
-                "ssh: permission denied (publickey): check the user and the key that ssh uses for this host",
+                "ssh: root@h: Permission denied (publickey); check the user and the key that ssh uses for this host",
             ),
             (
                 Some(255),
                 "No ED25519 host key is known for [h]:22 and you have requested strict checking.\nHost key verification failed.\n",
-                "ssh: the host key is unknown; connect to the host once with ssh, or add the key to known_hosts",
+                "ssh: Host key verification failed; connect to the host once with ssh, or add the key to known_hosts",
             ),
             (
                 Some(255),
                 "@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @\nHost key verification failed.\n",
-                "ssh: the host key has changed; if the change is expected, remove the old key with `ssh-keygen -R`",
+                "ssh: WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!; if the change is expected, remove the old key with `ssh-keygen -R`",
             ),
             (
                 Some(255),
@@ -241,17 +271,17 @@ mod tests {
             (
                 Some(127),
                 "sh: 1: exec: longhaul-agent: not found\n",
-                "sh: 1: exec: longhaul-agent: not found: push the agent with --push, or set its path with `agent` in the inventory",
+                "sh: 1: exec: longhaul-agent: not found",
             ),
             (
                 Some(126),
                 "sh: 1: exec: /x: Permission denied\n",
-                "sh: 1: exec: /x: Permission denied: the agent cannot be executed on the host",
+                "sh: 1: exec: /x: Permission denied",
             ),
             (
-                Some(1),
-                "sudo: a password is required\n",
-                "sudo: a password is required: `sudo -n` needs a rule without a password (NOPASSWD) in sudoers to start the agent",
+                Some(101),
+                "sudo: unable to resolve host h\nout of memory\n",
+                "the agent has ended: sudo: unable to resolve host h; out of memory",
             ),
             (
                 Some(2),
@@ -313,7 +343,7 @@ mod tests {
             (
                 "j: Permission denied (publickey).",
                 LossKind::RefusedByJumpHost,
-                "jump host j: permission denied",
+                "jump host: j: Permission denied",
             ),
         ] {
             let stderr = format!("{error}\r\n{closed}");

@@ -31,6 +31,10 @@ impl StderrTail {
             self.closed
                 .wait_timeout_while(guard, STDERR_TIMEOUT, |is_closed| !*is_closed),
         );
+        self.so_far()
+    }
+
+    pub(super) fn so_far(&self) -> String {
         String::from_utf8_lossy(&lock(&self.bytes)).into_owned()
     }
 

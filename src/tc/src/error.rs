@@ -13,9 +13,7 @@ pub enum TcError {
     NoInterface { interface: String },
     #[error("`{interface}` cannot be impaired: {why}")]
     Unfit { interface: String, why: String },
-    #[error(
-        "`{device}` already exists and was not created by longhaul (alias {alias:?}); rename or delete it"
-    )]
+    #[error("`{device}` already exists and was not created by longhaul; rename or delete it")]
     ForeignDevice {
         device: String,
         /// The device's alias, which would identify a longhaul device.

@@ -49,9 +49,8 @@ pub use fake::FakeTc;
 #[doc(hidden)]
 pub use kernel::{CentralLine, divert_loopback};
 pub use kernel::{
-    DEVICE, InterimLine, KernelTc, RemovalReport, TrafficCounters, beside_others,
-    classifies_by_metadata, examine, examine_for_line, follow_hardware_address, is_up, remove_all,
-    sweep, tidy,
+    DEVICE, InterimLine, KernelTc, RemovalReport, TrafficCounters, beside_others, examine,
+    examine_for_line, filter_caveats, follow_hardware_address, is_up, remove_all, sweep, tidy,
 };
 pub use longhaul_line as line;
 

@@ -162,7 +162,7 @@ subjects:
         keep: '^file .*'
   - name: inventory, host
     syntax: yaml
-    samples: [ssh=c.invalid, "sshOptions=[Compression=yes]", agent=/opt/longhaul, sudo=true]
+    samples: [ssh=c.invalid, "sshOptions=[Compression=yes]", agent=/opt/longhaul, sudo=false]
     exempt:
       name interface addresses networks region: acts once the host has answered
       container netns address: names another kind of host; see tests

@@ -15,6 +15,7 @@ elsewhere:
   --sheet: needs a workbook; see tests/commands
   --since --until --path: needs a recording; see tests/commands/trace_selection.rs
   --push --interface: acts once the hosts have answered; see tests/hosts
+  --limit: needs Ansible; see tests/hosts
   --host-region --project: acts on running containers; see tests/containers
   --map --no-protect --nodes-only --local-delay --object-name --namespace: acts once the cluster has answered
   --memory --syscall-cost --fsync-cost --env: needs a kernel for virtual time; see tests/lab
@@ -51,6 +52,7 @@ samples:
   - --project=other
   - --host-region=eu-west
   - --interface=eth1
+  - --limit=edge
   - --context=other
   - --kubeconfig=compose.yaml
   - --selector=pool=edge
@@ -78,7 +80,7 @@ subjects:
   - name: example
     forms: {plain: {settings: FOLDER=one, samples: [FOLDER=two]}}
   - name: doctor
-    forms: {plain: {keep: '^file .*'}}
+    forms: {plain: {keep: '^file .*'}, hosts: *hosts}
   - name: schema
     forms: {plain: {settings: KIND=schedule, samples: [KIND=inventory]}}
   - name: completions

@@ -57,13 +57,13 @@ fn refuses_unsuitable_interfaces() {
             "ip link add lh0 type bridge",
             "ip link del lh0",
             "eth0",
-            "`lh0` already exists and was not created by longhaul (alias None); rename or delete it",
+            "`lh0` already exists and was not created by longhaul; rename or delete it",
         ),
         (
             "ip link add lh1 type ifb",
             "ip link del lh1",
             "eth0",
-            "`lh1` already exists and was not created by longhaul (alias None); rename or delete it",
+            "`lh1` already exists and was not created by longhaul; rename or delete it",
         ),
     ] {
         let before = node.snapshot();

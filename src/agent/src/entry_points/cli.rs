@@ -49,6 +49,9 @@ The session ends when standard input closes. Delays end with the last session th
     Guard(GuardArgs),
     /// Remove all network delays and devices that longhaul set up in this node's pods
     SweepPods,
+    /// Print what this user can do here without sudo: `change`, `measure` or `none`
+    #[command(hide = true)]
+    Rights,
 }
 
 #[derive(Debug, Args)]
@@ -130,6 +133,12 @@ pub fn command() -> ExitCode {
         }
         AgentCommand::Guard(args) => {
             return finish(|_| orphan_cleanup::run(args.pods).map(|never| match never {}));
+        }
+        AgentCommand::Rights => {
+            return finish(|out| {
+                writeln!(out, "{}", crate::observer::rights()?)?;
+                Ok(ExitCode::SUCCESS)
+            });
         }
         AgentCommand::SweepPods => return finish(panic_command::sweep_pods),
     };

@@ -318,6 +318,7 @@ impl ShapedInterface {
         row: &Row,
         backend: BackendChoice,
     ) -> Result<RowDiff, NodeError> {
+        self.preflight()?;
         let abilities = self.abilities();
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {

@@ -98,8 +98,8 @@ pub(super) struct ProjectDescription {
     pub(super) ways: Vec<Vec<[Reachability; 2]>>,
 }
 
-/// Returns the addresses of a project's holder: one for those who have its `token`, and some for the
-/// commands of the same user.
+/// Returns the addresses of a project's holder: one for those who have its `token`, and some for
+/// the commands of the same user.
 fn addresses(project: &str, token: Option<&str>) -> io::Result<Vec<SocketAddr>> {
     let mut keys = Vec::from_iter(token.map(str::to_owned));
     for root in roots() {

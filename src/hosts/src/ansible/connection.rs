@@ -8,25 +8,47 @@ use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::NodeName;
 use longhaul_sessions::inventory::{Host, SshTarget};
 
-/// The names of a setting, by falling precedence: its variables, then its configuration key.
+/// The names of a setting, by falling precedence: its variables, then its configuration key, then
+/// the key of Ansible 2.10.
 type SettingNames = &'static [&'static str];
 
 const HOST: SettingNames = &["ansible_ssh_host", "ansible_host"];
-const USER: SettingNames = &["ansible_ssh_user", "ansible_user", "remote_user"];
-const PORT: SettingNames = &["ansible_ssh_port", "ansible_port", "port"];
+const USER: SettingNames = &[
+    "ansible_ssh_user",
+    "ansible_user",
+    "remote_user",
+    "DEFAULT_REMOTE_USER",
+];
+const PORT: SettingNames = &[
+    "ansible_ssh_port",
+    "ansible_port",
+    "port",
+    "DEFAULT_REMOTE_PORT",
+];
 const KEY_FILE: SettingNames = &[
     "ansible_ssh_private_key_file",
     "ansible_private_key_file",
     "private_key_file",
+    "DEFAULT_PRIVATE_KEY_FILE",
 ];
 const HOST_KEY_CHECKING: SettingNames = &[
     "ansible_ssh_host_key_checking",
     "ansible_host_key_checking",
     "host_key_checking",
+    "HOST_KEY_CHECKING",
 ];
-const TIMEOUT: SettingNames = &["ansible_ssh_timeout", "ansible_timeout", "timeout"];
+const TIMEOUT: SettingNames = &[
+    "ansible_ssh_timeout",
+    "ansible_timeout",
+    "timeout",
+    "DEFAULT_TIMEOUT",
+];
 const PKCS11: SettingNames = &["ansible_ssh_pkcs11_provider", "pkcs11_provider"];
-const EXECUTABLE: SettingNames = &["ansible_ssh_executable", "ssh_executable"];
+const EXECUTABLE: SettingNames = &[
+    "ansible_ssh_executable",
+    "ssh_executable",
+    "ANSIBLE_SSH_EXECUTABLE",
+];
 const SECRETS: SettingNames = &[
     "ansible_ssh_password",
     "ansible_ssh_pass",
@@ -50,12 +72,7 @@ impl HostSettings<'_> {
         self.check_supported()?;
         let mut arguments = self.ssh_arguments()?;
         let ssh = self.target(&mut arguments)?;
-        let name = self.name.parse::<NodeName>().map_err(|_| {
-            self.error(
-                &["inventory_hostname"],
-                "is not a valid node name; use a short alias with `ansible_host`",
-            )
-        })?;
+        let name = self.node_name()?;
         let mut command = vec![self.text(EXECUTABLE)?.unwrap_or_else(|| "ssh".to_owned())];
         if let Some(file) = arguments.config_file.take() {
             command.extend(["-F".to_owned(), file]);
@@ -67,11 +84,35 @@ impl HostSettings<'_> {
         Ok((host, (command != ["ssh"]).then_some(command)))
     }
 
+    /// Returns the host if its connection is `local`.
+    pub(super) fn resolve_local(&self) -> Result<Option<Host>, AnsibleError> {
+        let connection = self.text(&["ansible_connection"])?.unwrap_or_default();
+        if connection.trim_start_matches("ansible.builtin.") != "local" {
+            return Ok(None);
+        }
+
+        let target = self.target(&mut SshArguments::default())?;
+        Ok(Some(Host::for_this_machine(
+            self.node_name()?,
+            target,
+            self.text(&[REGION])?,
+        )))
+    }
+
+    fn node_name(&self) -> Result<NodeName, AnsibleError> {
+        self.name.parse::<NodeName>().map_err(|_| {
+            self.error(
+                &["inventory_hostname"],
+                "is not a valid node name; use a short alias with `ansible_host`",
+            )
+        })
+    }
+
     fn check_supported(&self) -> Result<(), AnsibleError> {
         self.check_plugin(
             &["ansible_connection"],
             &["ssh", "smart", "paramiko", "paramiko_ssh"],
-            "is not ssh; use an inventory of ssh hosts only",
+            "is not ssh or local; leave the host out with --limit",
         )?;
         self.check_plugin(
             &["ansible_become_method"],
@@ -104,7 +145,10 @@ impl HostSettings<'_> {
     /// Collects the options in Ansible's order, as ssh uses the first value of each.
     fn ssh_arguments(&self) -> Result<SshArguments, AnsibleError> {
         let mut arguments = SshArguments::default();
-        self.add_line(&mut arguments, &["ansible_ssh_args", "ssh_args"])?;
+        self.add_line(
+            &mut arguments,
+            &["ansible_ssh_args", "ssh_args", "ANSIBLE_SSH_ARGS"],
+        )?;
         let checking = self.text(HOST_KEY_CHECKING)?.unwrap_or_default();
         if ["false", "f", "no", "n", "off", "0"].contains(&checking.to_lowercase().as_str()) {
             arguments.add_option("StrictHostKeyChecking", "no");

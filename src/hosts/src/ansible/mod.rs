@@ -34,6 +34,10 @@ pub enum AnsibleError {
     Failed(String),
     #[error("`ansible-inventory --list` printed invalid JSON; run it to see its output")]
     InvalidOutput,
+    #[error(
+        "--limit {0}, or a part of it, matches no host; `ansible-inventory --graph` lists the groups"
+    )]
+    NoMatch(String),
     #[error("host `{host}`: `{setting}` {problem}")]
     Setting {
         host: String,
@@ -52,15 +56,22 @@ pub enum AnsibleError {
 }
 
 /// Reads the inventory in a file, folder or script.
-pub(super) fn load(path: &Path) -> Result<Inventory, AnsibleError> {
+pub(super) fn load(path: &Path, limit: Option<&str>) -> Result<Inventory, AnsibleError> {
     let source = format!("--inventory={}", path.display());
     let listing = run("ansible-inventory", &[&source, "--list"])?;
-    // The listing omits the settings in ansible.cfg and in the environment.
+    let selected = limit
+        .map(|pattern| matching_hosts(&source, pattern))
+        .transpose()?;
+
+    // The listing omits the settings in ansible.cfg and in the environment. Ansible 2.10 has no
+    // `-t`, and lists them among its own.
     let config = run(
         "ansible-config",
         &["dump", "--only-changed", "-t", "connection", "ssh"],
-    )?;
-    let inventory = parse_ansible_output(&listing, &config)?;
+    )
+    .or_else(|_| run("ansible-config", &["dump", "--only-changed"]))?;
+
+    let inventory = convert(&listing, &config, selected.as_ref())?;
     let is_overridden = std::env::var("LONGHAUL_SSH").is_ok_and(|ssh| !ssh.trim().is_empty());
     if inventory.ssh_command.is_some() && is_overridden {
         return Err(AnsibleError::OverriddenCommand);
@@ -68,14 +79,40 @@ pub(super) fn load(path: &Path) -> Result<Inventory, AnsibleError> {
     Ok(inventory)
 }
 
+/// Returns the hosts that match a pattern. `ansible-inventory` has `--limit` only from 2.15 on.
+fn matching_hosts(source: &str, pattern: &str) -> Result<BTreeSet<String>, AnsibleError> {
+    let no_match = || AnsibleError::NoMatch(excerpt(pattern));
+    // Ansible would take an empty pattern for all hosts.
+    if pattern.trim().is_empty() {
+        return Err(no_match());
+    }
+
+    let listing = match run(
+        "ansible",
+        &[source, "--list-hosts", &format!("--limit={pattern}"), "all"],
+    ) {
+        Err(AnsibleError::Failed(_)) => return Err(no_match()),
+        listing => listing?,
+    };
+    let names: BTreeSet<String> = listing
+        .lines()
+        .filter_map(|line| line.strip_prefix("    "))
+        .map(str::to_owned)
+        .collect();
+    if names.is_empty() {
+        return Err(no_match());
+    }
+    Ok(names)
+}
+
 /// Reads an inventory that came through a pipe.
-pub(super) fn load_text(text: &str) -> Result<Inventory, AnsibleError> {
+pub(super) fn load_text(text: &str, limit: Option<&str>) -> Result<Inventory, AnsibleError> {
     let failed = |error| AnsibleError::Run("ansible-inventory", error);
     // Ansible reads variables from beside the file, so the file needs a folder of its own.
     let folder = tempfile::tempdir().map_err(failed)?;
     let file = tempfile::NamedTempFile::new_in(folder.path()).map_err(failed)?;
     fs::write(file.path(), text).map_err(failed)?;
-    load(file.path())
+    load(file.path(), limit)
 }
 
 fn run(program: &'static str, arguments: &[&str]) -> Result<String, AnsibleError> {
@@ -85,6 +122,8 @@ fn run(program: &'static str, arguments: &[&str]) -> Result<String, AnsibleError
         ("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "1"),
         // An export does not merge the variables of groups into those of hosts.
         ("ANSIBLE_INVENTORY_EXPORT", "0"),
+        // A misspelt exclusion would select the host that it should spare.
+        ("ANSIBLE_HOST_PATTERN_MISMATCH", "error"),
         ("ANSIBLE_VERBOSITY", "0"),
         ("ANSIBLE_FORCE_COLOR", "0"),
         // Ansible refuses other encodings.
@@ -107,24 +146,40 @@ fn run(program: &'static str, arguments: &[&str]) -> Result<String, AnsibleError
 
 /// Converts the output of `ansible-inventory --list` and of `ansible-config dump`.
 pub fn parse_ansible_output(listing: &str, config: &str) -> Result<Inventory, AnsibleError> {
+    convert(listing, config, None)
+}
+
+fn convert(
+    listing: &str,
+    config: &str,
+    selected: Option<&BTreeSet<String>>,
+) -> Result<Inventory, AnsibleError> {
     let listing: Value = serde_json::from_str(listing).map_err(|_| AnsibleError::InvalidOutput)?;
     let mut hosts = Vec::new();
     let mut ssh_command = None;
     for name in host_names(&listing) {
+        if selected.is_some_and(|names| !names.contains(name)) {
+            continue;
+        }
+
         let settings = HostSettings {
             name,
             variables: &listing["_meta"]["hostvars"][name],
             config,
         };
+        if let Some(host) = settings.resolve_local()? {
+            hosts.push(host);
+            continue;
+        }
+
         let (host, command) = settings.resolve()?;
-        if !hosts.is_empty() && command != ssh_command {
+        if *ssh_command.get_or_insert_with(|| command.clone()) != command {
             return Err(AnsibleError::MixedCommands(excerpt(name)));
         }
-        ssh_command = command;
         hosts.push(host);
     }
     Ok(Inventory {
-        ssh_command,
+        ssh_command: ssh_command.flatten(),
         ..Inventory::from_ssh_hosts(hosts)?
     })
 }

@@ -36,7 +36,7 @@ pub(super) struct HostDefaults {
     pub(super) ssh_options: Vec<Located<String>>,
     /// Path of an installed agent.
     pub(super) agent: Option<Located<String>>,
-    /// Runs the agent with `sudo -n`.
+    /// `false` forbids `sudo -n`, which otherwise supplies the rights that the login lacks.
     pub(super) sudo: Option<bool>,
     /// Name of the interface, or `auto` for the one that leads to the other nodes.
     pub(super) interface: Option<Located<String>>,
@@ -61,7 +61,7 @@ pub(super) struct HostEntry {
     pub(super) ssh_options: Vec<Located<String>>,
     /// Path of an installed agent.
     pub(super) agent: Option<Located<String>>,
-    /// Runs the agent with `sudo -n`.
+    /// `false` forbids `sudo -n`, which otherwise supplies the rights that the login lacks.
     pub(super) sudo: Option<bool>,
     /// Name of the interface, or `auto` for the one that leads to the other nodes.
     pub(super) interface: Option<Located<String>>,

@@ -56,6 +56,7 @@ pub struct Host {
     pub ssh_options: Vec<String>,
     /// Path or name of the agent on the host; `None` if unspecified.
     pub agent: Option<String>,
+    /// True if the agent may use `sudo -n` for rights that the login lacks.
     pub sudo: bool,
     pub interface: InterfaceChoice,
     /// The host's addresses; empty to use those of the interface.
@@ -78,6 +79,20 @@ impl Host {
     /// Returns `true` if this is the machine of the containers. No inventory file can describe it.
     pub(crate) fn is_machine(&self) -> bool {
         self.reach == HostAccess::Address && self.has_all_interfaces()
+    }
+
+    /// Returns `true` if the host's agent is this very program, which therefore needs no ssh.
+    pub(crate) fn is_this_machine(&self) -> bool {
+        self.agent.as_deref() == Some(crate::ssh::OWN_PROGRAM)
+    }
+
+    /// Like [`for_ssh`](Self::for_ssh), for this machine, which its peers know as `target`.
+    #[doc(hidden)]
+    pub fn for_this_machine(name: NodeName, target: SshTarget, region: Option<String>) -> Self {
+        Self {
+            agent: Some(crate::ssh::OWN_PROGRAM.to_owned()),
+            ..Self::for_ssh(name, target, region)
+        }
     }
 
     /// Creates a host of a list, whose interfaces and addresses are discovered.

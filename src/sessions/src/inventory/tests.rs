@@ -35,7 +35,7 @@ hosts:
     ssh: \"me@[2001:db8::7]:22\"
     sshOptions: [\"ProxyJump gate\"]
     agent: longhaul-agent
-    sudo: true
+    sudo: false
     interface: auto
     addresses: [10.0.0.2]
 ";
@@ -67,7 +67,7 @@ hosts:
             &InterfaceChoice::Auto
         )
     );
-    assert_eq!((paris.sudo, tokyo.sudo), (false, true));
+    assert_eq!((paris.sudo, tokyo.sudo), (true, false));
     assert_eq!((paris.addresses.len(), paris.networks.len()), (3, 1));
 }
 

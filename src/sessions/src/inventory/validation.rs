@@ -132,7 +132,7 @@ fn host(entry: &HostEntry, defaults: &HostDefaults) -> Result<Host, ValidationEr
             .map(ssh_option)
             .collect::<Result<_, ValidationError>>()?,
         agent: agent_field.map(agent).transpose()?,
-        sudo: entry.sudo.or(defaults.sudo).unwrap_or(false),
+        sudo: entry.sudo.or(defaults.sudo).unwrap_or(true),
         interface: interface_field.map_or(Ok(InterfaceChoice::Auto), interface)?,
         addresses: only_address
             .chain(&entry.addresses)

@@ -168,9 +168,10 @@ impl RepeatedLogin {
                 ..
             } = &self.starter;
             let host = std::slice::from_ref(&inventory.hosts[self.node]);
-            agent_push::push_all(host, vec![Ok(())], ssh, version)
-                .map_err(|error| error.to_string())?
-                .remove(0)?;
+            let mut outcome = Ok(());
+            agent_push::push_all(host, std::slice::from_mut(&mut outcome), ssh, version)
+                .map_err(|error| error.to_string())?;
+            outcome?;
         }
         Err(loss)
     }

@@ -42,8 +42,8 @@ impl QdiscCache {
         Ok(self.0.get(&key))
     }
 
-    /// Returns `true` if an interface has an egress qdisc with a handle, which the kernel's defaults
-    /// lack.
+    /// Returns `true` if an interface has an egress qdisc with a handle, which the kernel's
+    /// defaults lack.
     pub(super) fn has_configured(
         &mut self,
         connection: &mut Connection,

@@ -8,17 +8,15 @@ use netlink_packet_route::RouteNetlinkMessage;
 
 use super::KernelTc;
 use super::read::TcSnapshot;
-use super::tc_objects::{filters_at, unless_absent};
+use super::tc_objects::unless_absent;
 use crate::TcError;
 use crate::codec::{Handle, TcObject, mark_filter};
 use crate::netlink::{Connection, Request};
 use longhaul_line::EMITTED_MARK;
 
-const PASS_PREFERENCE: u16 = 19_525;
+/// The first of longhaul's preferences.
+pub(super) const PASS_PREFERENCE: u16 = 19_525;
 const ALL_PROTOCOLS: u16 = 3;
-
-/// The classifiers that usually read only a packet's headers.
-const HEADER_CLASSIFIERS: [&str; 3] = ["u32", "flower", "matchall"];
 
 impl KernelTc {
     /// Adapts a running line to the interface's qdisc.
@@ -67,17 +65,4 @@ pub(super) fn delete_pass_filter(
 ) -> Result<(), TcError> {
     let message = RouteNetlinkMessage::DelTrafficFilter(pass_filter(interface).to_message());
     unless_absent(connection.execute_one(Request::delete(message, "delete the pass filter")))
-}
-
-/// Returns `true` if an interface's root qdisc may choose classes by marks or cgroups, which
-/// packets lose in the delay line.
-#[doc(hidden)]
-pub fn classifies_by_metadata(
-    connection: &mut Connection,
-    interface: u32,
-) -> Result<bool, TcError> {
-    let filters = filters_at(connection, interface, Handle::default())?;
-    Ok(filters
-        .iter()
-        .any(|filter| !HEADER_CLASSIFIERS.contains(&filter.kind.as_str())))
 }

@@ -100,7 +100,7 @@ fn conflicts_are_reported() {
     );
     assert_eq!(
         refused("ip link add lh0 type bridge", "ip link del lh0"),
-        "cannot read the traffic control state: `lh0` already exists and was not created by longhaul (alias None); rename or delete it"
+        "cannot read the traffic control state: `lh0` already exists and was not created by longhaul; rename or delete it"
     );
     run("ip link add lh0 type ifb");
     assert_eq!(

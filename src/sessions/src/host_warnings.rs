@@ -1,0 +1,68 @@
+//! Warns of the settings of hosts that can defeat a change. Performs no I/O.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_testbed::layout::HostLayout;
+use longhaul_testbed::phrases::first_items;
+
+const IN_LOGIN: &str = "the agent cannot leave its login, so with `KillUserProcesses=yes`, changes end when this command does; it needs root and busctl";
+const OLD_AGENT: &str = "the older agent may bypass the host's own shaping; to replace it, clear the hosts, and use --push from then on";
+
+/// Returns each warning once, with the hosts that it concerns.
+pub(super) fn find(layout: &HostLayout) -> Vec<String> {
+    let mut places: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut warnings = Vec::new();
+    for (node, host) in layout
+        .hosts
+        .iter()
+        .enumerate()
+        .filter(|(_, host)| host.is_surveyed())
+    {
+        for (applies, text) in [
+            (host.survey.is_in_login, IN_LOGIN),
+            (!host.survey.uses_root_qdisc, OLD_AGENT),
+        ] {
+            if applies {
+                places.entry(text).or_default().push(host.name.clone());
+            }
+        }
+
+        for (name, interface) in &host.survey.interfaces {
+            for caveat in &interface.caveats {
+                if host.allowed.contains(name) || layout.settings(node).interfaces.contains(name) {
+                    places
+                        .entry(caveat)
+                        .or_default()
+                        .push(format!("{} ({name})", host.name));
+                }
+            }
+        }
+
+        if let Some(address) = host
+            .impaired
+            .first()
+            .filter(|address| is_misplaced(layout, node, **address))
+        {
+            warnings.push(format!("warning: `{}` does not have {address}, to which its peers impair their packets; check its addresses", host.name));
+        }
+    }
+
+    warnings.extend(
+        places
+            .into_iter()
+            .map(|(text, places)| format!("warning: on {}, {text}", first_items(places))),
+    );
+    warnings
+}
+
+/// Returns `true` if a host lacks an address, and no router lies before it that could translate it.
+fn is_misplaced(layout: &HostLayout, node: NodeIndex, address: IpAddr) -> bool {
+    let mut interfaces = layout.hosts[node].survey.interfaces.values();
+    let mut routes = layout
+        .peers(node)
+        .filter_map(|(_, peer)| peer.survey.routes.get(&address));
+    !interfaces.any(|interface| interface.addresses.contains(&address))
+        && routes.any(|route| route.gateway.is_none())
+}
