@@ -30,7 +30,7 @@ impl Running {
                 panic!("longhaul ended with {status} without saying `{part}`: {output}\n{error}");
             }
             assert!(
-                started.elapsed() < Duration::from_mins(5),
+                started.elapsed() < Duration::from_secs(300),
                 "no `{part}` in: {output}"
             );
             std::thread::sleep(Duration::from_millis(10));

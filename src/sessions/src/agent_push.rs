@@ -57,10 +57,10 @@ pub(super) fn push_all(
             outcome.is_ok() && host.reach == HostAccess::Program && !host.is_this_machine()
         })
         .unzip();
-    let pushes = parallel::map(hosts, |host| push(host, ssh, version, &sum));
+    let results = parallel::map(hosts, |host| push(host, ssh, version, &sum));
 
     let mut warnings = Vec::new();
-    for (outcome, pushed) in outcomes.into_iter().zip(pushes) {
+    for (outcome, pushed) in outcomes.into_iter().zip(results) {
         let pushed =
             pushed.ok_or_else(|| "the thread that copies the agent panicked".to_owned())?;
         *outcome = pushed.map(|warning| warnings.extend(warning));

@@ -1,4 +1,4 @@
-//! Builds the scripts that choose and start the agent of a host. Performs no I/O.
+//! Builds the scripts that choose and start the agent of a host.
 //!
 //! The agent is the program that the inventory names, or else one of this version, or else the
 //! newest that runs. It gets sudo only if the login lacks the rights that the command needs.

@@ -86,7 +86,7 @@ impl HostTestbed {
     /// Returns the facts of the nodes that accept a login. The others are lost.
     fn read_facts(&mut self) -> BTreeMap<NodeIndex, HostFacts> {
         // A login that has failed for the push is not repeated.
-        let mut nodes = Vec::from_iter(0..self.nodes.len());
+        let mut nodes: Vec<_> = (0..self.nodes.len()).collect();
         nodes.retain(|node| self.has_agent(*node) && matches!(&self.connections[*node], HostConnection::Lost(loss) if loss.kind == LossKind::Other));
 
         let starter = &self.starter;
@@ -184,7 +184,7 @@ impl HostTestbed {
                 host.problem = Some(
                     self.sudo_refusal(node)
                         .unwrap_or_else(|| failure_of(failed).message),
-                )
+                );
             }
         }
         Ok(host)

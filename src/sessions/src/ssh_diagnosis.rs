@@ -150,16 +150,15 @@ pub(super) fn last_lines(stderr: &str) -> String {
     });
     lines.dedup();
 
-    match lines.last().and_then(|line| line.strip_prefix("error: ")) {
-        Some(error) => error.to_owned(),
-        None => {
-            let last = &lines[lines.len().saturating_sub(QUOTED_LINES)..];
-            let clauses = last
-                .iter()
-                .map(|line| line.trim_start_matches("error: ").trim_end_matches('.'));
-            clauses.collect::<Vec<_>>().join("; ")
-        }
+    if let Some(error) = lines.last().and_then(|line| line.strip_prefix("error: ")) {
+        return error.to_owned();
     }
+
+    let last = &lines[lines.len().saturating_sub(QUOTED_LINES)..];
+    let clauses = last
+        .iter()
+        .map(|line| line.trim_start_matches("error: ").trim_end_matches('.'));
+    clauses.collect::<Vec<_>>().join("; ")
 }
 
 fn describe_jump_error(lines: &[&str]) -> Option<NodeLoss> {

@@ -94,7 +94,8 @@ route_option() {
 };
 
 start_agent() {
-  case $may_sudo:$needed:$(rights) in
+  has=$(rights);
+  case $may_sudo:$needed:$has in
     :* | *:root | *:change | *:measure:measure) exec "$agent" $flag "$@" ;;
   esac;
   [ "$1" = session ] || exec sudo -n "$agent" $flag "$@";
@@ -104,6 +105,7 @@ start_agent() {
   code=$?;
   [ $code = 1 ] || [ $code = 127 ] || exit $code;
   echo "$sudo_failed$agent" >&2;
-  [ "$needed" = change ] || exec "$agent" $flag "$@";
+  # An agent up to 0.6.0 cannot tell its rights, and may have capabilities.
+  { [ "$needed" = change ] && [ -n "$has" ]; } || exec "$agent" $flag "$@";
   exit 1;
 };

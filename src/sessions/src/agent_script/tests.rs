@@ -177,6 +177,17 @@ fn refusal_of_sudo_is_quoted_and_stops_only_changes() {
 }
 
 #[test]
+fn released_agent_with_capabilities_needs_no_sudo() {
+    let fake = FakeHost::new(9);
+    fake.put_agent("longhaul-agent", "longhaul-agent 0.6.0", "");
+
+    assert_eq!(
+        fake.start(NeededRights::Change),
+        "longhaul-agent --by-route"
+    );
+}
+
+#[test]
 fn script_suits_every_login_shell() {
     let script = AgentChoice::new(VERSION, false).facts_script(&FakeHost::new(0).host);
     assert!(
