@@ -246,8 +246,9 @@ fn tables_change_under_traffic() {
 /// buffer allows.
 fn rapid_updates_lose_no_packets() {
     const PACKETS: u32 = 20_000;
-    /// The number of small packets that a default receive buffer is sure to hold.
-    const MAX_IN_FLIGHT: u32 = 200;
+    /// The number of small packets that a default receive buffer is sure to hold. Up to a quarter
+    /// of it stays charged for packets that have been read.
+    const MAX_IN_FLIGHT: u32 = 128;
     let lab = Lab::new();
     let line = line(&[("10.77.0.2/32", 20)]);
     let far = lab.far_socket("10.77.0.2:0");
