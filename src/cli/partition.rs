@@ -14,7 +14,7 @@ use super::output_formatting::json_instead;
 use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::{ChangeDurationArgs, closing};
+use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
@@ -150,7 +150,7 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     messages.extend(labelled(
         check.leaks.iter().map(|leak| format!("FAIL: {leak}")),
     ));
-    messages.extend(check.notes.iter().map(Message::note));
+    messages.extend(change_notes(&mut testbed, &check.notes));
     messages.extend(closing(
         format!("partition {partition}{ports} on {testbed}: {summary}"),
         end,

@@ -16,7 +16,7 @@ use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::timed_change::{ChangeDurationArgs, closing};
+use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
@@ -234,9 +234,8 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
             "this testbed does not share link bandwidth; each path over the link gets the full rate",
         )]);
     }
-    for note in notes.iter().chain(&backend_note) {
-        output::eprint([Message::note(note)]);
-    }
+    output::eprint(change_notes(&mut testbed, &notes));
+    output::eprint(backend_note.map(Message::note));
     if args.clear || args.to.is_none() {
         paths.retain(is_visible);
     }

@@ -81,3 +81,19 @@ pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<Str
          `longhaul heal` or `longhaul set --clear`"
     ))
 }
+
+/// Labels the notes of a change. They are warnings if a host has missed it.
+pub(super) fn change_notes<'a>(
+    testbed: &mut ConnectedTestbed,
+    notes: impl IntoIterator<Item = &'a String>,
+) -> Vec<Message> {
+    let testbed = testbed.testbed();
+    let is_incomplete =
+        (0..testbed.nodes().len()).any(|node| testbed.is_lost(node) && testbed.may_return(node));
+    let label = if is_incomplete {
+        Message::warning
+    } else {
+        Message::note
+    };
+    notes.into_iter().map(label).collect()
+}

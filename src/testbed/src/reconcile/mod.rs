@@ -23,7 +23,7 @@ use longhaul_shaping::Row;
 /// The way in which a node differs from its desired state. The text follows "the node has".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Drift {
-    #[error("no delays, although the testbed has some; apply them again")]
+    #[error("no delays, although the testbed has some; apply them again, or repeat `clear`")]
     NoDelays,
     #[error(
         "an earlier network, which `{0}` has left; apply the delays to all, or clear this host"
