@@ -37,10 +37,10 @@ pub(super) struct ExampleArgs {
 }
 
 /// An embedded example file and its description.
-struct ExampleFile {
+struct ExampleFile<'a> {
     path: &'static str,
     purpose: &'static str,
-    text: &'static str,
+    text: &'a str,
 }
 
 /// Embeds a file from `examples/first/`, or from the given path in the repository.
@@ -142,13 +142,14 @@ const FILES: [ExampleFile; 35] = [
 ];
 
 /// The files that are listed without `-v`: one of each main kind.
-const FIRST_FILES: [&str; 7] = [
+const FIRST_FILES: [&str; 8] = [
     "net.csv",
     "net.yaml",
     "lab.yaml",
     "day.yaml",
     "edge.yaml",
     "compose.yaml",
+    "week.csv",
     "plan.yaml",
 ];
 
@@ -156,7 +157,8 @@ const FIRST_FILES: [&str; 7] = [
 const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let files = files();
+    let recording = longhaul_watch::example_recording();
+    let files = files(&recording);
     let mut texts: BTreeMap<String, &str> = files
         .iter()
         .map(|file| (file.path.to_owned(), file.text))
@@ -231,8 +233,13 @@ fn entry(path: &str, purpose: &str) -> Message {
     Message::new(role, format!("{path:<width$} {purpose}"))
 }
 
-fn files() -> Vec<ExampleFile> {
+fn files(recording: &str) -> Vec<ExampleFile<'_>> {
     let mut files = Vec::from(FILES);
+    files.push(ExampleFile {
+        path: "week.csv",
+        purpose: "recording of a made-up week, for `longhaul report`",
+        text: recording,
+    });
     let plan = KINDS.iter().find(|kind| kind.name() == PLAN_KIND);
     files.extend(plan.map(|plan| ExampleFile {
         path: "plan.yaml",

@@ -13,9 +13,9 @@ use super::exit_codes::exit_code;
 use super::interrupt_handler::InterruptHandler;
 use super::json_option::JsonReportArgs;
 use super::measurement_output::MeasurementOutput;
+use super::observed_testbed::ObservedTestbedArgs;
 use super::progress::Progress;
 use super::shared_args::{ProbeArgs, ToleranceArg};
-use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_console::output;
 use longhaul_core::formats;
@@ -35,7 +35,8 @@ const TOLERANCE: &str = "5%,1ms";
 #[command(after_help = "\
 Examples:
   longhaul measure
-  longhaul measure --hosts web1,db1,db2 --append day.csv    # from cron
+  longhaul measure --targets router,db:5432 --append day.csv    # from cron
+  longhaul measure --hosts web1,db1,db2 --append day.csv
   longhaul measure --probes 50 --interval 5ms --csv measured.csv
   longhaul measure --ipv6 --json measured.json
   longhaul measure --kube --csv cluster.csv       # the agents' latest results
@@ -47,7 +48,7 @@ be judged (busy machine, too few probes), or an input or system error;
 130 Ctrl-C, after printing and writing the partial results.")]
 pub(super) struct MeasureArgs {
     #[command(flatten)]
-    target: TestbedSelectionArgs,
+    target: ObservedTestbedArgs,
     #[command(flatten)]
     probes: ProbeArgs,
     /// Allowed error of a path's median delay, such as 5% or 1ms; if both are given, the larger
@@ -76,6 +77,7 @@ pub(super) fn run(args: &MeasureArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         .is_ok_and(|default: ToleranceArg| default.0 == args.tolerance.0);
     if let Some(kube) = args
         .target
+        .testbed
         .cluster_nodes()
         .filter(|_| args.probes.is_default() && has_default_tolerance && !args.require_delays)
     {
@@ -90,7 +92,7 @@ fn measure_now(
     recorder: &Recorder,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let record_gap = |error| recorder.record_gap(&args.target.host_names(), error);
+    let record_gap = |error| recorder.record_gap(&args.target.testbed.host_names(), error);
     let mut testbed = args.target.connect().map_err(record_gap)?;
     let progress = Progress::new();
     let interrupt = InterruptHandler::watch(testbed.connector())?;
@@ -177,6 +179,7 @@ fn medians(from: &str, result: &LiveMeasurement) -> anyhow::Result<String> {
     let date = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
     let medians = PathSample::from_measurement(names, &result.raw)
         .into_iter()
+        .filter(|((from, to), sample)| sample.probes > 0 && !missing.concerns(*from, *to))
         .filter_map(|(path, sample)| Some((path, Delay::from_millis_f64(sample.delay_ms?)?)));
     Ok(medians_csv(names, missing, medians, source, date)?)
 }

@@ -4,22 +4,19 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::ensure;
+use anyhow::bail;
 use clap::Args;
 
-use super::trace_selection::TraceSelectionArgs;
+use super::recording_report::{self, RecordingReportArgs, has_extension};
 use super::unused_inputs;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
-use longhaul_core::storage::overwrite_policy::OutputKind;
-use longhaul_core::{storage, terminal};
+use longhaul_core::terminal;
 use longhaul_experiment::report;
 use longhaul_experiment::run::{RunDescription, RunDirectory};
 use longhaul_report::plot::PageFormat;
-use longhaul_report::recording::HistoryBuilder;
-use longhaul_report::recording_report::{self, PAGE_START};
 
 /// Write the report of a run, or of a recording of delay and loss.
 #[derive(Debug, Clone, Args)]
@@ -27,20 +24,22 @@ use longhaul_report::recording_report::{self, PAGE_START};
 Examples:
   longhaul run plan.yaml --output runs/one
   longhaul report runs/one                       # writes runs/one/report.html
-  longhaul report day.csv                        # writes day.html
+  longhaul report week.csv                       # writes week.html
   longhaul report runs/one --output paper/runs --width 85mm --no-titles
-  longhaul report day.csv --since 2h --path oslo --output oslo.html
+  longhaul report week.csv --since 2026-12-03 --path oslo --output oslo.html
+  longhaul report day.csv* --check               # from cron, with rotated files
 
 For a run, writes report.html, metrics.csv, every figure as SVG, PNG and PDF in figures/, and LaTeX
 tables in tables/. The output is reproducible and needs no network access. For an unfinished run,
 the report covers the finished trials.
 
-For a recording from `measure --append` or `watch --append`, prints what changed, where and when, and writes one page with the graphs of the paths.
+For a recording from `measure --append` or `watch --append`, prints what is wrong now and what changed before, and writes one page with the graphs of the paths. With --check or --json, the page needs --output.
 
-Exit code: 0 the report was written, even if claims fail or there are incidents; 2 the input is not a run or a recording, or the output is not writable.")]
+Exit code: 0 the report was written, even if claims fail or there are incidents; 1 with --check, something is wrong now; 2 the input is not a run or a recording, or the output is not writable.")]
 pub(super) struct ReportArgs {
-    /// Directory of a run, or file of a recording
-    run: PathBuf,
+    /// Directory of a run, or the files of a recording, which may be gzipped
+    #[arg(required = true)]
+    run: Vec<PathBuf>,
     /// Output directory, or .html file for a recording [default: the directory of the run or
     /// recording]
     #[arg(long, short, alias = "out", value_name = "PATH")]
@@ -53,7 +52,7 @@ pub(super) struct ReportArgs {
     #[arg(long)]
     no_titles: bool,
     #[command(flatten)]
-    selection: TraceSelectionArgs,
+    recording: RecordingReportArgs,
 }
 
 impl ReportArgs {
@@ -92,18 +91,17 @@ fn parse_width(text: &str) -> Result<f64, ParseWidthError> {
 }
 
 pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    if is_recording(&args.run) {
-        report_recording(args, out)?;
-        return Ok(ExitCode::SUCCESS);
+    let [run] = args.run.as_slice() else {
+        return report_recording(args, out);
+    };
+    if is_recording(run) {
+        return report_recording(args, out);
     }
-    let (directory, description) = RunDirectory::existing(&args.run)?;
-    ensure!(
-        !args.selection.is_given(),
-        "--since, --until and --path apply to a recording, but {} is a run; remove them",
-        shown_path(&args.run)
-    );
-    let output = args.output.as_ref().unwrap_or(&args.run);
-    if !is_same(output, &args.run) {
+
+    let (directory, description) = RunDirectory::existing(run)?;
+    args.recording.refuse_for_run(run)?;
+    let output = args.output.as_ref().unwrap_or(run);
+    if !is_same(output, run) {
         output_directory::check(output, OutputCommand::Report)?;
     }
     let answer = conclude(&directory, &description, output, args.format(), out)?;
@@ -111,23 +109,22 @@ pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     Ok(ExitCode::SUCCESS)
 }
 
-fn has_extension(path: &Path, extensions: &[&str]) -> bool {
-    let actual = path.extension().unwrap_or_default();
-    extensions
-        .iter()
-        .any(|extension| actual.eq_ignore_ascii_case(extension))
-}
-
 /// The extension of a missing or mistaken file selects the more helpful error.
 fn is_recording(input: &Path) -> bool {
     if input.exists() {
         !input.is_dir() && !has_extension(input, &["yaml", "yml", "json"])
     } else {
-        input == Path::new("-") || has_extension(input, &["csv", "tsv"])
+        input == Path::new("-") || has_extension(input, &["csv", "tsv", "gz"])
     }
 }
 
-fn report_recording(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<()> {
+fn report_recording(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    if let Some(folder) = args.run.iter().find(|input| input.is_dir()) {
+        bail!(
+            "{} is a folder; name one run, or only the files of a recording",
+            shown_path(folder)
+        );
+    }
     for (option, is_given) in [
         ("--width", args.width.is_some()),
         ("--no-titles", args.no_titles),
@@ -138,67 +135,7 @@ fn report_recording(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<()
             ));
         }
     }
-    let file = page_file(&args.run, args.output.as_deref())?;
-    ensure!(
-        storage::may_replace(&file, OutputKind::Binary(PAGE_START.as_bytes()), false)?,
-        "{} already exists and is not the report of a recording; name another file with --output",
-        shown_path(&file)
-    );
-    let mut builder = HistoryBuilder::default();
-    let scan = args
-        .selection
-        .scan(&args.run, &mut |sample| builder.add(sample))?;
-    let history = builder.finish(scan);
-    let name = args.run.to_string_lossy();
-    let page = recording_report::page(&history, &name, &args.selection.as_flags());
-    if storage::is_output(&file) {
-        return Ok(storage::write(&file, page)?);
-    }
-    // Neither a full disk nor a closed pipe may prevent the other output.
-    let summary = recording_report::summary(&history, &name);
-    let printed = output::print(out, summary.lines());
-    if let Some(folder) = file.parent() {
-        output_directory::make(folder)?;
-    }
-    storage::write(&file, page)?;
-    printed?;
-    output::print(out, [format!("\nwrote {}", shown_path(&file))])?;
-    Ok(())
-}
-
-fn is_stream(path: &Path) -> bool {
-    path == Path::new("-")
-        || path.parent() == Some(Path::new("/dev"))
-        || path.starts_with("/dev/fd")
-        || path
-            .metadata()
-            .is_ok_and(|found| !found.is_file() && !found.is_dir())
-}
-
-/// Returns the file for the page of `recording`.
-fn page_file(recording: &Path, output: Option<&Path>) -> anyhow::Result<PathBuf> {
-    if let Some(output) = output
-        && !output.is_dir()
-        && !output.to_string_lossy().ends_with('/')
-    {
-        if has_extension(output, &["html", "htm"]) || is_stream(output) {
-            return Ok(output.to_owned());
-        }
-        ensure!(
-            output.extension().is_none() && !output.exists(),
-            "--output {}: expected a directory or a file name that ends in .html; for a picture, use `longhaul matrix plot`",
-            shown_path(output)
-        );
-    }
-    ensure!(
-        !is_stream(recording),
-        "a recording from a pipe has no name for its page; pass --output FILE.html"
-    );
-    let beside = recording.with_extension("html");
-    Ok(match output {
-        Some(folder) => folder.join(beside.file_name().unwrap_or_default()),
-        None => beside,
-    })
+    recording_report::run(&args.recording, &args.run, args.output.as_deref(), out)
 }
 
 /// Prints the verdicts of a run, then writes its report into `folder`. Returns the answer, with

@@ -1,6 +1,6 @@
 //! The options that select a time window and paths of a trace.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
@@ -54,15 +54,30 @@ impl TraceSelectionArgs {
         }
     }
 
-    /// Passes the selected samples of the trace in `file` to `each`, and prints the notes. Round
+    pub(super) fn has_end(&self) -> bool {
+        self.window.until.is_some()
+    }
+
+    pub(super) fn without_window(&self) -> Self {
+        Self {
+            window: TimeWindowArgs::default(),
+            path: self.path.clone(),
+        }
+    }
+
+    /// Passes the selected samples of the trace in `files` to `each`, and prints the notes. Round
     /// trips are halved.
     pub(super) fn scan(
         &self,
-        file: &Path,
+        files: &[PathBuf],
         each: &mut dyn FnMut(TraceSample),
     ) -> anyhow::Result<TraceScan> {
-        let name = file.display();
-        let scanned = SplitRtt::halving(self.clone()).scan(file, each)?;
+        let name = files[0].display();
+        let reader = SplitRtt::halving(self.clone());
+        let scanned = match files {
+            [file] => reader.scan(file, each)?,
+            _ => reader.scan_joined(files, each)?,
+        };
         let (scan, has_round_trips) = scanned.with_context(|| {
             format!(
                 "{name} is not a recording, which has the columns time,from,to,delay; make one \

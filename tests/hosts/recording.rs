@@ -8,7 +8,7 @@ use longhaul_harness::wait_until;
 use nix::sys::signal::{Signal, kill};
 
 use crate::fixture::{Running, in_own_namespaces};
-use crate::site::{FORWARD, Layout, Site};
+use crate::site::{FORWARD, Layout, Site, assert_line};
 
 const SEED: u64 = 7;
 
@@ -45,7 +45,8 @@ fn rows(site: &Site, file: &str) -> Vec<Row> {
         .collect()
 }
 
-/// Asserts that a new round soon measures exactly this number of the six paths.
+/// Asserts that a new round soon measures exactly this number of the six paths. Those of a host
+/// without a login count if its peers get replies.
 #[track_caller]
 fn expect_round(site: &Site, paths: usize) {
     let since = SystemTime::now();
@@ -54,7 +55,7 @@ fn expect_round(site: &Site, paths: usize) {
         found = rows(site, "day.csv")
             .chunk_by(|a, b| a.at == b.at)
             .filter(|round| {
-                round.len() == 6 && round.iter().filter(|row| row.probes > 0).count() == paths
+                round.len() == 6 && round.iter().filter(|row| row.loss == "0%").count() == paths
             })
             .find_map(|round| round[0].at.duration_since(since).ok());
         found.is_some()
@@ -76,7 +77,7 @@ impl Interruption {
         match self {
             Self::Reboot => {
                 site.fixture.shut_down(host);
-                expect_round(site, 2);
+                (0..2).for_each(|_| expect_round(site, 6));
                 site.fixture.boot(host);
             }
             Self::AllOffline => {
@@ -90,7 +91,7 @@ impl Interruption {
                     let _ = kill(*process, Signal::SIGSTOP);
                 }
                 // During the last round, a new login waits for the agent.
-                (0..4).for_each(|_| expect_round(site, 2));
+                (0..4).for_each(|_| expect_round(site, 6));
                 for process in processes {
                     let _ = kill(process, Signal::SIGCONT);
                 }
@@ -134,7 +135,7 @@ fn interruptions_leave_only_gaps() {
         site.fixture.go_offline(2);
         let mut watch = site.start(
             "watch --every 1s --append day.csv --hosts h1,h2,h3",
-            "was not measured",
+            "missing",
         );
         site.fixture.come_online(1);
         site.fixture.come_online(2);
@@ -250,5 +251,42 @@ hosts:
         assert_eq!([cut.path, cut.loss], ["h1,h2", "100%"]);
         let matrix = fs::read_to_string(site.fixture.path("now.csv")).unwrap();
         assert!(matrix.contains("\nh2,NA,"), "{matrix}");
+    });
+}
+
+#[test]
+fn host_without_a_login_is_an_outage_only_if_it_is_silent() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        let measure = "measure --probes 3 --append day.csv --hosts h1,h2,h3";
+        site.run(measure, 0);
+        site.fixture.go_offline(2);
+        site.run(measure, 1);
+        assert!(rows(&site, "day.csv").iter().all(|row| row.loss == "0%"));
+
+        site.shell_on(2, "echo 1 > /proc/sys/net/ipv4/icmp_echo_ignore_all");
+        site.run(measure, 1);
+        let losses: Vec<String> = rows(&site, "day.csv")
+            .drain(12..)
+            .map(|row| format!("{} {}", row.path, row.loss))
+            .collect();
+        assert_eq!(
+            losses,
+            [
+                "h1,h2 0%",
+                "h1,h3 100%",
+                "h2,h1 0%",
+                "h2,h3 100%",
+                "h3,h1 100%",
+                "h3,h2 100%"
+            ]
+        );
+        assert_line(
+            &site.run("report day.csv --check", 1),
+            &["Node h3", "outage"],
+        );
+
+        site.run("measure --probes 3 --append two.csv --hosts h1,h3", 1);
+        assert!(rows(&site, "two.csv").iter().all(|row| row.loss == "100%"));
     });
 }

@@ -29,6 +29,7 @@ mod results;
 mod run;
 mod runtime_folder;
 mod set;
+mod targets;
 mod tcp;
 mod until_eof;
 #[allow(dead_code)] // `system.rs` uses the rest.

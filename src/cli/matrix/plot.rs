@@ -11,7 +11,6 @@ use super::input_options::MatrixSource;
 use crate::cli::overwrite_protection::write_picture;
 use crate::cli::unused_inputs;
 use longhaul_console::output;
-use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_network::intended::ImpairmentTableFiles;
 use longhaul_report::HeatMap;
@@ -103,9 +102,6 @@ fn plot_trace(args: &PlotArgs, history: &History, out: &mut dyn Write) -> anyhow
                 "note: drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
             )],
         )?;
-    }
-    for note in &history.notes {
-        output::print(out, [Message::note(note)])?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -14,8 +14,8 @@ use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use super::append_option::AppendArgs;
 use super::exit_codes::exit_code;
 use super::json_option::JsonOutputArgs;
+use super::observed_testbed::ObservedTestbedArgs;
 use super::shared_args::ToleranceArg;
-use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::message::{Message, texts};
 use longhaul_core::program::time;
@@ -45,7 +45,7 @@ Exit code: with --rounds, 0 every path of the last round is within tolerance, 1 
 2 some were not measured because the machine is too busy, the lab has stopped, or no node is left.")]
 pub(super) struct WatchArgs {
     #[command(flatten)]
-    target: TestbedSelectionArgs,
+    target: ObservedTestbedArgs,
     /// Interval between measurement rounds
     #[arg(long = "every", alias = "interval", value_name = "DURATION", default_value = "5s", value_parser = time(Span::from_millis(100), Span::from_secs(86_400)))]
     interval: Span,
@@ -70,12 +70,12 @@ pub(super) struct WatchArgs {
 
 pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let recorder = args.append.recorder()?;
-    if let Some(kube) = args.target.cluster_nodes()
+    if let Some(kube) = args.target.testbed.cluster_nodes()
         && args.rounds.is_none()
     {
         kube.wait_out_outage(args.interval.as_duration(), &recorder)?;
     }
-    if let Some(kube) = args.target.cluster_nodes()
+    if let Some(kube) = args.target.testbed.cluster_nodes()
         && !kube.has_testbed()?
     {
         return kube.watch(

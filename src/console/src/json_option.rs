@@ -111,6 +111,11 @@ impl JsonOutputArgs {
         self.json.is_some()
     }
 
+    /// Returns `true` if the JSON goes to standard output.
+    pub fn is_printed(&self) -> bool {
+        is_output(self.json.as_deref())
+    }
+
     /// Creates the value of a bare `--json` (print to standard output) if `is_wanted` is set, and
     /// that of an absent option otherwise.
     pub fn printed(is_wanted: bool) -> Self {

@@ -13,6 +13,8 @@ pub const VERIFY_RUN: &str = "longhaul/verify-run/v1";
 pub const MEASURE: &str = "longhaul/measure/v1";
 /// Format of the `ci.json` written by `longhaul ci --output`.
 pub const CI: &str = "longhaul/ci/v1";
+/// Format of `report --json`.
+pub const RECORDING_REPORT: &str = "longhaul/recording-report/v1";
 /// Format of `history --json`.
 pub const HISTORY: &str = "longhaul/history/v1";
 /// Format of `measure --kube --json`.

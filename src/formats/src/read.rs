@@ -1,8 +1,7 @@
-//! Reads a delay matrix from a file or bytes, detecting the format from the content. This is the
-//! crate's only I/O.
+//! Reads a delay matrix from a file or bytes, detecting the format from the content.
 
 use std::fs::File;
-use std::io::{BufReader, ErrorKind, Read};
+use std::io::{ErrorKind, Read};
 use std::path::Path;
 
 use super::csv;
@@ -81,15 +80,6 @@ pub fn read_table_file(path: &Path, choice: SheetChoice<'_>) -> Result<TableFile
     read_path(path, |file| {
         collect(file, choice, MAX_FILE_BYTES, |_| Ok(()))
     })
-}
-
-/// Opens a file that can be read more than once. After `None`, the functions that read a whole file
-/// either succeed or report the cause.
-pub fn open_regular_file(path: &Path) -> Option<BufReader<File>> {
-    if path == Path::new("-") || !path.is_file() {
-        return None;
-    }
-    Some(BufReader::with_capacity(1 << 16, File::open(path).ok()?))
 }
 
 fn read_path(

@@ -52,6 +52,8 @@ pub struct IcmpProber {
     stop: StopSignal,
     socket_kind: SocketKind,
     may_batch: bool,
+    /// The peers run no prober, so only their replies are awaited.
+    has_targets: bool,
 }
 
 impl IcmpProber {
@@ -62,6 +64,7 @@ impl IcmpProber {
             stop,
             socket_kind: SocketKind::Raw,
             may_batch: false,
+            has_targets: false,
         }
     }
 
@@ -72,6 +75,16 @@ impl IcmpProber {
             stop,
             socket_kind: SocketKind::Ping,
             may_batch: false,
+            has_targets: false,
+        }
+    }
+
+    pub(crate) const fn for_targets(stop: StopSignal, socket_kind: SocketKind) -> Self {
+        Self {
+            stop,
+            socket_kind,
+            may_batch: false,
+            has_targets: true,
         }
     }
 
@@ -97,11 +110,19 @@ impl Prober for IcmpProber {
         run.is_batched = self.may_batch
             && order.addresses.len() > MANY_NODES
             && order.pattern == ProbePattern::Rounds;
+        if self.has_targets {
+            run.log.expect_answers_only();
+        }
+
         let _precise = TimerSlackGuard::enable();
         let deadline = run.start + duration + MAX_LATE.as_duration();
-        let finished = run
-            .send_all(deadline)
-            .and_then(|()| run.receive_rest(deadline));
+        let finished = run.send_all(deadline).and_then(|()| {
+            if self.has_targets {
+                run.receive_replies(deadline)
+            } else {
+                run.receive_rest(deadline)
+            }
+        });
         if matches!(finished, Err(ProbeError::Stopped)) && self.stop.wants_report() {
             run.receive_in_flight()?;
         } else {
@@ -324,6 +345,11 @@ impl<'a> ProbeRun<'a> {
         }
     }
 
+    fn receive_replies(&mut self, deadline: Instant) -> Result<(), ProbeError> {
+        let until = Instant::now() + self.request.grace.as_duration();
+        self.wait_until(until.min(deadline), ProbeLog::complete)
+    }
+
     /// Waits for the last replies and for late peers. Peers that may be missing probes from this
     /// node are notified that it has finished.
     fn receive_rest(&mut self, deadline: Instant) -> Result<(), ProbeError> {
@@ -332,7 +358,7 @@ impl<'a> ProbeRun<'a> {
             return self.wait_until(end, |_| false);
         }
         let grace = self.request.grace.as_duration();
-        self.wait_until((Instant::now() + grace).min(deadline), ProbeLog::complete)?;
+        self.receive_replies(deadline)?;
         let silent_until = Instant::now() + grace;
         let mut messages = 0;
         let mut last_arrival = Instant::now();

@@ -46,6 +46,8 @@ mod probed_path;
 mod reordering;
 mod results;
 mod stop_signal;
+#[doc(hidden)]
+pub mod targets;
 mod thread_priority;
 
 pub use clock_offset::{ComparisonBasis, NodeClocks};

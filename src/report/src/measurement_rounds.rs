@@ -84,6 +84,12 @@ pub fn round_lines_with(
 ) -> String {
     let traffic = traffic_line(traffic).map_or_else(String::new, |line| format!("; {line}"));
     let head = format!("{} round {}:", round.at, round.number);
+    if let Some(line) = round_trips_line(names, &round.comparison) {
+        let missing = missing_lines(names, &round.comparison.missing);
+        let lines = std::iter::once(&line).chain(&missing).chain(&round.notes);
+        return lines.flat_map(|line| [&head, " ", line, "\n"]).collect();
+    }
+
     let outside = round.outside();
     let mut lines = vec![format!(
         "{}{}{traffic}",
@@ -288,6 +294,26 @@ impl PathJsonEntry {
             lost: path.lost,
         }
     }
+}
+
+/// Lists the round trips, if all paths have one sender and no intended delay.
+fn round_trips_line(names: &[NodeName], comparison: &DelayComparison) -> Option<String> {
+    let from = comparison.paths.first()?.from;
+    let mut parts = Vec::new();
+    for path in &comparison.paths {
+        if path.from != from || path.intended_rtt.as_nanos() > 0 {
+            return None;
+        }
+
+        let name = node_name(names, path.to);
+        let lost = format!("{} of {} lost", path.lost, path.sent);
+        parts.push(match path.rtt.map(|rtt| rtt.p50.as_millis_f64()) {
+            Some(millis) if path.lost == 0 => format!("{name} {millis:.3} ms"),
+            Some(millis) => format!("{name} {millis:.3} ms ({lost})"),
+            None => format!("{name} no answer ({lost})"),
+        });
+    }
+    (comparison.basis == ComparisonBasis::RoundTrip).then(|| parts.join(", "))
 }
 
 #[cfg(test)]

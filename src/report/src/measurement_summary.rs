@@ -5,8 +5,8 @@ use crate::large_packet_results::large_lines;
 use crate::link_results::{self, link_lines};
 use crate::number_format::{counted, thousands};
 use crate::path_tables::{
-    MATRIX_TABLE_NODES, fitted_matrix, missing_lines, path_table, selected_path_table, shortest,
-    span_millis,
+    MATRIX_TABLE_NODES, fitted_matrix, missing_lines, path_table, round_trip_table,
+    selected_path_table, shortest, span_millis,
 };
 use crate::rate_check_results::rate_lines;
 use crate::verdict_text::{
@@ -61,6 +61,12 @@ impl<'a> MeasurementSummary<'a> {
         let Self {
             names, comparison, ..
         } = *self;
+        let paths = &comparison.paths;
+        let has_one_sender = paths.iter().all(|path| path.from == paths[0].from);
+        if has_one_sender && !self.judges_delays && !is_verbose {
+            return vec![Message::result(round_trip_table(names, comparison))];
+        }
+
         let mut tables = Vec::new();
         if names.len() <= MATRIX_TABLE_NODES {
             tables.extend(fitted_matrix(

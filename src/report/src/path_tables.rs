@@ -244,6 +244,24 @@ pub(super) fn selected_path_table(
     text
 }
 
+/// Lists the round trips of paths that all have one sender, and no intended delays.
+pub(super) fn round_trip_table(names: &[NodeName], comparison: &DelayComparison) -> String {
+    let mut table = empty_table();
+    table.set_header(["to", "rtt\np50 ms", "rtt\np99 ms", "lost\n/sent", "verdict"]);
+    for path in &comparison.paths {
+        table.add_row([
+            node_name(names, path.to),
+            millis(path.rtt.map(|rtt| rtt.p50.as_millis_f64())),
+            millis(path.rtt.map(|rtt| rtt.p99.as_millis_f64())),
+            format!("{}/{}", path.lost, path.sent),
+            verdict(comparison, path).to_owned(),
+        ]);
+    }
+
+    align(&mut table, |column| (1..=3).contains(&column));
+    table.trim_fmt() + "\n"
+}
+
 /// The header of the table of paths.
 const HEADER: [&str; 12] = [
     "from",

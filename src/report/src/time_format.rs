@@ -31,11 +31,19 @@ fn timestamp(seconds: u64) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
+/// Formats a time since the Unix epoch, with milliseconds if it has any.
+pub(crate) fn rfc3339(at: Duration) -> String {
+    if at.subsec_millis() == 0 || at.as_secs() >= LAST_SECOND {
+        return timestamp(at.as_secs());
+    }
+    humantime::format_rfc3339_millis(UNIX_EPOCH + at).to_string()
+}
+
 fn date(seconds: u64) -> String {
     timestamp(seconds)[..10].to_owned()
 }
 
-fn time_of_day(seconds: u64, has_seconds: bool) -> String {
+pub(crate) fn time_of_day(seconds: u64, has_seconds: bool) -> String {
     let end = if has_seconds { 19 } else { 16 };
     timestamp(seconds)[11..end].to_owned()
 }

@@ -156,12 +156,30 @@ impl HostTestbed {
         Ok(())
     }
 
+    /// Returns the ssh hosts of a command that only observes, with the names of the lost ones.
+    fn observed_hosts(&self, members: &MemberState) -> BTreeMap<NodeIndex, Vec<String>> {
+        let mut hosts = BTreeMap::new();
+        for (node, host) in self.starter.inventory.hosts.iter().enumerate() {
+            if members.purpose != ConnectPurpose::Inspect || !self.is_ssh_host(node) {
+                continue;
+            }
+            let names: &mut Vec<String> = hosts.entry(node).or_default();
+            if !self.is_connected(node) {
+                let configured = members.host_names[node].clone();
+                names.push(configured.unwrap_or_else(|| host.ssh.host.clone()));
+            }
+        }
+        hosts
+    }
+
     fn find_layout(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
         let mut views = self.views(members);
         let named = views.iter().filter(|view| !view.ssh_names.is_empty());
+        let observed = self.observed_hosts(members);
         let request = SurveyRequest {
             names: named
                 .flat_map(|view| view.ssh_names.iter().chain([&view.name]))
+                .chain(observed.values().flatten())
                 .cloned()
                 .collect(),
             ..SurveyRequest::default()
@@ -183,6 +201,12 @@ impl HostTestbed {
             self.refuse_duplicates(&views)?;
         }
         let mut layout = HostLayout::new(views);
+        for (node, names) in observed {
+            let mut addresses = layout.resolved(node, &names);
+            addresses.retain(|address| !layout.owners.contains_key(address));
+            layout.observed.insert(node, addresses);
+        }
+
         let mut request = SurveyRequest::default();
         request
             .destinations

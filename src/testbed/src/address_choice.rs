@@ -48,7 +48,7 @@ impl HostView {
 
 impl HostLayout {
     /// Returns the addresses that the peers of `node` find under any of the `names`.
-    fn resolved(&self, node: NodeIndex, names: &[String]) -> BTreeSet<IpAddr> {
+    pub fn resolved(&self, node: NodeIndex, names: &[String]) -> BTreeSet<IpAddr> {
         let answers = self
             .peers(node)
             .flat_map(|(_, peer)| names.iter().filter_map(|name| peer.survey.names.get(name)));

@@ -41,6 +41,9 @@ pub struct HostLayout {
     pub outdated: Vec<NodeIndex>,
     /// The current addresses of the hosts that have given up one that their peers impair.
     pub moved: BTreeMap<NodeIndex, Node>,
+    /// For a command that only observes, the ssh hosts. Those that are lost have the addresses
+    /// under which their peers know their names.
+    pub observed: BTreeMap<NodeIndex, BTreeSet<IpAddr>>,
     /// The reason why delays must not be added.
     pub obstacle: Option<String>,
     pub warnings: Vec<String>,

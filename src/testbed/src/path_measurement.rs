@@ -77,7 +77,7 @@ pub struct MeasurementData {
     /// The nodes that did not complete the measurement, each with the reason.
     pub missing: BTreeMap<NodeIndex, String>,
     /// Nodes without an agent. They only answer pings, so their outgoing paths are measured with
-    /// their echo replies.
+    /// their echo replies. Those that are also `missing` are hosts whose agent cannot be reached.
     pub addresses: BTreeSet<NodeIndex>,
     /// The (sender, receiver) pairs without a path: containers that share no network.
     pub apart: BTreeSet<(NodeIndex, NodeIndex)>,
@@ -104,6 +104,14 @@ impl MeasurementData {
             addresses: BTreeSet::new(),
             apart: BTreeSet::new(),
         }
+    }
+
+    /// Returns the nodes that are not meant to have an agent.
+    #[doc(hidden)]
+    pub fn targets(&self) -> BTreeSet<NodeIndex> {
+        let mut targets = self.addresses.clone();
+        targets.retain(|node| !self.missing.contains_key(node));
+        targets
     }
 
     /// Returns the maximum over all nodes of the lateness statistic that `figure` selects.
@@ -190,13 +198,16 @@ impl dyn Testbed + '_ {
             .filter(|node| self.state(*node).distant_round_trip.is_none())
             .collect();
         let mut reachable = self.present_asking(&asked)?.only(nodes);
-        if reachable.places().len() < MIN_NODES {
+        let probed = reachable.places().len() + reachable.lost_hosts(options.ipv6).len();
+        let has_agent =
+            (0..reachable.places().len()).any(|node| reachable.testbed().has_agent(node));
+        if probed < MIN_NODES || !has_agent {
             return Err(OperationError::Nodes(reachable.failures()));
         }
         let lead = factor * reachable.testbed().lead()?;
         let start_ns = reachable.now_ns().saturating_add(nanos(lead));
         let start = MeasurementStart {
-            takes: lead + options.schedule(reachable.places().len()).as_duration(),
+            takes: lead + options.schedule(probed).as_duration(),
             run: options.run,
         };
         on_start(start);
@@ -272,8 +283,10 @@ impl dyn Testbed + '_ {
             indices,
             addresses,
         } = reports;
-        let responding = by_node.iter().flatten().count() + addresses.len();
-        if responding < MIN_NODES.min(by_node.len()) {
+        let agents = by_node.iter().flatten().count();
+        if agents + addresses.len() < MIN_NODES.min(by_node.len())
+            || (agents == 0 && !missing.is_empty())
+        {
             let failures = missing
                 .iter()
                 .map(|(node, why)| NodeFailure::new(&self.nodes()[*node], why.as_str()));
@@ -308,13 +321,13 @@ struct ProbeReports {
     by_node: Vec<Option<ProbeReport>>,
     /// The nodes without a report, each with the reason.
     missing: BTreeMap<NodeIndex, String>,
-    /// The nodes that were reachable when probing started.
+    /// The nodes that were probed.
     indices: Vec<NodeIndex>,
     /// The participating nodes that have no agent.
     addresses: BTreeSet<NodeIndex>,
 }
 
-/// Makes the reachable nodes probe each other.
+/// Makes the reachable nodes probe each other, and the hosts whose agents cannot be reached.
 fn probe(
     reachable: &mut ReachableNodes<'_>,
     options: MeasureOptions,
@@ -323,8 +336,9 @@ fn probe(
     start_ns: u64,
 ) -> Result<ProbeReports, OperationError> {
     let addresses = addresses(reachable.nodes(), options.ipv6)?;
-    let indices = reachable.places().to_vec();
-    let without_agent: BTreeSet<NodeIndex> = (0..indices.len())
+    let mut indices = reachable.places().to_vec();
+    let lost_hosts = reachable.lost_hosts(options.ipv6);
+    let mut without_agent: BTreeSet<NodeIndex> = (0..indices.len())
         .filter(|node| reachable.role(*node) != crate::NodeRole::Agent)
         .map(|node| indices[node])
         .collect();
@@ -340,6 +354,7 @@ fn probe(
                     .iter()
                     .enumerate()
                     .map(|(to, usual)| testbed.address_toward(me, to, *usual))
+                    .chain(lost_hosts.values().copied())
                     .collect(),
                 probes: options.probes,
                 warm_up: options.warm_up,
@@ -352,6 +367,8 @@ fn probe(
         })
         .collect();
     let answers = reachable.ask(requests)?;
+    indices.extend(lost_hosts.keys());
+
     let nodes = reachable.whole_nodes();
     let mut by_node = vec![None; nodes.len()];
     let mut missing = reachable.missing().clone();
@@ -373,6 +390,9 @@ fn probe(
     if !too_late.is_empty() {
         return Err(OperationError::Nodes(too_late));
     }
+
+    let pinged = missing.keys().filter(|node| indices.contains(node));
+    without_agent.extend(pinged.filter(|node| reachable.is_observed_host(**node)));
     Ok(ProbeReports {
         by_node,
         missing,

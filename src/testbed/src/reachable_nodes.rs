@@ -1,6 +1,7 @@
 //! The reachable subset of a testbed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::node_operations::{NodeFailure, failure_of};
@@ -71,6 +72,27 @@ impl ReachableNodes<'_> {
     /// Returns the unreachable nodes of the whole testbed, each with the reason.
     pub(super) fn missing(&self) -> &BTreeMap<NodeIndex, String> {
         &self.missing
+    }
+
+    /// Returns `true` if a node of the whole testbed is worth pinging without its agent.
+    pub(super) fn is_observed_host(&self, node: NodeIndex) -> bool {
+        let layout = self.whole.layout();
+        layout.is_some_and(|layout| layout.observed.contains_key(&node))
+    }
+
+    /// Returns the address of each unreachable host that the others can ping. It is of the family
+    /// that they use among each other.
+    pub(super) fn lost_hosts(&self, ipv6: bool) -> BTreeMap<NodeIndex, IpAddr> {
+        let ipv6 = ipv6 || self.nodes.iter().all(|node| node.ipv4.is_none());
+        let address = |node: NodeIndex| {
+            let mut resolved = self.whole.layout()?.observed.get(&node)?.iter().copied();
+            let known = self.whole.nodes()[node].address(ipv6);
+            known.or_else(|| resolved.find(|address| address.is_ipv6() == ipv6))
+        };
+
+        let lost = self.missing.keys();
+        lost.filter_map(|&node| Some((node, address(node)?)))
+            .collect()
     }
 
     /// Returns the unreachable nodes of the whole testbed as failures.

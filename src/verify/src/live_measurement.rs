@@ -21,7 +21,7 @@ use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, Protocol
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_testbed::{
-    ErrorKind, MeasureOptions, MeasurementData, OperationError, Testbed, TestbedError,
+    ErrorKind, MeasureOptions, MeasurementData, NodeRole, OperationError, Testbed, TestbedError,
 };
 
 /// Maximum time to wait for probes that may be in a queue.
@@ -104,9 +104,9 @@ pub fn measure_in_force(
     before.silent.extend(differences);
     let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
     let mut options = (settings.options)(&applied);
-    if testbed.testbed().member_hosts().is_some() {
-        options.grace = options.grace.max(host_grace(settings.period));
-    }
+    options.grace = options
+        .grace
+        .max(real_grace(testbed.testbed(), settings.period));
     let network = applied_network(&applied, testbed.nodes(), &before.statuses, options.ipv6);
     let pacing = Pacing {
         network: &network,
@@ -197,10 +197,19 @@ pub fn measure_in_force(
     })
 }
 
-fn host_grace(period: Option<Span>) -> Span {
-    // A silent peer is awaited for up to two and a half times as long.
+/// Returns the time to wait for replies over a real network, within a round of this `period`.
+fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
+    let parts = if testbed.member_hosts().is_some() {
+        // An agent awaits a silent peer for up to two and a half times as long.
+        5
+    } else if (0..testbed.nodes().len()).any(|node| testbed.role(node) == NodeRole::Destination) {
+        2
+    } else {
+        return Span::ZERO;
+    };
+
     period.map_or(HOST_GRACE, |period| {
-        Span::from_nanos(period.as_nanos() / 5).min(HOST_GRACE)
+        Span::from_nanos(period.as_nanos() / parts).min(HOST_GRACE)
     })
 }
 
@@ -318,7 +327,8 @@ impl LiveJudge<'_> {
     /// Returns notes on what was judged, and on likely causes of failures.
     fn notes(&self, comparison: &DelayComparison, has_real_network: bool) -> Vec<String> {
         let mut notes = Vec::new();
-        if !self.judges_delays {
+        let paths = &comparison.paths;
+        if !self.judges_delays && paths.iter().any(|path| path.from != paths[0].from) {
             notes.push("note: no delays are applied, so only reachability is judged".to_owned());
         }
         let queued = self.behind_queues(comparison, |path| {

@@ -13,6 +13,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod example_recording;
 mod measurement_loop;
 mod measurement_thread;
 mod path_sample;
@@ -20,6 +21,7 @@ mod recording;
 mod recording_tail;
 mod slow_rounds;
 
+pub use example_recording::example_recording;
 pub use measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule, WatchError};
 pub use path_sample::{PathSample, ProbeTimes};
 pub use recording::{RecordingError, TraceRecorder};

@@ -111,15 +111,19 @@ impl PathSample {
     }
 
     /// Returns a sample for each path between `names` that can be probed.
+    ///
+    /// The path from a node that was only pinged gets the other half of the round trips. If that
+    /// node is a target, rather than a host whose agent is missing, this sample counts no probes.
     pub fn from_measurement(
         names: &[NodeName],
         data: &MeasurementData,
     ) -> BTreeMap<(NodeIndex, NodeIndex), Self> {
         // A clock that is set while probes are under way falsifies their times.
         let mut unknown = data.clocks.jumped();
-        unknown.extend(data.missing.keys());
+        unknown.extend((data.missing.keys()).filter(|node| !data.addresses.contains(node)));
+        let targets = data.targets();
         let mut by_path: BTreeMap<_, Vec<&ProbeSample>> = paths(names.len())
-            .filter(|path| !data.addresses.contains(&path.0) && !data.apart.contains(path))
+            .filter(|path| !targets.contains(&path.0) && !data.apart.contains(path))
             .map(|path| (path, Vec::new()))
             .collect();
         for probe in &data.collected.samples {
@@ -132,10 +136,26 @@ impl PathSample {
                 probes.push(probe);
             }
         }
-        by_path
-            .into_iter()
-            .map(|(path, probes)| (path, Self::from_probes(names, path, &probes, &data.clocks)))
-            .collect()
+
+        let mut samples = BTreeMap::new();
+        for ((from, to), probes) in by_path {
+            let sample = Self::from_probes(names, (from, to), &probes, &data.clocks);
+            if data.addresses.contains(&to) && !probes.is_empty() {
+                let reply = Self {
+                    from: sample.to.clone(),
+                    to: sample.from.clone(),
+                    probes: if targets.contains(&to) {
+                        0
+                    } else {
+                        sample.probes
+                    },
+                    ..sample
+                };
+                samples.insert((to, from), reply);
+            }
+            samples.entry((from, to)).or_insert(sample);
+        }
+        samples
     }
 
     fn from_probes(
@@ -238,6 +258,25 @@ mod tests {
             values(&measurement(["x", "y"], &times)),
             [20.0, 20.0, 20.0, 0.5].map(Some)
         );
+    }
+
+    #[test]
+    fn node_that_was_only_pinged_gets_the_other_half() {
+        let names: [NodeName; 2] = ["a", "b"].map(|name| name.parse().unwrap());
+        let mut data = measurement(["x", "y"], &[[None, Some(40)], LOST, LOST, LOST]);
+        data.addresses.insert(1);
+
+        for probes in [0, 4] {
+            let samples = PathSample::from_measurement(&names, &data);
+            for sample in samples.values() {
+                assert_eq!((sample.delay_ms, sample.loss), (Some(20.0), Some(0.5)));
+            }
+            assert_eq!(
+                [(0, 1), (1, 0)].map(|path| samples[&path].probes),
+                [4, probes]
+            );
+            data.missing.insert(1, "no login".to_owned());
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::PathSample;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::log::OrLog;
 
-const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
+pub(crate) const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
 
 /// The header of files from earlier releases, which keep their columns.
 const SHORT_HEADER: &str = "time,from,to,delay_ms,loss\n";
@@ -31,13 +31,13 @@ pub enum RecordingError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Columns {
+pub(crate) enum Columns {
     Short,
     Full,
 }
 
 impl Columns {
-    fn line(self, time: &str, sample: &PathSample) -> String {
+    pub(crate) fn line(self, time: &str, sample: &PathSample) -> String {
         let [from, to] = [&sample.from, &sample.to].map(|name| {
             let name = escape_formula(name);
             if name.contains([',', '"']) {
@@ -73,7 +73,7 @@ impl Columns {
             Self::Full => {
                 last.ends_with(",NaN,NaN,NaN,NaN,0")
                     || probe_count(last).is_some_and(|count| {
-                        earlier.lines().rev().find_map(probe_count) == Some(count)
+                        count == "0" || earlier.lines().rev().find_map(probe_count) == Some(count)
                     })
             }
         }

@@ -15,6 +15,7 @@ elsewhere:
   --sheet: needs a workbook; see tests/commands
   --since --until --path: needs a recording; see tests/commands/trace_selection.rs
   --push --interface: acts once the hosts have answered; see tests/hosts
+  --targets: needs hosts that answer; see tests/lab/targets.rs
   --limit: needs Ansible; see tests/hosts
   --host-region --project: acts on running containers; see tests/containers
   --map --no-protect --nodes-only --local-delay --object-name --namespace: acts once the cluster has answered
@@ -533,7 +534,7 @@ subjects:
         setup: &runs longhaul run small.yaml --output one; longhaul run small.yaml --output two --set 'balancing.service.time.exponential=50ms'
         settings: RUN=one --output=out
         samples: [RUN=two, --output=other, --width=85mm]
-      recording: {settings: RUN=recorded.csv, only: --since --until --path}
+      recording: {settings: RUN=recorded.csv, only: --since --until --path --check --json}
   - name: compare
     samples: [BEFORE=two, AFTER=one, --metric=p50, --tolerance=900%, --assume=deterministic]
     forms: {plain: {setup: *runs, settings: BEFORE=one AFTER=two}}

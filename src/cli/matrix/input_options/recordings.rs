@@ -1,8 +1,12 @@
 //! Reads input files that may be recordings, without holding a recording in memory.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+
+use anyhow::{Context, anyhow};
 
 use super::{RttSplitArg, SplitRtt, shown};
 use crate::cli::matrix::print_note;
@@ -103,6 +107,33 @@ impl SplitRtt {
                 .get_or_init(|| (path.to_owned(), bytes.clone()));
         }
         Ok(scanned)
+    }
+
+    /// Like [`Self::scan`], for a recording in several files.
+    pub(in crate::cli) fn scan_joined(
+        &self,
+        paths: &[PathBuf],
+        each: &mut dyn FnMut(TraceSample),
+    ) -> anyhow::Result<Option<(TraceScan, bool)>> {
+        let mut parts = Vec::new();
+        for path in paths {
+            let name = shown(path);
+            let mut file = File::open(path).with_context(|| format!("cannot read {name}"))?;
+            // Rotation leaves an empty file.
+            if file.read(&mut [0]).is_ok_and(|count| count == 0) {
+                continue;
+            }
+            let part = open(path).with_context(|| {
+                format!(
+                    "{name} is damaged, or not as `--append` writes it; leave it out, or report it \
+                     alone"
+                )
+            })?;
+            parts.push((name, part));
+        }
+
+        let input = TraceInput::join(parts).map_err(|name| anyhow!("{name} is not a recording"))?;
+        self.scan_input(&paths[0], input, each)
     }
 
     fn scan_input(

@@ -34,6 +34,14 @@ impl TraceError {
         }
     }
 
+    /// Returns `true` if the selected window lies before or after the whole trace.
+    pub fn is_outside_trace(&self) -> bool {
+        matches!(
+            *self.problem,
+            TraceErrorKind::Selection(super::SelectionError::Nothing { .. })
+        )
+    }
+
     /// Returns `true` if the file lacks a time column, and thus is not a trace at all.
     pub fn is_no_trace(&self) -> bool {
         matches!(*self.problem, TraceErrorKind::NoHeader("time"))

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use super::{Block, Cell, CellStyle, Page, PageTable, Section};
+use super::{Attachment, Block, Cell, CellStyle, Page, PageTable, Section};
 use crate::plot::{EscapedXml, PageFormat};
 
 /// The style sheet, with light, dark and print variants.
@@ -30,19 +30,37 @@ pub struct SectionFigure {
 
 /// Renders `page` as HTML, with further pictures.
 pub fn html_with(page: &Page, figures: &[SectionFigure]) -> String {
-    let mut writer = HtmlWriter {
-        text: String::new(),
-        figures: 0,
-        numbered: 0,
-        is_folded: false,
-    };
+    let mut writer = HtmlWriter::default();
     writer.page(page, figures);
     writer.text
 }
 
+/// Renders `page` as HTML without a table of contents. Each attachment ends its section.
+pub(crate) fn html_with_attachments(page: &Page, attachments: &[(&str, Attachment)]) -> String {
+    let mut writer = HtmlWriter::default();
+    writer.header(page);
+
+    for (number, section) in (1..).zip(&page.sections) {
+        writer.put(format_args!("<section aria-labelledby=\"s{number}\">"));
+        writer.section_body(number, section);
+        for (title, attachment) in attachments {
+            if *title == section.title {
+                writer.put(attachment);
+            }
+        }
+        writer.put("</section>");
+    }
+
+    writer.put(FOOTER);
+    writer.text
+}
+
+const FOOTER: &str = "</main>\n</body>\n</html>";
+
 /// Maximum length of a mean with its range. A longer cell has remarks, and may wrap.
 const MAX_UNBROKEN: usize = 28;
 
+#[derive(Default)]
 struct HtmlWriter {
     text: String,
     /// Number of figures rendered so far, used to give each figure's SVG elements unique IDs.
@@ -60,7 +78,7 @@ impl HtmlWriter {
         let _ = writeln!(self.text, "{markup}");
     }
 
-    fn page(&mut self, page: &Page, figures: &[SectionFigure]) {
+    fn header(&mut self, page: &Page) {
         let title = EscapedXml(&page.title);
         self.put("<!DOCTYPE html>");
         self.put("<html lang=\"en\" xmlns=\"http://www.w3.org/1999/xhtml\">\n<head>\n<meta charset=\"utf-8\"/>");
@@ -72,6 +90,10 @@ impl HtmlWriter {
             self.put(format_args!("<p class=\"lead\">{lead}</p>"));
         }
         self.put("</header>\n<main>");
+    }
+
+    fn page(&mut self, page: &Page, figures: &[SectionFigure]) {
+        self.header(page);
         let mut sections = (1..).zip(&page.sections).peekable();
         if let Some((_, answer)) = sections.next_if(|(_, first)| first.title == ANSWER_SECTION) {
             self.put("<section class=\"answer\" aria-labelledby=\"s1\">");
@@ -94,7 +116,7 @@ impl HtmlWriter {
             self.attachments(section, figures);
             self.put("</section>");
         }
-        self.put("</main>\n</body>\n</html>");
+        self.put(FOOTER);
     }
 
     fn section_body(&mut self, number: usize, section: &Section) {
@@ -229,7 +251,7 @@ fn content(cell: &Cell) -> String {
 }
 
 /// Escapes text, keeping each percent sign on the same line as its number.
-fn prose(text: &str) -> String {
+pub(super) fn prose(text: &str) -> String {
     EscapedXml(text).to_string().replace(" %", "\u{a0}%")
 }
 

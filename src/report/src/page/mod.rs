@@ -1,11 +1,14 @@
 //! A report as a single self-contained HTML page without scripts. All text is escaped, and the page
 //! is also well-formed XML.
 
+mod attachments;
 mod html;
 
 use crate::plot::Picture;
 
+pub(crate) use attachments::{Attachment, ListItem};
 pub use html::html;
+pub(crate) use html::html_with_attachments;
 #[doc(hidden)]
 pub use html::{ANSWER_SECTION, SectionFigure, html_with};
 

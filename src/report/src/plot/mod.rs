@@ -61,7 +61,7 @@ pub use link_map::{LinkDirection, LinkMap, link_map};
 pub use page_format::PageFormat;
 #[doc(hidden)]
 pub use panels::panels;
-pub(super) use path_graphs::path_graphs;
+pub(super) use path_graphs::{graph_id, path_graphs};
 pub use picture::Picture;
 pub use stacks::{StackPanel, StackSegment, StackedBarChart, stacks};
 pub(super) use svg::EscapedXml;

@@ -1,12 +1,19 @@
 //! An incident on a single path, before it is compared with the other paths.
 
-use super::{DelayChange, IncidentKind, LossEpisode, Period};
+use super::sample::{HOUR, nanos};
+use super::{DelayChange, IncidentKind, IncidentState, LossEpisode, Period};
 use longhaul_core::units::Probability;
+
+/// Time after which a change counts as normal, in nanoseconds.
+pub(super) const NEW_NORMAL: u64 = 24 * HOUR;
+/// Loss that never becomes normal.
+const INTOLERABLE_LOSS: f64 = 0.1;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Finding {
     pub kind: IncidentKind,
     pub period: Period,
+    pub state: IncidentState,
     /// Shows that the path shares an incident of other paths, but neither proves nor measures it.
     pub is_weak: bool,
 }
@@ -16,21 +23,35 @@ impl Finding {
         Self {
             kind,
             period,
+            state: IncidentState::Ended,
             is_weak: false,
+        }
+    }
+
+    pub(super) fn state_at_end(&self, is_ongoing: bool) -> IncidentState {
+        let is_new = nanos(self.period.length()) < NEW_NORMAL;
+        let is_wrong = match self.kind {
+            // That depends on the other changes of the path.
+            IncidentKind::Delay { .. } => self.state == IncidentState::Wrong,
+            IncidentKind::Loss { loss } => is_new || loss.as_f64() >= INTOLERABLE_LOSS,
+            IncidentKind::Outage | IncidentKind::Gap => true,
+            IncidentKind::Left => is_new,
+            IncidentKind::Joined => false,
+        };
+
+        match (is_ongoing, is_wrong) {
+            (false, _) => IncidentState::Ended,
+            (true, false) => IncidentState::Tolerated,
+            (true, true) => IncidentState::Wrong,
         }
     }
 
     pub(super) fn delay_change(&self) -> Option<DelayChange> {
         match self.kind {
-            IncidentKind::LastingChange { before, after }
-            | IncidentKind::Drift { before, after }
-            | IncidentKind::TemporaryChange {
-                usual: before,
-                during: after,
-            } => Some(DelayChange {
+            IncidentKind::Delay { before, during } => Some(DelayChange {
                 period: self.period,
                 before,
-                after,
+                after: during,
             }),
             _ => None,
         }
@@ -74,32 +95,20 @@ impl Finding {
         }
     }
 
-    /// Weighs size against duration. A loss of 20 % counts as much as a tripled delay.
+    /// Weighs size against duration. A loss of 20 % counts as much as a tripled delay, and a fall
+    /// half as much as a rise.
     pub(super) fn severity(&self) -> f64 {
-        let size = match (self.kind, self.delay_change()) {
-            (_, Some(change)) => {
-                (self.shift().abs() / change.before.as_millis_f64().max(5.0)).ln_1p()
+        let size = match self.kind {
+            IncidentKind::Delay { before, during } => {
+                let base = before.min(during).as_millis_f64().max(1.0);
+                let weight = if during > before { 1.0 } else { 0.5 };
+                weight * (self.shift().abs() / base).ln_1p()
             }
-            (IncidentKind::Loss { loss }, _) => 5.0 * loss.as_f64(),
-            (IncidentKind::Outage, _) => 5.0,
-            (IncidentKind::Gap, _) => 0.05,
-            _ => 0.01,
+            IncidentKind::Loss { loss } => 5.0 * loss.as_f64(),
+            IncidentKind::Outage => 5.0,
+            IncidentKind::Gap => 0.05,
+            IncidentKind::Joined | IncidentKind::Left => 0.01,
         };
-        size * (1.0 + self.period.length().as_secs_f64()).powf(0.25)
-    }
-
-    /// Returns the kind without its values, and whether the delay fell.
-    pub(super) fn class(&self) -> (u8, bool) {
-        let kind = match self.kind {
-            IncidentKind::LastingChange { .. } => 0,
-            IncidentKind::TemporaryChange { .. } => 1,
-            IncidentKind::Drift { .. } => 2,
-            IncidentKind::Loss { .. } => 3,
-            IncidentKind::Outage => 4,
-            IncidentKind::Gap => 5,
-            IncidentKind::Joined => 6,
-            IncidentKind::Left => 7,
-        };
-        (kind, self.shift() < 0.0)
+        size * (1.0 + self.period.length().as_secs_f64()).powf(0.75)
     }
 }

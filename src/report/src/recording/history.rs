@@ -18,6 +18,7 @@ pub struct History {
     pub start: Duration,
     /// Time of the last sample, or the end of a window that closes in a gap.
     pub end: Duration,
+    pub recency: Recency,
     /// Typical time between two samples of a path, if any path has two.
     pub interval: Option<Duration>,
     /// Shortest and longest interval that was kept for a while, if they differ widely.
@@ -25,10 +26,41 @@ pub struct History {
     pub samples: u64,
     /// Sorted by `from`, then `to`.
     pub paths: Vec<PathHistory>,
-    /// Most important first. The first eight include each kind that is present.
+    /// Those that are wrong at the end come first, and then the most severe.
     pub incidents: Vec<Incident>,
-    /// Sentences about anything that the analysis had to leave out.
-    pub notes: Vec<String>,
+}
+
+impl History {
+    pub fn wrong_incidents(&self) -> impl Iterator<Item = &Incident> {
+        let incidents = self.incidents.iter();
+        incidents.filter(|incident| incident.state == IncidentState::Wrong)
+    }
+
+    pub fn has_stopped(&self) -> bool {
+        matches!(self.recency, Recency::Stopped { .. })
+    }
+
+    /// Returns `true` if something is wrong at the end, or that end is not the present.
+    pub fn needs_attention(&self) -> bool {
+        !matches!(self.recency, Recency::Live | Recency::Past)
+            || self.wrong_incidents().next().is_some()
+    }
+}
+
+/// The relation of a history's end to the present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Recency {
+    Live,
+    /// Samples are overdue.
+    Stopped {
+        last_sample: Duration,
+    },
+    /// The last sample is dated in the future, so the present is unknown.
+    Ahead {
+        last_sample: Duration,
+    },
+    /// The selected period is over, or the trace has no dates.
+    Past,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -36,12 +68,14 @@ pub struct PathHistory {
     /// Index into [`History::names`], as is `to`.
     pub from: usize,
     pub to: usize,
+    /// The path leads to a target, and its delays and losses are those of round trips.
+    pub is_round_trip: bool,
     /// In order of time. Periods without lines have no bucket.
     pub buckets: Vec<Bucket>,
     /// Periods without a measurement, in order of time: `NaN` lines and missing lines alike.
     pub gaps: Vec<Period>,
     pub samples: u64,
-    /// Median of the buckets' medians.
+    /// Median of the samples.
     pub usual_delay: Option<Delay>,
     /// Mean loss of the samples that state one.
     pub loss: Option<Probability>,
@@ -69,7 +103,6 @@ pub struct Bucket {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelaySpread {
-    /// Median of the samples; an estimate if there are many.
     pub median: Delay,
     /// Lowest and highest sample.
     pub low: Delay,
@@ -123,29 +156,33 @@ pub struct DelayChange {
 pub struct Incident {
     /// Has the values of the median path if several are affected.
     pub kind: IncidentKind,
+    /// The values are those of round trips, rather than of one direction.
+    pub is_round_trip: bool,
     /// Smallest and largest change of delay, if the paths differ widely.
     pub shift_range: Option<[Delay; 2]>,
     pub subject: Subject,
-    /// The most severe occurrence.
+    /// Ends with the history, unless the incident has ended.
     pub period: Period,
-    /// `period` lasts until the end of the recording.
-    pub is_ongoing: bool,
-    /// Number of occurrences, at least 1.
-    pub count: usize,
-    /// From the start of the first occurrence to the end of the last.
-    pub overall: Period,
+    pub state: IncidentState,
+    /// A weight for size, duration and extent, which only compares incidents.
+    pub severity: f64,
     /// Indices into [`History::paths`], most affected first.
     pub paths: Vec<usize>,
 }
 
+/// The state of an incident at the end of the history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum IncidentState {
+    Ended,
+    /// The incident goes on, but is harmless or has become normal.
+    Tolerated,
+    Wrong,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IncidentKind {
-    /// The delay stepped to another level and did not return.
-    LastingChange { before: Delay, after: Delay },
-    /// The delay left its level and returned.
-    TemporaryChange { usual: Delay, during: Delay },
-    /// The delay moved gradually.
-    Drift { before: Delay, after: Delay },
+    /// The level that the delay has left, and its median during the period.
+    Delay { before: Delay, during: Delay },
     /// Mean loss during the period.
     Loss { loss: Probability },
     /// All probes were lost.
@@ -156,6 +193,20 @@ pub enum IncidentKind {
     Joined,
     /// The lines stop at `period.start`, while other paths go on.
     Left,
+}
+
+impl IncidentKind {
+    /// Returns a key that only kinds share which differ in nothing but their size.
+    pub(crate) fn class(self) -> u8 {
+        match self {
+            Self::Delay { before, during } => u8::from(during < before),
+            Self::Loss { .. } => 2,
+            Self::Outage => 3,
+            Self::Gap => 4,
+            Self::Joined => 5,
+            Self::Left => 6,
+        }
+    }
 }
 
 /// The place of an incident. Numbers are indices into [`History::names`].

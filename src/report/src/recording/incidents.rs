@@ -4,106 +4,72 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use longhaul_core::units::Delay;
-
 use super::clusters::{Cluster, clusters};
 use super::finding::Finding;
 use super::sample::{median, to_delay};
-use super::{History, Incident, IncidentKind, Period, Subject};
-
-/// Number of leading incidents that include each kind.
-const HEADLINES: usize = 8;
-/// Number of occurrences from which they are reported as one incident.
-const RECURRING: usize = 3;
+use super::{History, Incident, IncidentKind, IncidentState, Period, Subject};
 
 pub(super) struct PathFindings {
     pub findings: Vec<Finding>,
-    /// Changes that are too brief to count on a single path or pair.
-    pub surges: Vec<Finding>,
+    /// Gaps and outages, in order of time.
+    pub interruptions: Vec<Period>,
     /// From the first line to the last.
     pub active: Period,
     /// Smallest detectable step, in milliseconds.
     pub resolution: f64,
 }
 
-struct Occurrence {
-    finding: Finding,
-    shift_range: Option<[Delay; 2]>,
-    paths: Vec<usize>,
-}
-
-impl Occurrence {
-    /// Returns `None` if all findings are weak.
-    fn new(cluster: &Cluster) -> Option<Self> {
-        let mut paths: Vec<usize> = cluster.keys().copied().collect();
-        paths.sort_by(|a, b| cluster[b].severity().total_cmp(&cluster[a].severity()));
-        let mut strong: Vec<&Finding> = paths
-            .iter()
-            .map(|path| &cluster[path])
-            .filter(|finding| !finding.is_weak)
-            .collect();
-        let middle = strong.len().checked_sub(1)? / 2;
-        let kind = strong[middle].kind;
-        strong.sort_by(|a, b| b.size().total_cmp(&a.size()));
-        let [low, high] =
-            [strong[strong.len() - 1], strong[0]].map(|finding| finding.shift().abs());
-        strong.sort_by_key(|finding| finding.period.start);
-        let start = strong[middle].period.start;
-        strong.sort_by_key(|finding| Reverse(finding.period.end));
-        let end = strong[middle].period.end;
-        Some(Self {
-            finding: Finding::new(kind, Period { start, end }),
-            shift_range: (high > 1.5 * low).then(|| [low, high].map(to_delay)),
-            paths,
-        })
-    }
-}
-
 pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident> {
     let locator = Locator::new(history, paths);
-    let mut series: BTreeMap<_, Vec<Occurrence>> = BTreeMap::new();
     let interval = history.interval.unwrap_or(Duration::from_secs(30));
-    let findings = clusters(paths.iter().map(|path| &path.findings), interval)
+    let mut incidents: Vec<Incident> = clusters(paths.iter().map(|path| &path.findings), interval)
         .into_iter()
-        .map(|cluster| locator.explain(cluster));
-    let surges = clusters(paths.iter().map(|path| &path.surges), interval)
-        .into_iter()
-        .map(|cluster| locator.explain(cluster))
-        .filter(|parts| {
-            parts
-                .iter()
-                .any(|part| locator.members.contains_key(&part.0))
-        });
-    for parts in findings.chain(surges) {
-        for (subject, members) in parts {
-            if let Some(occurrence) = Occurrence::new(&members) {
-                series
-                    .entry((subject, occurrence.finding.class()))
-                    .or_default()
-                    .push(occurrence);
-            }
-        }
-    }
-    let mut incidents = Vec::new();
-    for ((subject, _), mut occurrences) in series {
-        occurrences.sort_by(|a, b| b.finding.severity().total_cmp(&a.finding.severity()));
-        // An occurrence that stands out from the others is an incident of its own.
-        for alike in occurrences.chunk_by(|a, b| a.finding.severity() < 1.8 * b.finding.severity())
-        {
-            let is_lasting = matches!(alike[0].finding.kind, IncidentKind::LastingChange { .. });
-            let size = if alike.len() >= RECURRING && !is_lasting {
-                alike.len()
-            } else {
-                1
-            };
-            incidents.extend(
-                alike
-                    .chunks(size)
-                    .map(|group| incident(subject, group, history.end)),
-            );
-        }
-    }
-    rank(incidents)
+        .flat_map(|cluster| locator.explain(cluster))
+        .filter_map(|(subject, cluster)| incident(history, subject, &cluster))
+        .collect();
+
+    let is_wrong = |incident: &Incident| incident.state == IncidentState::Wrong;
+    incidents
+        .sort_by(|a, b| (is_wrong(b).cmp(&is_wrong(a))).then(b.severity.total_cmp(&a.severity)));
+    incidents
+}
+
+/// Summarises a cluster by its median path. Returns `None` if all findings are weak.
+fn incident(history: &History, subject: Subject, cluster: &Cluster) -> Option<Incident> {
+    let mut paths: Vec<usize> = cluster.keys().copied().collect();
+    paths.sort_by(|a, b| cluster[b].severity().total_cmp(&cluster[a].severity()));
+    let mut strong = paths.clone();
+    strong.retain(|path| !cluster[path].is_weak);
+    let state = strong.iter().map(|path| cluster[path].state).max()?;
+
+    // Round trips and single directions have no common median.
+    let is_round_trip = strong.iter().all(|&path| history.paths[path].is_round_trip);
+    let mut strong: Vec<&Finding> = strong
+        .iter()
+        .filter(|&&path| history.paths[path].is_round_trip == is_round_trip)
+        .map(|path| &cluster[path])
+        .collect();
+    let middle = (strong.len() - 1) / 2;
+    let kind = strong[middle].kind;
+
+    strong.sort_by(|a, b| b.size().total_cmp(&a.size()));
+    let [low, high] = [strong[strong.len() - 1], strong[0]].map(|finding| finding.shift().abs());
+    strong.sort_by_key(|finding| finding.period.start);
+    let start = strong[middle].period.start;
+    strong.sort_by_key(|finding| Reverse(finding.period.end));
+    let end = strong[middle].period.end;
+
+    let period = Period { start, end };
+    Some(Incident {
+        kind,
+        is_round_trip,
+        shift_range: (high > 1.5 * low).then(|| [low, high].map(to_delay)),
+        subject,
+        period: period.until(history.end),
+        state,
+        severity: Finding::new(kind, period).severity() * (paths.len() as f64).powf(0.25),
+        paths,
+    })
 }
 
 /// Returns the finding of median size, apart from weak ones.
@@ -302,49 +268,12 @@ impl<'a> Locator<'a> {
             _ => finding.period.start,
         };
         let path = &self.paths[path];
-        let is_interrupted = path.findings.iter().any(|other| {
-            matches!(other.kind, IncidentKind::Gap | IncidentKind::Outage)
-                && (other.period.start..other.period.end).contains(&time)
-        });
+        let begun = path
+            .interruptions
+            .partition_point(|other| other.start <= time);
+        let is_interrupted = begun > 0 && time < path.interruptions[begun - 1].end;
         let slack = self.history.interval.unwrap_or(Duration::MAX);
         let active = path.active.start.saturating_sub(slack)..path.active.end.saturating_add(slack);
         active.contains(&time) && !is_interrupted
     }
-}
-
-/// Summarises occurrences, of which the first is the most severe.
-fn incident(subject: Subject, occurrences: &[Occurrence], end: Duration) -> Incident {
-    let worst = &occurrences[0];
-    let mut overall = worst.finding.period;
-    for occurrence in occurrences {
-        overall.start = overall.start.min(occurrence.finding.period.start);
-        overall.end = overall.end.max(occurrence.finding.period.end);
-    }
-    Incident {
-        kind: worst.finding.kind,
-        shift_range: worst.shift_range,
-        subject,
-        period: worst.finding.period.until(end),
-        is_ongoing: worst.finding.period.end > end,
-        count: occurrences.len(),
-        overall: overall.until(end),
-        paths: worst.paths.clone(),
-    }
-}
-
-fn score(incident: &Incident) -> f64 {
-    let extent = incident.count as f64 * incident.paths.len() as f64;
-    Finding::new(incident.kind, incident.period).severity() * extent.powf(0.25)
-}
-
-fn rank(mut incidents: Vec<Incident>) -> Vec<Incident> {
-    incidents.sort_by(|a, b| score(b).total_cmp(&score(a)));
-    let mut kinds = BTreeSet::new();
-    let (mut ranked, mut rest): (Vec<_>, Vec<_>) = incidents
-        .into_iter()
-        .partition(|incident| kinds.insert(Finding::new(incident.kind, incident.period).class().0));
-    ranked.extend(rest.drain(..rest.len().min(HEADLINES - ranked.len())));
-    ranked.sort_by(|a, b| score(b).total_cmp(&score(a)));
-    ranked.extend(rest);
-    ranked
 }

@@ -17,6 +17,8 @@ const BURST_LOSS: f64 = 0.04;
 const HEAVY_LOSS: f64 = 0.25;
 /// Log-likelihood ratio that ends a burst, or lets it support those of other paths.
 const WEAK_EVIDENCE: f64 = 6.0;
+/// Number of probes that a burst would have lost since its last loss, from which it is over.
+const MISSING_LOSSES: f64 = 4.0;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Burst {
@@ -106,21 +108,45 @@ pub(super) struct LossLog {
     samples: f64,
     loss_sum: f64,
     probes: f64,
-    pub dropped: usize,
 }
 
 impl LossLog {
-    pub(super) fn add(&mut self, samples: &[Sample], ends: &[u64]) {
+    /// Finds the bursts in samples that are sorted by time. `ends` has the ends of their periods.
+    pub(super) fn new(samples: &[Sample], ends: &[u64]) -> Self {
+        let mut log = Self::default();
         for sample in samples.iter().filter(|sample| sample.has_loss()) {
-            self.samples += 1.0;
-            self.loss_sum += f64::from(sample.loss);
-            self.probes += f64::from(sample.probes);
+            log.samples += 1.0;
+            log.loss_sum += f64::from(sample.loss);
+            log.probes += f64::from(sample.probes);
             if sample.loss > 0.0 {
-                self.granularity = self.granularity.max(fewest_probes(f64::from(sample.loss)));
+                log.granularity = log.granularity.max(fewest_probes(f64::from(sample.loss)));
             }
         }
-        for range in self.search(samples, STRAY_LOSS, BURST_LOSS) {
-            self.add_burst(&samples[range.clone()], &ends[range]);
+
+        for range in log.search(samples, STRAY_LOSS, BURST_LOSS) {
+            log.add_burst(&samples[range.clone()], &ends[range]);
+        }
+        log.bursts
+            .sort_by_key(|burst| (burst.surrounding.is_some(), burst.start));
+        log.bursts
+            .dedup_by(|later, earlier| earlier.try_absorb(later));
+
+        log.prolong_open_bursts(samples, ends[ends.len() - 1]);
+        log
+    }
+
+    /// Lets a burst last until the `end` if too few samples follow to show that it is over.
+    fn prolong_open_bursts(&mut self, samples: &[Sample], end: u64) {
+        let assumed_probes = self.assumed_probes();
+        for burst in &mut self.bursts {
+            let probes = match burst.probes / burst.samples {
+                stated if stated > 0.0 => stated,
+                _ => assumed_probes,
+            };
+            let later = samples.len() - samples.partition_point(|sample| sample.at < burst.end);
+            if later as f64 * probes * burst.loss() < MISSING_LOSSES {
+                burst.end = end;
+            }
         }
     }
 
@@ -180,28 +206,6 @@ impl LossLog {
         ranges
     }
 
-    /// Keeps the `limit` most significant bursts.
-    pub(super) fn shrink(&mut self, limit: usize) {
-        self.bursts
-            .sort_by_key(|burst| (burst.surrounding.is_some(), burst.start));
-        self.bursts
-            .dedup_by(|later, earlier| earlier.try_absorb(later));
-        if self.bursts.len() > limit {
-            let probes = self.assumed_probes();
-            let background = self.mean().unwrap_or(0.0).clamp(STRAY_LOSS, CHRONIC_LOSS);
-            self.bursts.select_nth_unstable_by(limit, |a, b| {
-                b.evidence(background, probes)
-                    .total_cmp(&a.evidence(background, probes))
-            });
-            self.dropped += self
-                .bursts
-                .drain(limit..)
-                .filter(|burst| burst.evidence(background, probes) > 4.0 * WEAK_EVIDENCE)
-                .count();
-        }
-        self.bursts.shrink_to(limit);
-    }
-
     pub(super) fn mean(&self) -> Option<f64> {
         (self.samples > 0.0).then(|| self.loss_sum / self.samples)
     }
@@ -235,12 +239,10 @@ impl LossLog {
                 && burst.loss() < HEAVY_LOSS
                 && burst.end - burst.start < HOUR / 2;
             if evidence > WEAK_EVIDENCE {
+                let loss = to_probability(burst.loss());
                 findings.push(Finding {
-                    kind: IncidentKind::Loss {
-                        loss: to_probability(burst.loss()),
-                    },
-                    period: period(burst.start, burst.end),
                     is_weak: is_blip || evidence < needed_evidence,
+                    ..Finding::new(IncidentKind::Loss { loss }, period(burst.start, burst.end))
                 });
             }
         }
@@ -269,12 +271,13 @@ pub(super) fn is_part_of_episode(outage: Period, findings: &[Finding]) -> bool {
         })
 }
 
-/// Returns `true` if `loss` is confined to the rounds in which an outage began and ended.
-pub(super) fn is_edge_of_outage(loss: Period, outages: &[Finding], one_round: Duration) -> bool {
-    outages.iter().any(|outage| {
-        loss.start >= outage.period.start.saturating_sub(one_round)
-            && loss.end <= outage.period.end.saturating_add(one_round)
-    })
+/// Returns `true` if `loss` is confined to the rounds in which one of the sorted `outages` began
+/// and ended.
+pub(super) fn is_edge_of_outage(loss: Period, outages: &[Period], one_round: Duration) -> bool {
+    let earlier = outages.partition_point(|outage| outage.start <= loss.start + one_round);
+    outages[..earlier]
+        .last()
+        .is_some_and(|outage| loss.end <= outage.end.saturating_add(one_round))
 }
 
 /// Returns the mean loss in each ninth of the recording, without outages.

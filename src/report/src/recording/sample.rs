@@ -9,7 +9,6 @@ use longhaul_network::timeline::TraceSample;
 use super::Period;
 
 pub(super) const HOUR: u64 = 3_600_000_000_000;
-pub(super) const DAY: u64 = 24 * HOUR;
 
 /// Missing values are NaN.
 #[derive(Debug, Clone, Copy)]
@@ -21,8 +20,8 @@ pub(super) struct Sample {
     pub loss: f32,
     /// Zero if unknown.
     pub probes: u32,
-    /// The sample belongs to a neighbouring batch, and only serves for comparison.
-    pub is_context: bool,
+    /// The sample has values without probes of its own: it is the return half of round trips.
+    pub is_reply: bool,
 }
 
 impl Sample {
@@ -42,6 +41,22 @@ impl Sample {
     pub(super) fn is_outage(&self) -> bool {
         self.loss >= 1.0 && !matches!(self.probes, 1 | 2)
     }
+
+    pub(super) fn has_values_of(&self, other: &Self) -> bool {
+        let bits = |sample: &Self| [sample.delay, sample.loss].map(f32::to_bits);
+        bits(self) == bits(other)
+    }
+
+    /// Returns the round trip of which this sample is one half.
+    pub(super) fn to_round_trip(self) -> Self {
+        Self {
+            delay: 2.0 * self.delay,
+            min: 2.0 * self.min,
+            max: 2.0 * self.max,
+            loss: 1.0 - (1.0 - self.loss).powi(2),
+            ..self
+        }
+    }
 }
 
 impl From<TraceSample> for Sample {
@@ -53,7 +68,7 @@ impl From<TraceSample> for Sample {
             max: narrow(sample.max.map(Delay::as_millis_f64)),
             loss: narrow(sample.loss.map(Probability::as_f64)),
             probes: sample.probes.unwrap_or(0),
-            is_context: false,
+            is_reply: sample.probes == Some(0) && sample.loss.is_some(),
         }
     }
 }

@@ -1,271 +1,235 @@
-//! Summarises the delay of a path as a bounded number of segments, and learns its usual noise.
+//! Splits the delays of a path at the change points that its noise does not explain.
 
-use super::IncidentKind;
-use super::finding::Finding;
-use super::sample::{DAY, HOUR, Sample, median, period, to_delay};
-use super::steps::{self, Contrast, MIN_SAMPLES, Series, WINDOWS, smallest_change};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-/// Standard errors that noise does not reach in billions of samples.
-pub(super) const SIGNIFICANT_ERRORS: f64 = 7.0;
-/// Relative change that ends a segment without a step, so that gradual changes are kept too.
-const WANDER: f64 = 0.1;
-/// Number of days from which a typical one is known.
-const MIN_DAYS: usize = 5;
-const REMEMBERED_DAYS: usize = 32;
-/// Smallest height of a surge, in milliseconds.
-const MIN_SURGE: f64 = 10.0;
+use super::change_points::SegmentCosts;
+use super::sample::{median, percentile};
 
-/// A candidate for a step.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Step {
-    pub before: f64,
-    pub contrasts: [Contrast; WINDOWS.len()],
-    pub follows_pause: bool,
-}
+/// Width of the running median, and of the two sides that show whether a change is abrupt.
+const WINDOW: usize = 5;
+/// A level with this many samples must differ by twice the resolution, and a shorter one by more.
+const BRIEF: f64 = 8.0;
+/// Log-likelihood ratio that rules out a run of outliers, per logarithm of the path's length.
+const EVIDENCE: f64 = 2.5;
+/// Size of an abrupt change, in standard deviations of the path's usual ups and downs.
+const ABRUPT: f64 = 6.0;
+/// Relative change that counts even if it is gradual. A daily cycle of 10 % stays below it.
+const GRADUAL: f64 = 0.25;
+/// Maximum number of samples that stand for a segment, which keeps merging linear in time.
+const MAX_SUMMARISED: usize = 256;
+/// Ratio of the standard deviation to the median absolute deviation of a normal distribution.
+const DEVIATIONS_PER_MAD: f64 = 1.48;
 
-/// Consecutive samples at about the same level. Lasts until the next segment.
+/// Consecutive samples at one level.
 #[derive(Debug, Clone)]
 pub(super) struct Segment {
-    pub start: u64,
-    pub samples: f64,
+    pub range: Range<usize>,
     pub level: f64,
-    pub step: Option<Box<Step>>,
+    /// A robust estimate of the samples' standard deviation.
+    pub deviation: f64,
 }
 
-impl Segment {
-    /// Rates the boundary to the previous segment. Noise and a daily cycle stay below 1.
-    fn importance(&self, previous: &Self, noise: f64) -> f64 {
-        let level = self.level.min(previous.level);
-        let samples = self.samples.min(previous.samples);
-        let limit = (0.3 * level).max(1.0) + SIGNIFICANT_ERRORS * noise / samples.sqrt();
-        let gradual = (self.level - previous.level).abs() / limit;
-        let abrupt = self.step.as_ref().map_or(0.0, |step| {
-            let contrast = step.contrasts[1];
-            contrast.size.abs()
-                / (smallest_change(level) + SIGNIFICANT_ERRORS * contrast.standard_error)
-        });
-        gradual.max(abrupt)
-    }
+/// Returns the smallest change of a one-way delay that is worth naming, in milliseconds.
+pub(super) fn resolution(level: f64) -> f64 {
+    0.2 + 0.003 * level
 }
 
-#[derive(Debug, Default)]
-pub(super) struct DelayLog {
-    pub segments: Vec<Segment>,
-    /// Pairs of samples at twice the level or more, which count only if other paths share them.
-    pub surges: Vec<Finding>,
-    pub dropped: usize,
-    /// Largest contrast of recent days, for each window.
-    daily_maxima: Vec<(u64, [f64; WINDOWS.len()])>,
-    /// Number of samples by [`residual_bin`].
-    residuals: [u64; 32],
-    samples: f64,
-    noise_sum: f64,
-    slow_noise: f64,
+/// Returns a bounded number of evenly spaced `delays`.
+pub(super) fn representatives(delays: &[f64]) -> impl Iterator<Item = f64> + Clone {
+    // An odd stride does not follow a path that alternates between two delays.
+    let stride = delays.len().div_ceil(MAX_SUMMARISED) | 1;
+    delays.iter().copied().step_by(stride)
 }
 
-impl DelayLog {
-    /// Adds a batch that is sorted by time and includes its context.
-    pub(super) fn add(&mut self, batch: &[Sample]) {
-        let samples: Vec<&Sample> = batch.iter().filter(|sample| sample.has_delay()).collect();
-        let times: Vec<u64> = samples.iter().map(|sample| sample.at).collect();
-        let raw: Vec<f64> = samples
+/// The delays of a path, in milliseconds, and what is usual for them.
+pub(super) struct Series<'a> {
+    times: &'a [u64],
+    delays: &'a [f64],
+    smoothed: Vec<f64>,
+    /// Distances of the samples from the running median, in ascending order.
+    residuals: Vec<f64>,
+    /// Standard deviation of the running median's change within a window.
+    wander: f64,
+    interval: f64,
+}
+
+impl<'a> Series<'a> {
+    pub(super) fn new(times: &'a [u64], delays: &'a [f64]) -> Self {
+        let smoothed = running_median(delays);
+        let mut residuals: Vec<f64> = delays
             .iter()
-            .map(|sample| f64::from(sample.delay))
+            .zip(&smoothed)
+            .map(|(delay, smooth)| (delay - smooth).abs())
             .collect();
-        let series = Series::new(&raw);
-        let pauses = steps::pauses(&times);
-        let cuts = series.cuts(&pauses);
-        self.note_daily_maxima(&series, &times);
-        self.note_surges(&series, &samples);
-        if self.daily_maxima.len() < MIN_DAYS {
-            self.slow_noise = self.slow_noise.max(series.slow_noise());
-        }
+        residuals.sort_unstable_by(f64::total_cmp);
 
-        for (number, stretch) in cuts.windows(2).enumerate() {
-            let mut open: Option<Segment> = None;
-            for index in stretch[0]..stretch[1] {
-                if samples[index].is_context {
-                    self.segments.extend(open.take());
-                    continue;
-                }
-                self.samples += 1.0;
-                self.noise_sum += series.noise[index];
-                self.residuals[residual_bin(series.residuals[index])] += 1;
-                let ahead = index..stretch[1].min(index + WINDOWS[1]);
-                self.segments.extend(open.take_if(|segment| {
-                    let limit = (WANDER * segment.level)
-                        .max(0.5)
-                        .max(2.0 * series.noise[index]);
-                    ahead.len() == WINDOWS[1]
-                        && segment.samples >= WINDOWS[1] as f64
-                        && (series.mean(ahead) - segment.level).abs() > limit
-                }));
-                let segment = open.get_or_insert_with(|| Segment {
-                    start: times[index],
-                    samples: 0.0,
-                    level: 0.0,
-                    step: None,
-                });
-                segment.samples += 1.0;
-                segment.level += (series.values[index] - segment.level) / segment.samples;
-                if number > 0 && index == stretch[0] {
-                    let previous = cuts[number - 1];
-                    segment.step = Some(Box::new(Step {
-                        before: series.mean(previous.max(index.saturating_sub(WINDOWS[1]))..index),
-                        contrasts: WINDOWS
-                            .map(|window| series.contrast(index, window, previous..stretch[1])),
-                        follows_pause: pauses.binary_search(&index).is_ok(),
-                    }));
-                }
-            }
-            self.segments.extend(open);
-        }
-    }
-
-    fn note_surges(&mut self, series: &Series, samples: &[&Sample]) {
-        for (index, run) in samples.windows(3).enumerate() {
-            let level = series.values[index].max(series.values[index + 1]);
-            let delay = f64::from(run[0].delay.min(run[1].delay));
-            let limit = level.max(MIN_SURGE) + SIGNIFICANT_ERRORS * series.noise[index];
-            if !run[0].is_context && delay - level > limit {
-                let kind = IncidentKind::TemporaryChange {
-                    usual: to_delay(level),
-                    during: to_delay(delay),
-                };
-                self.surges
-                    .push(Finding::new(kind, period(run[0].at, run[2].at)));
-            }
-        }
-    }
-
-    fn note_daily_maxima(&mut self, series: &Series, times: &[u64]) {
-        let mut end = 0;
-        for group in times.chunk_by(|a, b| a / DAY == b / DAY) {
-            let day = group[0] / DAY;
-            let start = end;
-            end += group.len();
-            let mut maxima = match self.daily_maxima.iter().position(|entry| entry.0 == day) {
-                Some(position) => self.daily_maxima.remove(position).1,
-                None => [0.0; WINDOWS.len()],
-            };
-            for (maximum, window) in maxima.iter_mut().zip(WINDOWS) {
-                *maximum = maximum.max(series.largest_contrast(start..end, window));
-            }
-            if self.daily_maxima.len() == REMEMBERED_DAYS {
-                self.daily_maxima.remove(0);
-            }
-            self.daily_maxima.push((day, maxima));
-        }
-    }
-
-    /// Merges segments across the least important boundaries until `limit` remain.
-    pub(super) fn shrink(&mut self, limit: usize) {
-        self.segments.sort_by_key(|segment| segment.start);
-        let noise = self.noise();
-        let mut threshold = 0.05;
-        while self.segments.len() > limit {
-            let mut excess = self.segments.len() - limit;
-            self.segments.dedup_by(|later, earlier| {
-                let importance = later.importance(earlier, noise);
-                if excess == 0 || importance > threshold {
-                    return false;
-                }
-                excess -= 1;
-                self.dropped += usize::from(importance > 1.0);
-                earlier.samples += later.samples;
-                earlier.level += (later.level - earlier.level) * later.samples / earlier.samples;
-                true
-            });
-            threshold *= 1.5;
-        }
-        self.segments.shrink_to(limit);
-        self.surges.sort_by(|a, b| b.shift().total_cmp(&a.shift()));
-        self.surges.truncate(limit / 4);
-    }
-
-    pub(super) fn noise(&self) -> f64 {
-        self.noise_sum / self.samples.max(1.0)
-    }
-
-    /// Returns minus the logarithm of the chance that `samples` spikes in a row imitate a change.
-    pub(super) fn evidence(&self, size: f64, samples: f64) -> f64 {
-        if samples < MIN_SAMPLES as f64 {
-            return 0.0;
-        }
-        samples * (self.samples / (self.spikes(size) + 0.1)).max(1.2).ln()
-    }
-
-    pub(super) fn is_common_spike(&self, size: f64) -> bool {
-        self.spikes(size) > 0.02 * self.samples
-    }
-
-    /// Returns the number of single samples that stand out by about `size` or more.
-    fn spikes(&self, size: f64) -> f64 {
-        self.residuals[residual_bin(0.6 * size.abs())..]
-            .iter()
-            .sum::<u64>() as f64
-    }
-
-    pub(super) fn limits(&self, interval: u64) -> StepLimits {
-        StepLimits {
-            interval,
-            slow_noise: self.slow_noise,
-            routine: std::array::from_fn(|scale| {
-                // A neighbouring step may cut a window down to the size of a smaller one.
-                median(
-                    self.daily_maxima
-                        .iter()
-                        .map(|entry| entry.1[..=scale].iter().copied().fold(0.0, f64::max)),
-                )
-                .filter(|&size| size > 0.0 && self.daily_maxima.len() >= MIN_DAYS)
-            }),
-        }
-    }
-}
-
-/// Bins are half an octave wide, from a quarter of a millisecond.
-fn residual_bin(ms: f64) -> usize {
-    let bin = (ms.to_bits() >> 51).saturating_sub(0.25_f64.to_bits() >> 51);
-    usize::try_from(bin).map_or(31, |bin| bin.min(31))
-}
-
-/// The sizes from which steps of a path are significant.
-pub(super) struct StepLimits {
-    interval: u64,
-    slow_noise: f64,
-    /// Largest contrast of a typical day, which covers daily cycles and correlated noise.
-    routine: [Option<f64>; WINDOWS.len()],
-}
-
-impl StepLimits {
-    /// Returns `true` if a typical day has a step of a similar size.
-    pub(super) fn is_routine(&self, size: f64) -> bool {
-        self.routine[0].is_some_and(|routine| size.abs() < 3.0 * routine)
-    }
-
-    pub(super) fn limit(&self, scale: usize, level: f64, standard_error: f64) -> f64 {
-        let hours = WINDOWS[scale] as f64 * self.interval as f64 / HOUR as f64;
-        // A daily cycle of 10 % moves the delay by less than 3 % in an hour.
-        let cycle = level * (0.03 * hours).min(0.22) + 5.0 * standard_error;
-        // Large steps count even if they happen every day.
-        let ordinary = match self.routine[scale] {
-            Some(routine) => (2.5 * routine).min(cycle + 0.12 * level),
-            None => cycle + (4.0 * self.slow_noise).clamp(0.02 * level, 0.15 * level),
+        let changes = smoothed.windows(WINDOW + 1);
+        let wander = median(changes.map(|window| (window[WINDOW] - window[0]).abs()));
+        let interval = median(times.windows(2).map(|pair| (pair[1] - pair[0]) as f64));
+        // In a very short series, most windows include the only change.
+        let wander = if delays.len() < 6 * WINDOW {
+            percentile(residuals.iter().copied(), 75)
+        } else {
+            wander
         };
-        ordinary
-            .max(SIGNIFICANT_ERRORS * standard_error)
-            .max(smallest_change(level))
+
+        Self {
+            times,
+            delays,
+            smoothed,
+            residuals,
+            wander: DEVIATIONS_PER_MAD * wander.unwrap_or(0.0),
+            interval: interval.unwrap_or(1.0),
+        }
     }
 
-    /// Returns the size of a step as a multiple of the limit, in the window that shows it best.
-    pub(super) fn strength(&self, step: &Step) -> f64 {
-        step.contrasts
-            .iter()
-            .enumerate()
-            .map(|(scale, contrast)| {
-                let level = (step.before + contrast.size.min(0.0)).max(0.0);
-                contrast.size.abs() / self.limit(scale, level, contrast.standard_error)
-            })
-            .fold(0.0, f64::max)
+    /// Returns the size of a lasting step that the series just reveals at `level`.
+    pub(super) fn smallest_step(&self, level: f64) -> f64 {
+        resolution(level).max(ABRUPT * self.wander)
     }
+
+    pub(super) fn segments(&self) -> Vec<Segment> {
+        let Some(usual) = median(self.delays.iter().copied()) else {
+            return Vec::new();
+        };
+
+        let costs = SegmentCosts::new(&self.smoothed, 0.8 * resolution(usual));
+        let mut bounds = [vec![0], costs.change_points(), vec![self.delays.len()]].concat();
+        bounds = self.without_weak_changes(&bounds);
+        for index in 1..bounds.len() - 1 {
+            bounds[index] = costs.refine(bounds[index], bounds[index - 1]..bounds[index + 1]);
+        }
+
+        let segments = bounds.windows(2);
+        segments
+            .map(|pair| self.segment(pair[0]..pair[1]))
+            .collect()
+    }
+
+    fn segment(&self, range: Range<usize>) -> Segment {
+        let samples = representatives(&self.delays[range.clone()]);
+        let level = median(samples.clone()).unwrap_or(0.0);
+        let distance = median(samples.map(|delay| (delay - level).abs()));
+        Segment {
+            range,
+            level,
+            deviation: DEVIATIONS_PER_MAD * distance.unwrap_or(0.0),
+        }
+    }
+
+    /// Merges the segments between `bounds`, weakest change first, until all are significant.
+    fn without_weak_changes(&self, bounds: &[usize]) -> Vec<usize> {
+        let mut segments: BTreeMap<usize, Segment> = bounds
+            .windows(2)
+            .map(|pair| (pair[0], self.segment(pair[0]..pair[1])))
+            .collect();
+        // The bits of positive floats have the same order as the floats.
+        let entry = |segments: &BTreeMap<usize, Segment>, point: usize| {
+            let (_, before) = segments.range(..point).next_back()?;
+            let strength = self.strength(before, segments.get(&point)?);
+            (strength < 1.0).then_some((strength.to_bits(), point))
+        };
+        let mut weak: BTreeSet<_> = bounds
+            .iter()
+            .filter_map(|&point| entry(&segments, point))
+            .collect();
+
+        while let Some((_, point)) = weak.pop_first() {
+            let start = segments.range(..point).next_back().map_or(0, |(at, _)| *at);
+            let end = segments[&point].range.end;
+            for outdated in [start, end]
+                .into_iter()
+                .filter_map(|at| entry(&segments, at))
+            {
+                weak.remove(&outdated);
+            }
+
+            segments.remove(&point);
+            segments.insert(start, self.segment(start..end));
+            weak.extend(
+                [start, end]
+                    .into_iter()
+                    .filter_map(|at| entry(&segments, at)),
+            );
+        }
+
+        segments.into_keys().chain([self.delays.len()]).collect()
+    }
+
+    /// Rates the change between two segments by its weakest test. It is significant from 1.
+    fn strength(&self, before: &Segment, after: &Segment) -> f64 {
+        let change = (after.level - before.level).abs();
+        let base = before.level.min(after.level);
+        let [short, long] = if before.range.len() <= after.range.len() {
+            [before, after]
+        } else {
+            [after, before]
+        };
+
+        let brevity = BRIEF / short.range.len() as f64;
+        let variance: f64 = [before, after]
+            .map(|side| side.deviation.powi(2) / side.range.len() as f64)
+            .iter()
+            .sum();
+        let size = change / (resolution(base) * (1.0 + brevity * brevity) + 2.0 * variance.sqrt());
+        let windows = (short.range.len() / WINDOW).max(1) as f64;
+        let gradual = change / (GRADUAL * base + ABRUPT * self.wander / windows.sqrt());
+
+        size.min(self.evidence(short, long.level))
+            .min(self.abruptness(before, after).max(gradual))
+            .abs()
+    }
+
+    /// Tests whether more samples of a segment are far from `other` than outliers explain.
+    fn evidence(&self, segment: &Segment, other: f64) -> f64 {
+        let samples = representatives(&self.delays[segment.range.clone()]);
+        let apart = samples
+            .clone()
+            .filter(|delay| (delay - segment.level).abs() < (delay - other).abs());
+        let observed = (apart.count() as f64 / samples.count() as f64).clamp(1e-9, 1.0 - 1e-9);
+
+        let total = self.residuals.len();
+        let distance = (segment.level - other).abs() / 2.0;
+        let outliers = total - self.residuals.partition_point(|size| *size < distance);
+        let expected = ((outliers as f64 + 0.5) / total as f64).min(0.5);
+
+        let divergence = observed * (observed / expected).ln()
+            + (1.0 - observed) * ((1.0 - observed) / (1.0 - expected)).ln();
+        segment.range.len() as f64 * divergence / (EVIDENCE * (total as f64).ln())
+    }
+
+    /// Returns the part of a change that happens within one window.
+    pub(super) fn jump(&self, before: &Segment, after: &Segment) -> f64 {
+        let point = after.range.start;
+        let [last, first] = [
+            before.range.start.max(point.saturating_sub(WINDOW))..point,
+            point..after.range.end.min(point + WINDOW),
+        ]
+        .map(|side| median(self.delays[side].iter().copied()).unwrap_or(0.0));
+        // A few spikes make a jump that is larger than the change.
+        let change = after.level - before.level;
+        ((first - last) * change.signum()).min(change.abs())
+    }
+
+    /// Compares the jump at a change with the path's wander, which is larger across a pause.
+    fn abruptness(&self, before: &Segment, after: &Segment) -> f64 {
+        let point = after.range.start;
+        let missed = (self.times[point] - self.times[point - 1]) as f64 / self.interval - 1.0;
+        let wander = self.wander * (1.0 + missed.max(0.0) / WINDOW as f64).sqrt();
+        self.jump(before, after) / (ABRUPT * wander).max(f64::MIN_POSITIVE)
+    }
+}
+
+fn running_median(values: &[f64]) -> Vec<f64> {
+    (0..values.len())
+        .map(|centre| {
+            let mut window: [f64; WINDOW] = std::array::from_fn(|offset| {
+                let index = (centre + offset).saturating_sub(WINDOW / 2);
+                values[index.min(values.len() - 1)]
+            });
+            window.sort_unstable_by(f64::total_cmp);
+            window[WINDOW / 2]
+        })
+        .collect()
 }

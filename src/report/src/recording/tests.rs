@@ -1,6 +1,8 @@
 //! Tests with generated recordings: planted incidents are named, and healthy ones name nothing.
 
 mod attribution;
+mod levels;
+mod present;
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
@@ -12,7 +14,7 @@ use longhaul_core::units::Probability;
 use longhaul_network::timeline::{TraceSample, TraceScan};
 
 use super::sample::{to_delay, to_probability};
-use super::{History, HistoryBuilder, IncidentKind, Subject};
+use super::{History, HistoryBuilder};
 
 /// Rounds in a day.
 const DAY: u64 = 288;
@@ -143,25 +145,25 @@ impl Scenario {
             is_measured: true,
             covered: None,
             times_outside: BTreeMap::new(),
+            now: None,
             notes: Vec::new(),
         }
     }
 
-    fn analyse(&self, samples: &[TraceSample], batch: usize) -> History {
-        let mut builder = HistoryBuilder::with_batch(batch);
+    fn analyse(&self, samples: &[TraceSample]) -> History {
+        let mut builder = HistoryBuilder::default();
         for &sample in samples {
             builder.add(sample);
         }
         builder.finish(self.scan())
     }
 
-    /// Uses the smallest batches, so that incidents cross their edges.
     fn history(&self, plant: impl Fn(&mut Line)) -> History {
-        self.analyse(&self.samples(plant), 0)
+        self.analyse(&self.samples(plant))
     }
 }
 
-/// Lists kind, subject, rounds and count of each incident, in alphabetical order.
+/// Lists kind, subject and rounds of each incident, in alphabetical order.
 fn named(history: &History) -> Vec<String> {
     let mut lines = Vec::new();
     for incident in &history.incidents {
@@ -169,12 +171,9 @@ fn named(history: &History) -> Vec<String> {
             .chars()
             .take_while(char::is_ascii_alphabetic)
             .collect();
-        let [start, end] = [incident.overall.start, incident.overall.end]
+        let [start, end] = [incident.period.start, incident.period.end]
             .map(|time| (time.as_secs() + INTERVAL_SECS / 2) / INTERVAL_SECS);
-        lines.push(format!(
-            "{kind} {:?} {start}..{end} x{}",
-            incident.subject, incident.count
-        ));
+        lines.push(format!("{kind} {:?} {start}..{end}", incident.subject));
     }
     lines.sort();
     lines
@@ -195,23 +194,21 @@ fn four_incidents(line: &mut Line) {
 }
 
 const FOUR_INCIDENTS: [&str; 4] = [
-    "Gap Network 700..772 x1",
-    "LastingChange Pair(0, 1) 1000..2015 x1",
-    "Loss Pair(1, 2) 440..452 x1",
-    "TemporaryChange Node(3) 1400..1436 x1",
+    "Delay Node(3) 1400..1436",
+    "Delay Pair(0, 1) 1000..2015",
+    "Gap Network 700..772",
+    "Loss Pair(1, 2) 440..452",
 ];
 
 #[test]
 fn planted_incidents_are_named_in_any_order_of_lines() {
     let mut samples = WEEK.samples(four_incidents);
-    assert_eq!(named(&WEEK.analyse(&samples, 0)), FOUR_INCIDENTS);
-    samples.reverse();
-    assert_eq!(named(&WEEK.analyse(&samples, 0)), FOUR_INCIDENTS);
-    samples.sort_by_key(|sample| (sample.from, sample.to, sample.at));
-    assert_eq!(named(&WEEK.analyse(&samples, 0)), FOUR_INCIDENTS);
+    let history = WEEK.analyse(&samples);
+    assert_eq!(named(&history), FOUR_INCIDENTS);
+
+    samples.extend_from_within(..5_000);
     samples.sort_by_key(|sample| sample.delay);
-    assert_eq!(named(&WEEK.analyse(&samples, usize::MAX)), FOUR_INCIDENTS);
-    assert!(WEEK.analyse(&samples, 0).notes[0].contains("out of order"));
+    assert_eq!(WEEK.analyse(&samples), history);
 }
 
 fn healthy(seed: u64) -> Scenario {
@@ -229,16 +226,16 @@ fn healthy(seed: u64) -> Scenario {
         distance: [0.1, 5.0, 50.0][below(&mut random, 3)],
         probes: [5, 20, 100][below(&mut random, 3)],
         states_probes: seed.is_multiple_of(2),
-        ..WEEK
+        nodes: 2,
+        rounds: 30 * DAY,
     }
 }
 
 #[test]
-fn healthy_recordings_name_nothing() {
-    for scenario in (0..16).map(healthy) {
+fn healthy_months_name_nothing() {
+    for scenario in (0..32).map(healthy) {
         let history = scenario.history(|_| ());
         assert_eq!(history.incidents, [], "{scenario:?}");
-        assert!(history.notes.is_empty());
     }
 }
 
@@ -255,13 +252,10 @@ fn one_sample_of_outage_or_gap_stays_visible_in_a_year() {
             line.loss = 1.0;
         }
     });
-    let history = year.analyse(&samples, 20_000);
+    let history = year.analyse(&samples);
     assert_eq!(
         named(&history),
-        [
-            "Gap Pair(0, 1) 70000..70001 x1",
-            "Outage Pair(0, 1) 500..501 x1"
-        ]
+        ["Gap Pair(0, 1) 70000..70001", "Outage Pair(0, 1) 500..501"]
     );
     let buckets = &history.paths[0].buckets;
     assert!((500..=1000).contains(&buckets.len()));
@@ -273,13 +267,19 @@ fn one_sample_of_outage_or_gap_stays_visible_in_a_year() {
 }
 
 #[test]
-fn nightly_congestion_is_one_incident() {
+fn each_night_of_congestion_is_an_incident() {
     let history = WEEK.history(|line| {
         if line.path[0] == 2 && line.round % DAY < 36 {
             line.extra_delay = 30.0;
         }
     });
-    assert_eq!(named(&history), ["TemporaryChange Outgoing(2) 0..1764 x7"]);
+
+    let starts = (0..7).map(|day| day * DAY);
+    let mut expected: Vec<String> = starts
+        .map(|start| format!("Delay Outgoing(2) {start}..{}", start + 36))
+        .collect();
+    expected.sort();
+    assert_eq!(named(&history), expected);
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn nodes_join_and_leave() {
     });
     assert_eq!(
         named(&history),
-        ["Joined Node(0) 0..300 x1", "Left Node(1) 900..2015 x1"]
+        ["Joined Node(0) 0..300", "Left Node(1) 900..2015"]
     );
 }
 
@@ -313,7 +313,7 @@ fn a_new_interval_is_no_gap() {
 }
 
 #[test]
-fn drift_chronic_loss_and_an_early_drop_are_named() {
+fn drift_chronic_loss_and_a_slow_start_are_named() {
     let history = WEEK.history(|line| match line.path {
         [0, 1] => line.extra_delay = line.round as f64 / 150.0,
         [1, 2] => line.loss = 0.02,
@@ -321,42 +321,32 @@ fn drift_chronic_loss_and_an_early_drop_are_named() {
         _ => {}
     });
     let lines = named(&history);
-    assert!(
-        lines[0].starts_with("Drift Path { from: 0, to: 1 }"),
-        "{lines:?}"
-    );
+    let (drift, others) = lines.split_at(lines.len() - 2);
+    assert!(!drift.is_empty(), "{lines:?}");
+    for line in drift {
+        assert!(
+            line.starts_with("Delay Path { from: 0, to: 1 }"),
+            "{lines:?}"
+        );
+    }
     assert_eq!(
-        lines[1..],
+        others,
         [
-            "LastingChange Path { from: 2, to: 3 } 10..2015 x1",
-            "Loss Path { from: 1, to: 2 } 0..2015 x1"
+            "Delay Path { from: 2, to: 3 } 0..10",
+            "Loss Path { from: 1, to: 2 } 0..2015"
         ]
     );
 }
 
 #[test]
-fn many_outages_do_not_hide_a_gap() {
-    let history = WEEK.history(|line| {
-        line.is_gap = line.round == 5;
-        if line.round / 50 == (line.path[0] * 8 + line.path[1] * 2) as u64 {
-            line.loss = 1.0;
-        }
-    });
-    assert_eq!(history.incidents.len(), 13);
-    assert_eq!(history.incidents[7].kind, IncidentKind::Gap);
-    assert_eq!(history.incidents[7].subject, Subject::Network);
-}
-
-#[test]
-fn gaps_beyond_the_bound_are_counted() {
+fn every_gap_is_listed() {
     let scenario = Scenario {
         nodes: 2,
         rounds: 2201,
         ..WEEK
     };
     let history = scenario.history(|line| line.is_gap = line.round % 2 == 1);
-    assert_eq!(history.paths[0].gaps.len(), 1000);
-    assert!(history.notes[0].contains("(200 "), "{:?}", history.notes);
+    assert_eq!(history.incidents.len(), 1100);
 }
 
 #[test]

@@ -1,61 +1,75 @@
-//! Presents the [`History`] of a recording as a terminal summary, a page and a picture.
+//! Presents the [`History`] of a recording as a terminal summary, a page, JSON and a picture.
 
+mod highlights;
+mod json;
+mod page;
 mod rankings;
 mod sentences;
 #[cfg(test)]
 mod tests;
 
-use longhaul_core::shell_quoting::quoted;
-use longhaul_core::units::Delay;
+use longhaul_core::message::Message;
 
-use crate::heat_map::node_name;
 use crate::number_format::counted;
-use crate::page::{Block, Page, PageFigure, Section, SectionFigure, html_with};
 use crate::plot::path_graphs;
-use crate::recording::{History, PathHistory};
-use crate::{HeatMap, HeatMapKind};
+use crate::recording::History;
+use highlights::{Highlight, highlights};
 
-/// Start of every page, by which a later report recognises a file that it may replace.
-pub const PAGE_START: &str = "<!DOCTYPE html>\n<!-- longhaul report of a recording -->";
+pub use json::json;
+pub use page::{PAGE_START, page};
 
 /// Maximum number of graphs in a picture.
 pub const MAX_PICTURE_GRAPHS: usize = 20;
-const MAX_PAGE_GRAPHS: usize = 100;
-/// Number of graphs that share a legend, which is about one screen.
-const GRAPHS_PER_FIGURE: usize = 4;
-/// Number of incidents in the summary and on the page's first screen.
-const TOP_INCIDENTS: usize = 8;
-const MAX_INCIDENTS: usize = 500;
+/// Number of lines for incidents in the summary and on the page's first screen.
+const MAX_HIGHLIGHTS: usize = 7;
 
-const GRAPHS: &str = "Graphs";
-const GRAPH_GUIDE: &str = "The line is the median one-way delay, coloured by the mean loss. The strip \
-    below it shows the worst loss of one sample, and a triangle marks a sample above the scale. \
-    Paths with incidents come first.";
+/// Returns at most ten lines on the recording in `file`. `page` names the page, if one was written.
+pub fn summary(history: &History, file: &str, page: Option<&str>) -> Vec<Message> {
+    let overview = format!("{file}: {}", sentences::overview(history));
+    let mut messages = vec![Message::result(overview)];
+    messages.extend(sentences::no_incidents(history).map(Message::result));
 
-/// Returns the period and the most important incidents of the recording in `file`, one per line.
-pub fn summary(history: &History, file: &str) -> String {
-    let mut lines = vec![
-        format!("{file}: {}", sentences::size(history)),
-        sentences::period(history),
-        String::new(),
-    ];
-    let count = history.incidents.len();
-    if count == 0 {
-        lines.push(sentences::no_incidents(history));
-    } else {
-        lines.push(format!("{}:", counted(count, "incident")));
+    let (lines, left_out) = first_lines(history, &highlights(history));
+    messages.extend(lines);
+    let more = format!("and {}", counted(left_out, "more incident"));
+    messages.extend(match (left_out, page) {
+        (0, None) => None,
+        (0, Some(page)) => Some(Message::pointer(format!("wrote {page}"))),
+        (_, None) => Some(Message::pointer(more)),
+        (_, Some(page)) => Some(Message::pointer(format!("{more}; wrote all to {page}"))),
+    });
+
+    messages.extend(sentences::verdict(history).map(Message::verdict));
+    messages
+}
+
+/// Returns the lines on what is wrong at the end of the recording in `file`, which may be none.
+pub fn alarm(history: &History, file: &str) -> Vec<Message> {
+    if !history.needs_attention() {
+        return Vec::new();
     }
-    for incident in history.incidents.iter().take(TOP_INCIDENTS) {
-        lines.push(format!("  {}", sentences::incident(history, incident)));
+
+    let mut wrong = highlights(history);
+    wrong.retain(Highlight::is_wrong);
+    let (mut messages, left_out) = first_lines(history, &wrong);
+    if left_out > 0 {
+        let more = counted(left_out, "more incident");
+        messages.push(Message::pointer(format!("and {more}, which --json lists")));
     }
-    if count > TOP_INCIDENTS {
-        lines.push(format!(
-            "  and {} more; see the page",
-            count - TOP_INCIDENTS
-        ));
-    }
-    lines.extend(history.notes.iter().map(|note| format!("note: {note}")));
-    lines.join("\n") + "\n"
+
+    let verdict = sentences::verdict(history);
+    messages.extend(verdict.map(|verdict| Message::verdict(format!("{verdict} ({file})"))));
+    messages
+}
+
+/// Returns the first of `lines`, and the number of incidents that the others stand for.
+fn first_lines(history: &History, lines: &[Highlight]) -> (Vec<Message>, usize) {
+    let (shown, rest) = lines.split_at(lines.len().min(MAX_HIGHLIGHTS));
+    let messages = shown.iter().map(|line| {
+        let mark = if line.is_wrong() { '!' } else { ' ' };
+        Message::result(format!("{mark} {}", sentences::highlight(history, line)))
+    });
+    (messages.collect(), rest.iter().map(|line| line.count).sum())
 }
 
 /// Draws the graphs of up to [`MAX_PICTURE_GRAPHS`] paths as SVG.
@@ -70,126 +84,4 @@ pub fn picture(history: &History, title: &str, source: &str) -> String {
         paths.truncate(MAX_PICTURE_GRAPHS);
     }
     path_graphs(title, &subtitle, history, &paths)
-}
-
-/// Renders the report of the recording in `file` as a self-contained HTML page. `selection` has the
-/// options that selected a part of it, if any.
-pub fn page(history: &History, file: &str, selection: &str) -> String {
-    let paths = rankings::graph_order(history, MAX_PAGE_GRAPHS);
-    let (drawn, omitted) = paths.split_at(paths.len().min(MAX_PAGE_GRAPHS));
-    let mut sections = vec![
-        section("Incidents", incident_blocks(history)),
-        section("Matrix", vec![matrix_block(history)]),
-    ];
-    if history.is_measured {
-        let tables = vec![
-            rankings::loss_table(history),
-            rankings::change_table(history),
-        ];
-        sections.push(section("Paths by loss and change", tables));
-    }
-    sections.push(section(GRAPHS, graph_guide(history, file, omitted)));
-    let size = match selection.trim() {
-        "" => sentences::size(history),
-        options => format!("{}, selected with {options}", sentences::size(history)),
-    };
-    let page = Page {
-        title: format!(
-            "Delay and loss in {}",
-            file.rsplit('/').next().unwrap_or(file)
-        ),
-        lead: vec![sentences::period(history), size],
-        sections,
-    };
-    let figures: Vec<SectionFigure> = (1..)
-        .zip(drawn.chunks(GRAPHS_PER_FIGURE))
-        .map(|(number, paths)| graph_figure(history, number, paths))
-        .collect();
-    html_with(&page, &figures).replacen("<!DOCTYPE html>", PAGE_START, 1)
-}
-
-fn section(title: &str, blocks: Vec<Block>) -> Section {
-    Section {
-        title: title.to_owned(),
-        blocks,
-    }
-}
-
-fn incident_blocks(history: &History) -> Vec<Block> {
-    let count = history.incidents.len();
-    let listed = history.incidents.iter().take(MAX_INCIDENTS);
-    let mut lines = listed.map(|incident| sentences::incident(history, incident));
-    let mut blocks = if count == 0 {
-        vec![Block::Text(sentences::no_incidents(history))]
-    } else {
-        vec![Block::List(lines.by_ref().take(TOP_INCIDENTS).collect())]
-    };
-    if count > TOP_INCIDENTS {
-        let mut rest = vec![Block::List(lines.collect())];
-        if count > MAX_INCIDENTS {
-            rest.push(Block::Notice(format!(
-                "Not listed: {}. Narrow the report with --since, --until or --path.",
-                counted(count - MAX_INCIDENTS, "smaller incident")
-            )));
-        }
-        blocks.push(Block::Fold(
-            counted(count - TOP_INCIDENTS, "more incident"),
-            rest,
-        ));
-    }
-    blocks.extend(history.notes.iter().cloned().map(Block::Notice));
-    blocks
-}
-
-fn matrix_block(history: &History) -> Block {
-    let nodes = history.names.len();
-    let mut values = vec![None; nodes * nodes];
-    for path in &history.paths {
-        values[path.from * nodes + path.to] = path.usual_delay.map(Delay::as_millis_f64);
-    }
-    let heading = ("Usual one-way delay", "");
-    match HeatMap::new(
-        heading,
-        &history.names,
-        values,
-        "ms",
-        HeatMapKind::Sequential,
-    ) {
-        Ok(map) => Block::Figure(Box::new(PageFigure {
-            name: "matrix".to_owned(),
-            caption: "Median delay of each path over the whole period.".to_owned(),
-            picture: map.into(),
-        })),
-        Err(error) => Block::Notice(format!("The matrix is not shown: {error}.")),
-    }
-}
-
-fn graph_guide(history: &History, file: &str, omitted: &[&PathHistory]) -> Vec<Block> {
-    let mut blocks = vec![Block::Text(GRAPH_GUIDE.to_owned())];
-    if let Some(next) = omitted.first() {
-        let nodes = [next.from, next.to].map(|node| node_name(&history.names, node));
-        blocks.push(Block::Notice(format!(
-            "This page has {MAX_PAGE_GRAPHS} graphs and leaves out {}. To see any path, name it:",
-            counted(omitted.len(), "path")
-        )));
-        blocks.push(Block::Code(format!(
-            "longhaul report {} --path {} --output path.html",
-            quoted(file),
-            quoted(&nodes.join(","))
-        )));
-    }
-    blocks
-}
-
-fn graph_figure(history: &History, number: usize, paths: &[&PathHistory]) -> SectionFigure {
-    let names: Vec<String> = paths
-        .iter()
-        .map(|path| sentences::path_name(history, path))
-        .collect();
-    SectionFigure {
-        section: GRAPHS,
-        name: format!("graphs-{number}"),
-        caption: names.join(", "),
-        svg: path_graphs("", &[], history, paths),
-    }
 }

@@ -75,6 +75,21 @@ pub(super) fn graph_order(history: &History, limit: usize) -> Vec<&PathHistory> 
         .collect()
 }
 
+/// Lists the usual delays of paths that fill no matrix.
+pub(super) fn delay_table(history: &History) -> Block {
+    let mut paths: Vec<&PathHistory> = history.paths.iter().collect();
+    paths.sort_by_key(|path| Reverse(path.usual_delay));
+
+    let rows = paths.into_iter().map(|path| {
+        let usual = path.usual_delay.map(delay_text);
+        vec![
+            Cell::plain(path_name(history, path)),
+            Cell::new(usual.unwrap_or_default(), CellStyle::Number),
+        ]
+    });
+    table("By median delay", &["path", "delay"], rows)
+}
+
 pub(super) fn loss_table(history: &History) -> Block {
     let ranked = by_loss(history);
     if ranked.is_empty() {
@@ -117,7 +132,7 @@ pub(super) fn change_table(history: &History) -> Block {
         ]
     });
     let head = ["path", "from", "to", "change", "time"];
-    table("By change against the usual delay", &head, rows)
+    table("By the largest change of delay", &head, rows)
 }
 
 fn change_text(change: DelayChange) -> String {
@@ -138,6 +153,7 @@ fn change_text(change: DelayChange) -> String {
 
 fn table(title: &str, head: &[&str], rows: impl ExactSizeIterator<Item = Vec<Cell>>) -> Block {
     let paths = counted(rows.len(), "path");
+    let title = format!("{title}, one way unless marked");
     let caption = if rows.len() > MAX_ROWS {
         format!("{title}: the first {MAX_ROWS} of {paths}")
     } else {

@@ -2,13 +2,18 @@
 
 use longhaul_core::units::Delay;
 
+use super::highlights::{DailyPattern, Highlight};
 use crate::heat_map::node_name;
 use crate::number_format::{counted, delay_text, loss_text};
-use crate::recording::{History, Incident, IncidentKind, PathHistory, Period, Subject};
-use crate::time_format::{TimeFormat, duration_text};
+use crate::recording::{
+    History, Incident, IncidentKind, IncidentState, PathHistory, Period, Recency, Subject,
+};
+use crate::time_format::{TimeFormat, duration_text, time_of_day};
 
 /// Number of samples that a path needs before the absence of incidents means anything.
 const MIN_SAMPLES: u64 = 12;
+/// Maximum number of targets or places that one line names.
+const MAX_NAMED: usize = 4;
 
 pub(super) fn period(history: &History) -> String {
     let period = TimeFormat::new(history).period(Period {
@@ -16,45 +21,73 @@ pub(super) fn period(history: &History) -> String {
         end: history.end,
     });
     if history.has_dates {
-        format!("{period}; times are UTC")
+        format!("{period}, UTC")
     } else {
-        format!("{period}; times count from the start of the trace")
+        format!("{period} from the start of the trace")
     }
 }
 
-pub(super) fn size(history: &History) -> String {
+/// Describes the size and the period of a recording.
+pub(super) fn overview(history: &History) -> String {
     let nodes = counted(history.names.len(), "node");
     let paths = counted(history.paths.len(), "path");
-    if let Some(range) = history.interval_range.filter(|_| history.is_measured) {
-        let [shortest, longest] = range.map(duration_text);
-        return format!("{nodes}, {paths}, measured at intervals from {shortest} to {longest}");
-    }
-    match history.interval.filter(|_| history.is_measured) {
-        Some(interval) => format!(
-            "{nodes}, {paths}, measured every {}",
-            duration_text(interval)
-        ),
-        None => format!("{nodes}, {paths}"),
-    }
+    let pace = match (history.interval_range, history.interval) {
+        _ if !history.is_measured => String::new(),
+        (Some(range), _) => {
+            let [shortest, longest] = range.map(duration_text);
+            format!(", at intervals from {shortest} to {longest}")
+        }
+        (None, Some(interval)) => format!(", every {}", duration_text(interval)),
+        (None, None) => String::new(),
+    };
+    format!("{nodes}, {paths}{pace}, {}", period(history))
 }
 
-/// Explains why there are no incidents.
-pub(super) fn no_incidents(history: &History) -> String {
-    if !history.is_measured {
-        return "This trace lists changes rather than periodic measurements, so it has no incidents.".to_owned();
+/// Explains why there are no incidents, if there are none.
+pub(super) fn no_incidents(history: &History) -> Option<String> {
+    if !history.incidents.is_empty() {
+        return None;
     }
-    let most = history
-        .paths
-        .iter()
-        .map(measured_samples)
-        .max()
-        .unwrap_or(0);
-    if most < MIN_SAMPLES {
-        return format!(
-            "Too few samples to tell whether anything changed: {most} per path, and {MIN_SAMPLES} are needed."
-        );
-    }
-    "Nothing changed within this period: no significant loss or change of delay. Other times were not compared.".to_owned()
+
+    let most = history.paths.iter().map(measured_samples).max();
+    Some(match most.unwrap_or(0) {
+        _ if !history.is_measured => {
+            "This trace lists changes rather than periodic measurements, so it has no incidents."
+                .to_owned()
+        }
+        most @ ..MIN_SAMPLES => format!(
+            "Too few samples to tell whether a delay changed: {most} per path, and {MIN_SAMPLES} are needed."
+        ),
+        _ => {
+            "Nothing changed within this period: no significant loss or change of delay.".to_owned()
+        }
+    })
+}
+
+/// States what is wrong at the end of a measured recording.
+pub(super) fn verdict(history: &History) -> Option<String> {
+    let count = history.wrong_incidents().count();
+    let wrong = counted(count, "incident");
+    let verdict = match (history.recency, count) {
+        (Recency::Live, 0) => "OK: nothing is wrong now".to_owned(),
+        (Recency::Live, _) => format!("WRONG NOW: {wrong}, marked with !"),
+        (Recency::Past, 0) => "nothing was wrong at the end of this period".to_owned(),
+        (Recency::Past, _) => format!("wrong at the end of this period: {wrong}, marked with !"),
+        (Recency::Ahead { last_sample }, _) => format!(
+            "WRONG CLOCK: a sample is dated {} UTC; remove the lines from the future",
+            TimeFormat::new(history).time(last_sample)
+        ),
+        (Recency::Stopped { last_sample }, _) => {
+            let time = TimeFormat::new(history).time(last_sample);
+            let then = if count > 0 {
+                "; ! marks what was wrong then"
+            } else {
+                ""
+            };
+            format!("STOPPED: nothing has been recorded since {time} UTC{then}")
+        }
+    };
+    history.is_measured.then_some(verdict)
 }
 
 fn measured_samples(path: &PathHistory) -> u64 {
@@ -66,7 +99,11 @@ fn measured_samples(path: &PathHistory) -> u64 {
 
 pub(super) fn path_name(history: &History, path: &PathHistory) -> String {
     let [from, to] = [path.from, path.to].map(|node| node_name(&history.names, node));
-    format!("{from} → {to}")
+    if path.is_round_trip {
+        format!("{from} → {to} (round trip)")
+    } else {
+        format!("{from} → {to}")
+    }
 }
 
 /// Returns `true` if one node is on all paths, as after `--path NODE`.
@@ -79,7 +116,35 @@ fn has_common_node(history: &History) -> bool {
     })
 }
 
+/// Names the receivers of an incident, if they are few and one node sends on all paths.
+fn few_targets(history: &History, incident: &Incident) -> Option<String> {
+    let from = history.paths.first()?.from;
+    if incident.paths.len() > MAX_NAMED || history.paths.iter().any(|path| path.from != from) {
+        return None;
+    }
+
+    let mut targets: Vec<usize> = incident
+        .paths
+        .iter()
+        .map(|&path| history.paths[path].to)
+        .collect();
+    targets.sort_unstable();
+    let targets: Vec<String> = targets
+        .into_iter()
+        .map(|node| node_name(&history.names, node))
+        .collect();
+    Some(format!(
+        "{} → {}",
+        node_name(&history.names, from),
+        targets.join(", ")
+    ))
+}
+
 fn place(history: &History, incident: &Incident) -> String {
+    if let Some(targets) = few_targets(history, incident) {
+        return targets;
+    }
+
     let names = &history.names;
     match incident.subject {
         Subject::Network if incident.paths.len() >= history.paths.len() => {
@@ -106,110 +171,96 @@ pub(super) fn difference(before: Delay, after: Delay) -> String {
     ))
 }
 
-/// Returns `true` if the incident starts during an earlier or longer rise in the same place.
-fn starts_during_rise(history: &History, incident: &Incident) -> bool {
-    let own = incident.period;
-    history.incidents.iter().any(|other| {
-        other.subject == incident.subject
-            && (other.period.start..other.period.end).contains(&own.start)
-            && (other.period.start < own.start || other.period.end > own.end)
-            && match other.kind {
-                IncidentKind::TemporaryChange { usual, during } => during > usual,
-                IncidentKind::LastingChange { before, after } => {
-                    after > before && is_final_level(history, other)
-                }
-                _ => false,
-            }
-    })
-}
-
-fn delay_change(history: &History, incident: &Incident, before: Delay, after: Delay) -> String {
-    let is_further = after > before && starts_during_rise(history, incident);
-    let verb = if is_further {
-        "rose further"
-    } else if after > before {
-        "rose"
+/// Describes a change of delay. `has_levels` is false if only its size applies to all occurrences.
+fn delay_change(incident: &Incident, [before, during]: [Delay; 2], has_levels: bool) -> String {
+    let quantity = if incident.is_round_trip {
+        "round trip"
     } else {
-        "fell"
+        "one-way delay"
     };
-    if let Some([low, high]) = incident.shift_range {
-        format!(
-            "delay {verb} by between {} and {}",
-            delay_text(low),
-            delay_text(high)
-        )
-    } else if matches!(incident.subject, Subject::Pair(..) | Subject::Path { .. }) {
-        format!(
-            "delay {verb} from {} to {}",
-            delay_text(before),
-            delay_text(after)
-        )
-    } else if is_further {
-        format!("delay rose by a further {}", difference(before, after))
+    let verb = if during > before { "rose" } else { "fell" };
+
+    if let Some(range) = incident.shift_range {
+        let [low, high] = range.map(delay_text);
+        format!("{quantity} {verb} by between {low} and {high}")
+    } else if has_levels && matches!(incident.subject, Subject::Pair(..) | Subject::Path { .. }) {
+        let [before, during] = [before, during].map(delay_text);
+        format!("{quantity} {verb} from {before} to {during}")
     } else {
         // The paths of a node have different delays, and share only the change.
-        format!("delay {verb} by {}", difference(before, after))
+        format!("{quantity} {verb} by {}", difference(before, during))
     }
 }
 
-/// Returns `true` if no other lasting change follows on the most affected path.
-fn is_final_level(history: &History, incident: &Incident) -> bool {
-    let changes_again = history.incidents.iter().any(|other| {
-        matches!(
-            other.kind,
-            IncidentKind::LastingChange { .. } | IncidentKind::Drift { .. }
-        ) && other.period.start > incident.period.start
-            && incident
-                .paths
-                .first()
-                .is_some_and(|path| other.paths.contains(path))
-    });
-    incident.is_ongoing && incident.count == 1 && !changes_again
+fn event(incident: &Incident, has_levels: bool) -> String {
+    match incident.kind {
+        IncidentKind::Delay { before, during } => {
+            delay_change(incident, [before, during], has_levels)
+        }
+        IncidentKind::Loss { loss } if incident.is_round_trip => {
+            format!("{} loss of round trips", loss_text(loss))
+        }
+        IncidentKind::Loss { loss } => match incident.subject {
+            Subject::Path { .. } | Subject::Outgoing(_) | Subject::Incoming(_) => {
+                format!("{} loss one way", loss_text(loss))
+            }
+            _ => format!("{} loss each way", loss_text(loss)),
+        },
+        IncidentKind::Outage => "outage (all probes lost)".to_owned(),
+        IncidentKind::Gap | IncidentKind::Joined | IncidentKind::Left => {
+            "gap (not measured)".to_owned()
+        }
+    }
 }
 
 /// Describes an incident as "place: change, time".
 pub(super) fn incident(history: &History, incident: &Incident) -> String {
     let times = TimeFormat::new(history);
-    let start = times.time(incident.period.start);
-    let period = if incident.is_ongoing {
-        format!("from {start} to the end")
-    } else {
-        times.period(incident.period)
-    };
-    let event = match incident.kind {
-        IncidentKind::LastingChange { before, after } => {
-            let change = delay_change(history, incident, before, after);
-            if is_final_level(history, incident) {
-                format!("{change} at {start} and stayed there")
-            } else {
-                format!("{change} at {start}")
-            }
-        }
-        IncidentKind::TemporaryChange { usual, during } => {
-            format!(
-                "{}, {period}",
-                delay_change(history, incident, usual, during)
-            )
-        }
-        IncidentKind::Drift { before, after } => {
-            format!(
-                "{} gradually, {period}",
-                delay_change(history, incident, before, after)
-            )
-        }
-        IncidentKind::Loss { loss } => format!("{} loss, {period}", loss_text(loss)),
-        IncidentKind::Outage => format!("outage (all probes lost), {period}"),
-        IncidentKind::Gap => format!("gap (not measured), {period}"),
-        IncidentKind::Joined => format!("first measured at {}", times.time(incident.period.end)),
-        IncidentKind::Left => format!("not measured since {start}"),
-    };
     let place = place(history, incident);
-    match incident.count {
-        0 | 1 => format!("{place}: {event}"),
-        count => format!(
-            "{place}: {event}; the worst of {count} between {} and {}",
-            times.time(incident.overall.start),
-            times.time(incident.overall.end)
-        ),
+    let event = event(incident, true);
+    let period = incident.period;
+
+    if incident.kind == IncidentKind::Joined {
+        format!("{place}: first measured at {}", times.time(period.end))
+    } else if incident.state == IncidentState::Ended {
+        format!("{place}: {event}, {}", times.period(period))
+    } else if period.length().is_zero() {
+        format!("{place}: {event}, since {}", times.time(period.start))
+    } else {
+        let length = duration_text(period.length());
+        format!(
+            "{place}: {event}, since {} ({length})",
+            times.time(period.start)
+        )
     }
+}
+
+pub(super) fn highlight(history: &History, line: &Highlight) -> String {
+    let text = match line.pattern {
+        Some(pattern) => daily(history, line.incident, pattern),
+        None => incident(history, line.incident),
+    };
+    match line.others.len() {
+        0 => text,
+        1..MAX_NAMED => {
+            let places: Vec<String> = line
+                .others
+                .iter()
+                .map(|other| place(history, other))
+                .collect();
+            format!("{text}; also {}", places.join("; "))
+        }
+        count => format!("{text}; also {count} other places"),
+    }
+}
+
+fn daily(history: &History, typical: &Incident, pattern: DailyPattern) -> String {
+    format!(
+        "{}: {}, daily at about {} for {} (on {} days)",
+        place(history, typical),
+        event(typical, false),
+        time_of_day(pattern.time_of_day, false),
+        duration_text(pattern.length),
+        pattern.days
+    )
 }

@@ -7,7 +7,8 @@ use longhaul_core::units::{Delay, Probability};
 use longhaul_network::timeline::{TraceSample, TraceScan};
 use roxmltree::{Document, ParsingOptions};
 
-use super::{MAX_PAGE_GRAPHS, PAGE_START, page, picture, summary};
+use super::page::MAX_GRAPHS;
+use super::{PAGE_START, page, picture};
 use crate::recording::{History, HistoryBuilder};
 
 /// Returns a sample of a recording that has a round every five minutes.
@@ -35,6 +36,10 @@ fn history(nodes: usize, samples: impl IntoIterator<Item = TraceSample>) -> Hist
         is_measured: true,
         ..TraceScan::default()
     })
+}
+
+fn summary(history: &History, file: &str) -> String {
+    longhaul_core::message::texts(super::summary(history, file, Some("day.html"))).join("\n")
 }
 
 /// Returns the shapes in a layer of the graphs, as path data.
@@ -91,21 +96,78 @@ fn changed_interval_is_stated_as_a_range() {
 }
 
 #[test]
-fn rise_on_top_of_another_is_a_further_one() {
-    let samples = (0..192).flat_map(|round| {
-        let millis = match round {
-            40..56 => 80,
-            56..104 => 30,
-            _ => 20,
-        };
-        [1, 2].map(|to| TraceSample {
-            to,
-            ..sample(round, millis)
+fn summary_folds_a_daily_pattern_and_simultaneous_incidents() {
+    let samples = (0..14 * 288).flat_map(|round| {
+        (0..8).map(move |pair| {
+            // Round 0 is at 08:00.
+            let is_evening = pair == 0 && (132..180).contains(&(round % 288));
+            let is_down = pair > 2 && (500..520).contains(&round);
+            let line = sample(round, if is_evening { 31 } else { 20 });
+            TraceSample {
+                from: 2 * pair,
+                to: 2 * pair + 1,
+                delay: if is_down { None } else { line.delay },
+                loss: if is_down {
+                    Some(Probability::ONE)
+                } else {
+                    line.loss
+                },
+                ..line
+            }
         })
     });
-    let text = summary(&history(3, samples), "day.csv");
-    assert!(text.contains("rose by a further 50.0 ms"), "{text}");
-    assert!(text.contains("rose by 10.0 ms"), "{text}");
+
+    let history = history(16, samples);
+    let text = summary(&history, "day.csv");
+    assert_eq!(history.incidents.len(), 14 + 5);
+    assert_eq!(text.lines().count(), 5, "{text}");
+    assert!(
+        text.contains("by 11.0 ms, daily at about 19:00 for 4 h (on 14 days)"),
+        "{text}"
+    );
+    assert!(text.contains("; also 4 other places"), "{text}");
+}
+
+#[test]
+fn summary_has_ten_lines_and_the_page_links_every_incident() {
+    let samples = (0..2_000).map(|round| sample(round, if round % 67 < 9 { 60 } else { 20 }));
+    let history = history(2, samples);
+    let text = summary(&history, "day.csv");
+    assert_eq!(text.lines().count(), 10, "{text}");
+    assert!(text.contains("and 23 more incidents"), "{text}");
+
+    let html = page(&history, "day.csv", "");
+    assert_eq!(html.matches("href=\"#path-0-1\"").count(), 7 + 30);
+    assert_eq!(html.matches(" id=\"path-0-1\"").count(), 1);
+}
+
+#[test]
+fn target_is_reported_as_ping_sees_it() {
+    let samples = (0..60).flat_map(|round| {
+        let half = TraceSample {
+            loss: Some(
+                if round >= 50 { "29.29%" } else { "0%" }
+                    .parse()
+                    .expect("a probability"),
+            ),
+            ..sample(round, if (20..30).contains(&round) { 100 } else { 10 })
+        };
+        let reply = TraceSample {
+            from: 1,
+            to: 0,
+            probes: Some(0),
+            ..half
+        };
+        [half, reply]
+    });
+
+    let text = summary(&history(2, samples), "day.csv");
+    assert!(text.contains("1 path,"), "{text}");
+    assert!(
+        text.contains("round trip rose from 20.0 ms to 200 ms"),
+        "{text}"
+    );
+    assert!(text.contains("50 % loss of round trips, since"), "{text}");
 }
 
 #[test]
@@ -172,7 +234,7 @@ fn large_page_starts_with_the_incident_and_counts_omitted_graphs() {
     assert!(html.starts_with(PAGE_START) && !html.contains("<script"));
     assert!(html.contains("leaves out 32 paths"));
     let graphs: Vec<&str> = html.split("class=\"graph\"").skip(1).collect();
-    assert_eq!(graphs.len(), MAX_PAGE_GRAPHS);
+    assert_eq!(graphs.len(), MAX_GRAPHS);
     let slow = format!(">{} → {}<", history.names[11], history.names[10]);
     assert!(graphs[0].contains(&slow), "{}", graphs[0]);
 }
@@ -188,7 +250,7 @@ fn paths_of_one_node_give_a_range_and_blame_no_node() {
     });
     let text = summary(&history(3, samples), "day.csv");
     assert!(
-        text.contains("All paths in this report: delay rose by between 10.0 ms and 40.0 ms"),
+        text.contains("n1 → n2, n3: one-way delay rose by between 10.0 ms and 40.0 ms"),
         "{text}"
     );
 }
@@ -204,6 +266,6 @@ fn changed_paths_precede_those_with_only_a_common_gap() {
     });
     let history = history(3, samples);
     assert_eq!(history.incidents.len(), 2);
-    let order = super::rankings::graph_order(&history, MAX_PAGE_GRAPHS);
+    let order = super::rankings::graph_order(&history, MAX_GRAPHS);
     assert!(order[..2].iter().all(|path| path.from > 0));
 }

@@ -116,9 +116,22 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
     .filter(|(_, count, _)| *count > 0)
     .map(|(role, count, what)| Message::new(role, format!("note: {}", pluralize(count, &what))))
     .chain(late_note(measurement).map(Message::context))
-    .chain(agentless_note(measurement.addresses.len()).map(Message::from))
-    .chain(clock_notes(&measurement.clocks, &measurement.addresses))
+    .chain(basis_notes(measurement))
     .collect()
+}
+
+/// Returns notes on what the nodes could not measure. That is evident if only one of them probes.
+fn basis_notes(measurement: &MeasurementData) -> Vec<Message> {
+    let targets = measurement.targets();
+    let mut notes = Vec::from_iter(agentless_note(targets.len()).map(Message::from));
+    notes.extend(clock_notes(&measurement.clocks, &targets));
+
+    if matches!(&measurement.clocks, NodeClocks::Apart(hosts) if hosts.len() == targets.len() + 1) {
+        for note in &mut notes {
+            note.role = Role::Detail;
+        }
+    }
+    notes
 }
 
 fn total(reports: &[ProbeReport], count: fn(&ProbeReport) -> u32) -> u64 {

@@ -175,14 +175,14 @@ impl ExpectedResults {
                 judged.insert(*path, observable(&measurement.clocks, *path, *expected));
             }
         }
-        add_lost_replies(&mut judged, &measurement.addresses);
+        add_lost_replies(&mut judged, &measurement.targets());
         let mut stalled = self.stalled.clone();
         if measurement.clocks.basis() == ComparisonBasis::RoundTrip {
             stalled.extend(self.stalled.iter().map(|(from, to)| (*to, *from)));
         }
         comparison = comparison.with_unread(&losing).without_paths(&stalled);
         comparison = comparison
-            .without_senders(&measurement.addresses)
+            .without_senders(&measurement.targets())
             .without_paths(&measurement.apart)
             .without(missing);
         let check = beyond(&judged, samples, &measurement.collected.copies);

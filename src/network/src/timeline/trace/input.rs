@@ -69,6 +69,18 @@ impl<'a> TraceInput<'a> {
         Recording::detect(reader).map(Self::Recording)
     }
 
+    /// Joins inputs, each with its name. Fails with the name of one that is no recording.
+    pub fn join(parts: Vec<(String, Self)>) -> Result<Self, String> {
+        let mut recordings = Vec::new();
+        for (name, part) in parts {
+            match part {
+                Self::Recording(recording) => recordings.push((name, recording)),
+                Self::Table(_) => return Err(name),
+            }
+        }
+        Ok(Self::Recording(Recording::join(recordings)))
+    }
+
     /// Returns `true` if the input has times, and values of paths or nodes.
     pub fn is_trace(&self) -> bool {
         match self {

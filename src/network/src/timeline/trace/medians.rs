@@ -57,7 +57,11 @@ impl TraceInput<'_> {
         let mut all_paths = options.clone();
         all_paths.selection.paths.clear();
         let mut sketches: BTreeMap<[usize; 2], MedianSketch> = BTreeMap::new();
+        let mut senders = BTreeSet::new();
         let (scan, summary) = self.scan_with_summary(&all_paths, &mut |sample| {
+            if sample.probes != Some(0) {
+                senders.insert(sample.from);
+            }
             if let Some(delay) = sample.delay {
                 let capacity = (TOTAL_CAPACITY / (sketches.len() + 1)).max(MIN_CAPACITY);
                 let sketch = sketches.entry([sample.from, sample.to]).or_default();
@@ -85,6 +89,13 @@ impl TraceInput<'_> {
         };
         let nodes = choose_nodes(&summary.names, &medians, &options.selection, &mut remarks)
             .map_err(|problem| TraceError::in_file(file, problem))?;
+        if scan.is_measured {
+            let targets = (0..scan.names.len()).filter(|node| !senders.contains(node));
+            let targets = targets
+                .map(|node| &scan.names[node])
+                .filter(|name| nodes.contains(name));
+            remarks.extend(connect_targets(&targets.collect::<Vec<_>>(), &mut medians));
+        }
         let rows = write_rows(&nodes, &medians, factor, &mut remarks)
             .map_err(|problem| TraceError::in_file(file, problem))?;
         Ok(RecordedMedians {
@@ -96,6 +107,22 @@ impl TraceInput<'_> {
             is_measured: scan.is_measured,
         })
     }
+}
+
+/// Adds the paths between nodes that only answered probes. Returns a note if there are any.
+fn connect_targets<'a>(targets: &[&'a NodeName], medians: &mut PathMedians<'a>) -> Option<String> {
+    for &from in targets {
+        for &to in targets.iter().filter(|to| **to != from) {
+            medians.entry([from, to]).or_insert(0);
+        }
+    }
+
+    (targets.len() > 1).then(|| {
+        format!(
+            "the paths among the {} targets were not measured, and have no delay",
+            targets.len()
+        )
+    })
 }
 
 fn header_with_loss(text: &str) -> Option<Row> {

@@ -22,8 +22,14 @@ const EXAMPLE_LINE: &str = "0,a,b,0.5,0%,0.5,0.5,1";
 
 const MAX_LINE_BYTES: u64 = 4_096;
 
-/// One or more concatenated files of `measure --append`.
+/// One or more files of `measure --append`, each of which may be a concatenation.
 pub struct Recording<'a> {
+    files: Vec<RecordedFile<'a>>,
+}
+
+struct RecordedFile<'a> {
+    /// The name in messages, if the recording has several files.
+    name: Option<String>,
     /// The checked lines, without those that were appended since.
     reader: Box<dyn BufRead + 'a>,
     /// The number of a last line that is cut off.
@@ -31,6 +37,18 @@ pub struct Recording<'a> {
 }
 
 impl<'a> Recording<'a> {
+    /// Joins recordings, each with its name.
+    pub(super) fn join(parts: impl IntoIterator<Item = (String, Self)>) -> Self {
+        let mut files = Vec::new();
+        for (name, part) in parts {
+            files.extend(part.files.into_iter().map(|file| RecordedFile {
+                name: Some(name.clone()),
+                ..file
+            }));
+        }
+        Self { files }
+    }
+
     /// Returns `None` if the file is anything else, or cannot be read.
     pub(super) fn detect(mut reader: impl BufRead + Seek + 'a) -> Option<Self> {
         let mut bytes = Vec::new();
@@ -68,10 +86,12 @@ impl<'a> Recording<'a> {
             }
         }
         reader.rewind().ok()?;
-        Some(Self {
+        let file = RecordedFile {
+            name: None,
             reader: Box::new(reader.take(length)),
             torn_line,
-        })
+        };
+        Some(Self { files: vec![file] })
     }
 
     pub(super) fn read(
@@ -79,20 +99,46 @@ impl<'a> Recording<'a> {
         options: &TraceOptions<'_>,
         each: &mut LineHandler<'_>,
     ) -> Result<TraceSummary, TraceError> {
-        let file = options.file;
-        let sheet = Sheet::from_text(file, format!("{FULL_HEADER}\n{EXAMPLE_LINE}\n"))?;
+        let sheet = Sheet::from_text(options.file, format!("{FULL_HEADER}\n{EXAMPLE_LINE}\n"))?;
+        let header = Row::from_unquoted(1, FULL_HEADER, FULL_WIDTH);
+        let mut parser = TraceReader::new(&sheet, &header, options)?;
+        let mut notes = Vec::new();
+
+        for file in &mut self.files {
+            let outcome = file.read(options.file, &mut parser, each);
+            outcome.map_err(|error| match &file.name {
+                Some(name) if error.line > 0 => TraceError {
+                    file: name.clone(),
+                    ..error
+                },
+                _ => error,
+            })?;
+
+            if let Some(line) = file.torn_line {
+                let place =
+                    (file.name.as_ref()).map_or_else(String::new, |name| format!(" of {name}"));
+                notes.push(format!(
+                    "line {line}{place} is incomplete and is left out; it may still be being written"
+                ));
+            }
+        }
+
+        let mut summary = TraceSummary::new(parser, &header);
+        summary.notes.extend(notes);
+        Ok(summary)
+    }
+}
+
+impl RecordedFile<'_> {
+    fn read(
+        &mut self,
+        file: &str,
+        parser: &mut TraceReader<'_>,
+        each: &mut LineHandler<'_>,
+    ) -> Result<(), TraceError> {
         let mut text = String::new();
         let mut number = 0;
         let mut width = SHORT_WIDTH;
-        while self.next_line(file, &mut text)? {
-            number += 1;
-            if let Some(first) = header_width(content(&text)) {
-                width = first;
-                break;
-            }
-        }
-        let header = Row::from_unquoted(number, FULL_HEADER, FULL_WIDTH);
-        let mut parser = TraceReader::new(&sheet, &header, options)?;
         while self.next_line(file, &mut text)? {
             number += 1;
             let line = content(&text);
@@ -114,13 +160,7 @@ impl<'a> Recording<'a> {
                 parser.finish_line(is_selected);
             }
         }
-        let mut summary = TraceSummary::new(parser, &header);
-        if let Some(line) = self.torn_line {
-            summary.notes.push(format!(
-                "line {line} is incomplete and is left out; it may still be being written"
-            ));
-        }
-        Ok(summary)
+        Ok(())
     }
 
     /// Replaces `text` with the next line. Returns `false` at the end.

@@ -42,6 +42,8 @@ pub struct TraceScan {
     pub covered: Option<Range<Duration>>,
     /// The times of the nearest lines before and after the window, by `from` and `to`.
     pub times_outside: BTreeMap<(usize, usize), Vec<Duration>>,
+    /// The current time, if the trace has dates and the window is not over.
+    pub now: Option<Duration>,
     pub notes: Vec<String>,
 }
 
@@ -186,7 +188,10 @@ impl TraceInput<'_> {
                 .notes
                 .push("the lines for nodes and links are left out".to_owned());
         }
+        let now = options.selection.now;
+        let is_open = selector.until.is_none_or(|until| until > now.as_nanos());
         let scan = TraceScan {
+            now: (selector.has_dates && is_open).then_some(now),
             times_outside: outside.finish(&nodes),
             names: nodes.names,
             has_dates: selector.has_dates,

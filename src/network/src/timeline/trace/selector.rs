@@ -92,7 +92,9 @@ impl<'a> Selector<'a> {
         let is_late = self.until.is_some_and(|until| time >= until);
         let is_early = self.since.is_some_and(|since| time < since);
         if let TraceLine::Path(path) = &parsed.line {
-            if !self.passes_filters(path, parsed.is_round_trip) {
+            // A line without probes of its own is the other half of a round trip.
+            let is_reply = parsed.spread.probes == Some(0) && path.values.loss.is_some();
+            if !self.passes_filters(path, parsed.is_round_trip || is_reply) {
                 return Ok(false);
             }
             if is_early {

@@ -11,9 +11,10 @@ use crate::recording::{Bucket, DelaySpread, History, PathHistory, Period};
 /// Width of a graph in pixels.
 pub(super) const COLUMNS: usize = 760;
 
-/// Multiples of a path's normal delay up to which samples and single probes extend the scale.
-const SAMPLE_HEADROOM: f64 = 4.0;
-const PROBE_HEADROOM: f64 = 2.0;
+/// Multiples of the medians' range up to which samples and single probes extend the scale.
+const HEADROOM: f64 = 2.0;
+/// Smallest range of the scale relative to its bottom, so that noise stays flat.
+const MIN_RANGE: f64 = 0.1;
 /// With fewer buckets than this, none counts as a spike.
 const MIN_BUCKETS_FOR_CLIPPING: usize = 5;
 
@@ -130,22 +131,30 @@ pub(super) fn merge_delays(buckets: &[Bucket]) -> Option<DelaySpread> {
     })
 }
 
-/// Returns the top of the delay scale in milliseconds. Rare spikes of a recording lie above it.
-pub(super) fn scale_top(history: &History, path: &PathHistory) -> f64 {
-    let medians = sorted_medians(&path.buckets);
-    let normal = if history.is_measured && medians.len() >= MIN_BUCKETS_FOR_CLIPPING {
-        nearest_rank(&medians[..medians.len() - 1], 98).filter(|delay| *delay > Delay::ZERO)
-    } else {
-        None
+/// Returns the delay scale in milliseconds. Rare spikes of a recording lie above it.
+pub(super) fn scale(history: &History, path: &PathHistory) -> Range<f64> {
+    let Some(all) = merge_delays(&path.buckets) else {
+        return 0.0..1.0;
     };
-    let normal = normal.map_or(f64::INFINITY, Delay::as_millis_f64);
-    let mut top = 0.0_f64;
-    for spread in spreads(&path.buckets) {
-        top = top.max(spread.max.as_millis_f64().min(normal * PROBE_HEADROOM));
-        let high = spread.high.as_millis_f64();
-        if high <= normal * SAMPLE_HEADROOM {
-            top = top.max(high);
-        }
+    let bottom = if history.is_measured {
+        all.min.as_millis_f64()
+    } else {
+        0.0
+    };
+
+    let medians = sorted_medians(&path.buckets);
+    let mut top = all.max.as_millis_f64();
+    if history.is_measured && medians.len() >= MIN_BUCKETS_FOR_CLIPPING {
+        let normal = nearest_rank(&medians[..medians.len() - 1], 98);
+        let changed = path.largest_change.map(|change| change.after);
+        let highest = normal.max(changed).unwrap_or_default().as_millis_f64();
+        top = top.min(bottom + HEADROOM * (highest - bottom).max(MIN_RANGE * bottom));
     }
-    if top > 0.0 { top * 1.15 } else { 1.0 }
+
+    let range = (top - bottom).max(MIN_RANGE * bottom);
+    if range > 0.0 {
+        (bottom - 0.1 * range).max(0.0)..bottom + 1.1 * range
+    } else {
+        0.0..1.0
+    }
 }

@@ -6,6 +6,7 @@
 mod columns;
 
 use std::fmt::Write;
+use std::ops::Range;
 
 use longhaul_core::units::{Delay, Probability};
 
@@ -18,7 +19,7 @@ use crate::heat_map::node_name;
 use crate::number_format::{delay_text, loss_text, number, ticks};
 use crate::recording::{DelaySpread, History, PathHistory};
 use crate::time_format::time_ticks;
-use columns::{COLUMNS, Column, axis_period, merge_delays, resample, scale_top};
+use columns::{COLUMNS, Column, axis_period, merge_delays, resample, scale};
 
 const WIDTH: f64 = COLUMNS as f64;
 const HEIGHT: f64 = 100.0;
@@ -66,11 +67,12 @@ pub(crate) fn path_graphs(
     for path in paths {
         top += ABOVE;
         svg.raw(format_args!(
-            "<g class=\"graph\" transform=\"translate({LEFT} {top})\">"
+            "<g class=\"graph\" id=\"{}\" transform=\"translate({LEFT} {top})\">",
+            graph_id(path)
         ));
         let graph = Graph {
             columns: resample(history, path),
-            top_ms: scale_top(history, path),
+            scale_ms: scale(history, path),
         };
         graph.draw_title(&mut svg, history, path);
         shade_worst_loss(&mut svg, history, path);
@@ -83,6 +85,11 @@ pub(crate) fn path_graphs(
     } else {
         title
     })
+}
+
+/// Returns the ID of a path's graph, to which a page can link.
+pub(crate) fn graph_id(path: &PathHistory) -> String {
+    format!("path-{}-{}", path.from, path.to)
 }
 
 fn legend(history: &History) -> Legend {
@@ -146,22 +153,28 @@ fn loss_colour(share: f64) -> Rgb {
 /// The graph of one path. Its origin is the upper left corner.
 struct Graph {
     columns: Vec<Column>,
-    top_ms: f64,
+    scale_ms: Range<f64>,
 }
 
 impl Graph {
     fn y(&self, millis: f64) -> f64 {
-        (HEIGHT * (1.0 - millis / self.top_ms))
+        let Range { start, end } = self.scale_ms;
+        (HEIGHT * (end - millis) / (end - start))
             .round()
             .clamp(0.0, HEIGHT)
     }
 
     fn is_clipped(&self, delay: Delay) -> bool {
-        delay.as_millis_f64() > self.top_ms
+        delay.as_millis_f64() > self.scale_ms.end
     }
 
     fn draw_title(&self, svg: &mut SvgWriter, history: &History, path: &PathHistory) {
-        let mut facts = Vec::new();
+        let basis = if path.is_round_trip {
+            "round trip"
+        } else {
+            "one way"
+        };
+        let mut facts = vec![basis.to_owned()];
         if history.is_measured {
             facts.extend(
                 path.usual_delay
@@ -215,7 +228,7 @@ impl Graph {
     }
 
     fn draw_axes(&self, svg: &mut SvgWriter, time_marks: &[(f64, String)]) {
-        let (marks, decimals) = ticks(0.0, self.top_ms, 5);
+        let (marks, decimals) = ticks(self.scale_ms.start, self.scale_ms.end, 5);
         for mark in marks {
             let y = self.y(mark);
             svg.line((0.0, y), (WIDTH, y), FAINT, "");

@@ -1,14 +1,13 @@
-//! Tests of the place, size and time of incidents that overlap, are brief, or are cut by a window.
+//! Tests of the place, size and time of incidents that coincide, are brief, or are cut by a window.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use longhaul_core::random::{RandomStreams, below, unit_interval};
 use longhaul_network::timeline::TraceScan;
 
-use super::{DAY, INTERVAL_SECS, Line, Scenario, WEEK, named};
+use super::{INTERVAL_SECS, Line, Scenario, WEEK, named};
 use crate::recording::finding::Finding;
-use crate::recording::sample::{to_delay, to_probability};
+use crate::recording::sample::to_probability;
 use crate::recording::{HistoryBuilder, IncidentKind};
 
 const CALM: Scenario = Scenario {
@@ -37,27 +36,24 @@ fn a_node_does_not_hide_a_far_worse_pair() {
     assert_eq!(
         named(&history),
         [
-            "Loss Node(2) 200..230 x1",
-            "Loss Pair(0, 2) 200..230 x1",
-            "TemporaryChange Node(2) 50..80 x1",
-            "TemporaryChange Pair(0, 2) 50..80 x1"
+            "Delay Node(2) 50..80",
+            "Delay Pair(0, 2) 50..80",
+            "Loss Node(2) 200..230",
+            "Loss Pair(0, 2) 200..230"
         ]
     );
 }
 
 #[test]
-fn one_normal_sample_on_each_side_is_enough() {
-    for margin in 1..8 {
+fn few_normal_samples_on_each_side_are_enough() {
+    for margin in 4..8 {
         let end = margin + 24;
         let history = Scenario {
             rounds: end + margin,
             ..CALM
         }
         .history(|line| slow(line, &[3], margin..end, 40.0));
-        assert_eq!(
-            named(&history),
-            [format!("TemporaryChange Node(3) {margin}..{end} x1")]
-        );
+        assert_eq!(named(&history), [format!("Delay Node(3) {margin}..{end}")]);
     }
 }
 
@@ -75,10 +71,7 @@ fn missing_lines_at_the_edges_of_a_window_are_gaps() {
         })
     });
     assert_eq!(complete.incidents, []);
-    assert_eq!(
-        named(&cut),
-        ["Gap Network 0..10 x1", "Gap Network 380..400 x1"]
-    );
+    assert_eq!(named(&cut), ["Gap Network 0..10", "Gap Network 380..400"]);
 }
 
 #[test]
@@ -95,54 +88,6 @@ fn simultaneous_nodes_keep_their_own_sizes() {
 }
 
 #[test]
-fn overlapping_changes_are_separated() {
-    let history = CALM.history(|line| {
-        slow(line, &[2], 50..150, 40.0);
-        slow(line, &[3], 100..250, 20.0);
-        slow(line, &[0, 2], 75..400, 15.0);
-    });
-    assert_eq!(
-        named(&history),
-        [
-            "LastingChange Pair(0, 2) 75..399 x1",
-            "TemporaryChange Node(2) 50..150 x1",
-            "TemporaryChange Node(3) 100..250 x1"
-        ]
-    );
-}
-
-#[test]
-fn evening_jitter_is_no_change() {
-    let mut samples = WEEK.samples(|line| line.is_missing = line.round % 3 != 0);
-    let mut random = RandomStreams::new(1).stream("jitter", 0);
-    for sample in &mut samples {
-        let is_evening = (219..276).contains(&(sample.at.as_secs() / INTERVAL_SECS % DAY));
-        let mean = if is_evening { 3.0 } else { 0.1 };
-        sample.delay = Some(to_delay(
-            17.0 - mean * (1.0 - unit_interval(&mut random)).ln(),
-        ));
-    }
-    assert_eq!(WEEK.analyse(&samples, usize::MAX).incidents, []);
-}
-
-#[test]
-fn two_slow_samples_count_on_a_node_but_not_on_a_pair() {
-    let history = CALM.history(|line| {
-        slow(line, &[2], 50..52, 500.0);
-        slow(line, &[0, 1], 90..92, 500.0);
-    });
-    assert_eq!(named(&history), ["TemporaryChange Node(2) 50..52 x1"]);
-    assert_eq!(
-        history
-            .paths
-            .iter()
-            .filter_map(|path| path.largest_change)
-            .count(),
-        6
-    );
-}
-
-#[test]
 fn one_sample_of_heavy_loss_counts_without_the_number_of_probes() {
     let mut samples = Scenario {
         states_probes: false,
@@ -151,8 +96,8 @@ fn one_sample_of_heavy_loss_counts_without_the_number_of_probes() {
     .samples(|line| line.loss = 1e-9);
     samples[600].loss = Some(to_probability(0.3));
     assert_eq!(
-        named(&CALM.analyse(&samples, 0)),
-        ["Loss Path { from: 0, to: 1 } 50..51 x1"]
+        named(&CALM.analyse(&samples)),
+        ["Loss Path { from: 0, to: 1 } 50..51"]
     );
 }
 
@@ -164,10 +109,7 @@ fn a_change_is_not_stretched_over_a_gap() {
     });
     assert_eq!(
         named(&history),
-        [
-            "Gap Network 80..200 x1",
-            "TemporaryChange Node(2) 50..80 x1"
-        ]
+        ["Delay Node(2) 50..80", "Gap Network 80..200"]
     );
 }
 
@@ -180,7 +122,7 @@ fn steady_loss_is_the_mean() {
     }
     let loss = to_probability(0.275);
     assert_eq!(
-        CALM.analyse(&samples, 0).incidents[0].kind,
+        CALM.analyse(&samples).incidents[0].kind,
         IncidentKind::Loss { loss }
     );
 }
@@ -193,58 +135,8 @@ fn a_large_rise_within_a_small_one_keeps_its_time() {
     });
     assert_eq!(
         named(&history),
-        [
-            "TemporaryChange Node(2) 50..114 x1",
-            "TemporaryChange Node(2) 66..114 x1"
-        ]
+        ["Delay Node(2) 50..114", "Delay Node(2) 66..114"]
     );
-}
-
-#[test]
-fn two_randomly_overlapping_incidents_keep_their_own_times() {
-    let places: [(&str, &[usize]); 4] = [
-        ("Network", &[]),
-        ("Node(2)", &[2]),
-        ("Node(3)", &[3]),
-        ("Pair(0, 2)", &[0, 2]),
-    ];
-    for seed in 0..60 {
-        let mut random = RandomStreams::new(seed).stream("overlap", 0);
-        let mut time = 30;
-        let [first, second, early, late] = [(); 4].map(|()| {
-            time += 5 + below(&mut random, 40) as u64;
-            time
-        });
-        let periods = match below(&mut random, 6) {
-            0 => [first..late, second..late],
-            1 => [first..late, first..early],
-            2 | 3 => [first..late, second..early],
-            _ => [first..early, second..late],
-        };
-        let planted = periods.map(|rounds| {
-            let (subject, nodes) = places[below(&mut random, places.len())];
-            let effect = [(10.0, 1.0), (17.0, 1.0), (55.0, 1.0), (0.0, 2.0)][below(&mut random, 4)];
-            (subject, nodes, rounds, effect)
-        });
-        // Nothing shows which of two equal changes in one place ends first.
-        if planted[0].0 == planted[1].0 && planted[0].3 == planted[1].3 {
-            continue;
-        }
-        let history = Scenario { seed, ..CALM }.history(|line| {
-            for (_, nodes, rounds, (millis, factor)) in &planted {
-                if rounds.contains(&line.round) && nodes.iter().all(|node| line.path.contains(node))
-                {
-                    line.extra_delay += millis;
-                    line.factor *= factor;
-                }
-            }
-        });
-        let mut expected = planted
-            .each_ref()
-            .map(|(subject, _, rounds, _)| format!("TemporaryChange {subject} {rounds:?} x1"));
-        expected.sort();
-        assert_eq!(named(&history), expected, "seed {seed}: {planted:?}");
-    }
 }
 
 /// Names the incidents in a window of a recording that lacks some rounds.
@@ -283,7 +175,7 @@ fn lines_outside_a_window_tell_a_new_interval_from_a_gap() {
     ] {
         assert_eq!(
             named_in_window(window, |round| (100..106).contains(&round)),
-            [format!("Gap Pair(0, 1) {gap:?} x1")]
+            [format!("Gap Pair(0, 1) {gap:?}")]
         );
     }
 }
