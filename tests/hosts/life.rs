@@ -207,7 +207,10 @@ fn killed_client_leaves_no_delays() {
         holding.signal(Signal::SIGSTOP);
         assert!(
             fixture.is_clear_within(1, LEASE_TIMEOUT),
-            "the host of a silent client is not clear"
+            "the host of a silent client is not clear: {:?}\n{}\n{}",
+            fixture.processes(1),
+            fixture.network_state(1),
+            std::fs::read_to_string(stderr_path(&log)).unwrap()
         );
         holding.signal(Signal::SIGKILL);
         holding.end();

@@ -143,7 +143,8 @@ fn measures_the_others(fixture: &Fixture, reason: &str) {
         .find(|line| line.starts_with("n4    n1 "))
         .unwrap();
     assert!(row.contains(" ? ") && row.ends_with("missing"), "{table}");
-    assert!(table.contains("12 paths, 60 probes"), "{table}");
+    // The others still ping n4.
+    assert!(table.contains("12 paths, 90 probes, 0 lost"), "{table}");
     let result = json(fixture, "m.json");
     assert_eq!(
         paths(&result),

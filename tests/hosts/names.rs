@@ -107,15 +107,16 @@ fn only_paths_of_running_hosts_change_without_a_network() {
 }
 
 #[test]
-fn host_that_is_down_leaves_a_gap() {
+fn only_paths_without_any_agent_are_gaps() {
     in_own_namespaces(|| {
         let mut fixture = named_hosts();
         let measure = "measure --hosts web1,db1,db2 --append day.csv";
         run(&fixture, measure, 0);
         fixture.shut_down(2);
         run(&fixture, measure, 1);
-        // With one host left nothing can be measured, which is a gap too.
         fixture.shut_down(1);
+        run(&fixture, measure, 1);
+        fixture.shut_down(0);
         run(&fixture, measure, 2);
         let trace = fs::read_to_string(fixture.path("day.csv")).unwrap();
         let lines: Vec<&str> = trace
@@ -131,7 +132,7 @@ fn host_that_is_down_leaves_a_gap() {
                     .count()
             })
             .collect();
-        assert_eq!(gaps, [0, 4, 6], "{trace}");
+        assert_eq!(gaps, [0, 0, 2, 6], "{trace}");
         run(&fixture, "replay day.csv --dry-run", 0);
     });
 }

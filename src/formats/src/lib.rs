@@ -36,7 +36,6 @@ mod ping;
 mod read;
 mod read_options;
 mod region_table;
-mod rereadable;
 mod routes;
 mod tcconfig;
 pub mod topology;
@@ -69,8 +68,9 @@ pub mod internal {
     pub use crate::interpretation_notes::unused_columns;
     pub use crate::json::{MAX_KEYS as MAX_RECORD_KEYS, parse_records};
     pub use crate::ping::ripe_atlas::MAX_BYTES as MAX_ATLAS_BYTES;
-    pub use crate::read::{TableFile, import, read_matrix_file, read_table_file};
-    pub use crate::rereadable::open_regular_file;
+    pub use crate::read::{
+        TableFile, import, open_regular_file, read_matrix_file, read_table_file,
+    };
     pub use crate::routes::{DirectedLink, LinkGraph, MAX_DIRECTED_LINKS};
     pub use crate::topology::MAX_VERTICES as MAX_TOPOLOGY_NODES;
     pub use crate::workbook::{

@@ -20,6 +20,7 @@ use longhaul_core::units::Span;
 use super::icmp_echo::{EchoKind, IpFamily, ProbeId, request};
 use super::icmp_socket::{IcmpSocket, SocketEvent, SocketKind, realtime_ns};
 use super::probe::{MAX_LATE, MAX_PROBES, MAX_RUN, ProbeError, ProbeReport, ProbeRequest, Prober};
+use super::probe_burst::ProbeBurst;
 use super::probe_log::ProbeLog;
 use super::probe_schedule::{ProbePattern, ProbeSequenceNumber, ScheduledProbe};
 use super::stop_signal::{MeasurementPhase, StopSignal};
@@ -38,8 +39,6 @@ const MAX_READ_LAG: Duration = Duration::from_millis(20);
 /// [`MAX_SEND_LAG`] lowers its priority, so that it does not hold up the delay lines.
 const MANY_NODES: usize = 50;
 const MAX_SEND_LAG: Duration = Duration::from_millis(100);
-/// Maximum number of overdue probes that are sent together.
-const MAX_BURST: usize = 4;
 /// Number of probes to different peers that a prober for many nodes sends together, and the maximum
 /// time that received packets stay unread then. Larger batches queue in the central line.
 const BATCH: usize = 2;
@@ -209,44 +208,6 @@ fn open_sockets(
         })
         .map(|family| IcmpSocket::open(family, socket_kind))
         .collect()
-}
-
-/// Probes that are sent together.
-///
-/// After a stall, overdue probes catch up at twice the planned pace, a few at a time because a
-/// wake-up costs more than a probe. Probes to one peer never share a burst, or a single disturbance
-/// would be counted many times.
-#[derive(Default)]
-struct ProbeBurst {
-    /// Planned and actual send time of the first probe.
-    first: Option<(Span, Instant)>,
-    peers: Vec<NodeIndex>,
-}
-
-impl ProbeBurst {
-    fn new(at: Span, sent: Instant) -> Self {
-        Self {
-            first: Some((at, sent)),
-            peers: Vec::new(),
-        }
-    }
-
-    fn takes(&self, probe: ScheduledProbe, due: Instant, now: Instant) -> bool {
-        due <= now
-            && (1..MAX_BURST).contains(&self.peers.len())
-            && !self.peers.contains(&probe.peer)
-    }
-
-    /// Returns `true` if the burst has begun, and has no probe to `peer`.
-    fn lacks(&self, peer: NodeIndex) -> bool {
-        !self.peers.is_empty() && !self.peers.contains(&peer)
-    }
-
-    /// Returns the earliest send time of the next burst, which is planned for `at`.
-    fn next_start(&self, at: Span) -> Option<Instant> {
-        let (first_at, sent) = self.first?;
-        Some(sent + at.as_duration().saturating_sub(first_at.as_duration()) / 2)
-    }
 }
 
 /// One node's part of a measurement: it sends all probes on schedule, waits for the outstanding

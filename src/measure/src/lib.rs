@@ -40,6 +40,7 @@ mod large;
 mod median_interval;
 mod missing_nodes;
 mod probe;
+mod probe_burst;
 mod probe_log;
 mod probe_schedule;
 mod probed_path;

@@ -48,6 +48,7 @@ samples:
   - --tolerance=7ms
   - --hosts=hosts.yaml
   - --containers=web,db
+  - --targets=127.0.0.1:9
   - --append=day.csv
   - --compose=compose.yaml
   - --project=other
@@ -534,7 +535,11 @@ subjects:
         setup: &runs longhaul run small.yaml --output one; longhaul run small.yaml --output two --set 'balancing.service.time.exponential=50ms'
         settings: RUN=one --output=out
         samples: [RUN=two, --output=other, --width=85mm]
-      recording: {settings: RUN=recorded.csv, only: --since --until --path --check --json}
+      recording: {settings: RUN=recorded.csv, only: --since --until --path --json --force}
+      dated:
+        setup: printf 'time,from,to,delay_ms,loss\n2026-01-01T00:00:00Z,a,b,5,0%%\n' > dated.csv
+        settings: RUN=dated.csv
+        only: --check
   - name: compare
     samples: [BEFORE=two, AFTER=one, --metric=p50, --tolerance=900%, --assume=deterministic]
     forms: {plain: {setup: *runs, settings: BEFORE=one AFTER=two}}
