@@ -56,11 +56,12 @@ const ENDLESS: [&str; 10] = [
 
 /// Substrings that identify examples which need hosts, a cluster, containers or longhaul's kernel,
 /// each with the error text that is expected without them.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 9] = [
     ("--containers", "container"),
     ("--virtual", "needs longhaul's kernel"),
     ("longhaul kernel", "kernel"),
     ("--hosts", "no ssh here"),
+    ("--targets", "failed to lookup address"),
     ("--kube", "no cluster here"),
     ("| kubectl", "no cluster here"),
     ("--compose", "compose"),
