@@ -80,6 +80,12 @@ spec:
                   type: array
                   maxItems: 1000
                   items: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$"}
+                ignoreCallers:
+                  description: Callers whose calls may get slower, each as NAME, NAMESPACE/NAME or NAMESPACE/.
+                  type: array
+                  maxItems: 1000
+                  items: {type: string, maxLength: 320, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?(/(\\*|[a-z0-9]([-.a-z0-9]*[a-z0-9])?)?)?$"}
+                countCollectors: {type: boolean, description: Count metrics collectors like other callers; false by default.}
                 steering: {type: string, enum: [preferred, required], description: Kind of node affinity of replacements.}
                 trigger:
                   type: object

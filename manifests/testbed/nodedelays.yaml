@@ -26,6 +26,8 @@ spec:
         - {name: Effective, type: string, jsonPath: '.status.conditions[?(@.type=="Effective")].status'}
         - {name: Expires, type: string, jsonPath: .spec.expires}
         - {name: Duration, type: string, jsonPath: .spec.duration}
+        - {name: Step, type: integer, jsonPath: .status.step}
+        - {name: Step-Name, type: string, jsonPath: .status.stepName}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
       schema:
         openAPIV3Schema:
@@ -112,12 +114,96 @@ spec:
                   description: In place of paths and except, in the form of longhaul's session protocol.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                timeline:
+                  description: In place of paths and row, delays that change over time. Each agent computes the step from its clock.
+                  type: object
+                  required: [steps]
+                  properties:
+                    name: {type: string, description: Name that `longhaul status` shows.}
+                    start: {type: string, format: date-time, description: Start of the first pass; the creation of the object by default.}
+                    length:
+                      description: Duration of one pass, such as 1h; needed to repeat.
+                      type: string
+                      maxLength: 60
+                      pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|(([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(ns|nsec|nanos|us|µs|μs|usec|micros|ms|msec|millis|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|wks?|weeks?)[\t-\r \x{85}\p{Z}]*)+)[\t-\r \x{85}\p{Z}]*$'
+                    repeat: {x-kubernetes-int-or-string: true, description: "Number of passes, or forever; 1 by default."}
+                    until:
+                      description: Time from the start after which the step no longer changes.
+                      type: string
+                      maxLength: 60
+                      pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|(([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(ns|nsec|nanos|us|µs|μs|usec|micros|ms|msec|millis|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|wks?|weeks?)[\t-\r \x{85}\p{Z}]*)+)[\t-\r \x{85}\p{Z}]*$'
+                    steps:
+                      type: array
+                      minItems: 1
+                      maxItems: 250000
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: object
+                        required: [at]
+                        properties:
+                          at:
+                            description: Time from the start of a pass, such as 10m.
+                            type: string
+                            maxLength: 60
+                            pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|(([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(ns|nsec|nanos|us|µs|μs|usec|micros|ms|msec|millis|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|wks?|weeks?)[\t-\r \x{85}\p{Z}]*)+)[\t-\r \x{85}\p{Z}]*$'
+                          name: {type: string}
+                          paths:
+                            description: Paths that differ from the previous step.
+                            type: array
+                            maxItems: 5000
+                            items:
+                              type: object
+                              required: [to, selectors, delay]
+                              properties:
+                                to:
+                                  description: Name of the node.
+                                  type: string
+                                  maxLength: 253
+                                selectors:
+                                  description: Its addresses and networks, such as 10.0.1.8 or 10.42.2.0/24.
+                                  type: array
+                                  maxItems: 100
+                                  items:
+                                    type: string
+                                    maxLength: 100
+                                    pattern: '^[\t-\r \x{85}\p{Z}]*(((25[0-5]|2[0-4][0-9]|[01]?[0-9]?[0-9])\.){3}(25[0-5]|2[0-4][0-9]|[01]?[0-9]?[0-9])(/[0-9]{1,2})?|[0-9A-Fa-f:]*:[0-9A-Fa-f:.]*(/[0-9]{1,3})?)([\t-\r \x{85}\p{Z}]+(all|icmp|[0-9]{1,3}|(tcp|udp|0?0?6|0?17)(:([sd]port=[0-9]+|[0-9]+(-[0-9]+)?))?))?[\t-\r \x{85}\p{Z}]*$'
+                                delay:
+                                  description: Delay, such as 8ms.
+                                  type: string
+                                  maxLength: 30
+                                  pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|(([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(ns|nsec|nanos|us|µs|μs|usec|micros|ms|msec|millis|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|wks?|weeks?)[\t-\r \x{85}\p{Z}]*)+)[\t-\r \x{85}\p{Z}]*$'
+                                jitter:
+                                  description: Uniform jitter, such as 500us.
+                                  type: string
+                                  maxLength: 30
+                                  pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|(([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(ns|nsec|nanos|us|µs|μs|usec|micros|ms|msec|millis|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|wks?|weeks?)[\t-\r \x{85}\p{Z}]*)+)[\t-\r \x{85}\p{Z}]*$'
+                                loss:
+                                  description: Share of lost packets, such as 0.5%.
+                                  type: string
+                                  maxLength: 30
+                                  pattern: '^[\t-\r \x{85}\p{Z}]*(0+(\.0*)?|\.0+|([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*%)[\t-\r \x{85}\p{Z}]*$'
+                                rate:
+                                  description: Bandwidth, such as 10mbit.
+                                  type: string
+                                  maxLength: 30
+                                  pattern: '^[\t-\r \x{85}\p{Z}]*([0-9]{1,18}(\.[0-9]*)?|\.[0-9]+)[\t-\r \x{85}\p{Z}]*(?i:(kilo|mega|giga|[kmg])?((bit|byte)s?(/s| per second)?|b/s|bps))[\t-\r \x{85}\p{Z}]*$'
+                          change:
+                            description: In place of paths, in the form of longhaul's session protocol.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                    rules:
+                      description: The changes of `longhaul set` and `longhaul partition`.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
                 observedGeneration: {type: integer}
                 backend: {type: string, maxLength: 100}
                 paths: {type: integer, minimum: 0}
+                step: {type: integer, minimum: 1}
+                stepName: {type: string}
+                validUntil: {type: string, format: date-time}
                 conditions:
                   type: array
                   maxItems: 10

@@ -68,8 +68,12 @@ rules:
     resources: [nodedelays]
     verbs: [get, list, watch, create, update, patch, delete]
   - apiGroups: [""]
-    resources: [nodes, pods, endpoints]
+    resources: [nodes, pods, endpoints, services]
     verbs: [get, list]
+  # Target ports of the Services, for `set --only`.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
   # Networks of the nodes' pods, with Calico.
   - apiGroups: [crd.projectcalico.org, projectcalico.org]
     resources: [blockaffinities]

@@ -2,7 +2,6 @@
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use serde_json::json;
@@ -12,27 +11,25 @@ use super::hold::{self, DetachArgs};
 use super::json_option::{JsonOutputArgs, JsonReportArgs};
 use super::kube::KubeMatrixArgs;
 use super::output_formatting::to_json;
+use super::printed_objects::{self, ObjectArgs};
 use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
+use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{IntendedNetwork, NetworkChanges};
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::effective_tcp::unapplied_tcp_note;
 use longhaul_testbed::port::{
-    ConnectPurpose, ConnectedTestbed, DelayExpiry, MonitorEvent, TestbedSelection,
-    UnresolvedDelays, this_command, writes,
+    ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection, UnresolvedDelays,
+    this_command, writes,
 };
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_verify::apply_intended;
 use longhaul_verify::judgement::queue_note;
-
-/// Size in bytes at which an object no longer fits into the annotation where `kubectl apply` stores
-/// it.
-const MAX_ANNOTATION: usize = 262_144;
 
 /// Apply a delay matrix to a lab, hosts, containers or a cluster.
 #[derive(Debug, Args)]
@@ -64,14 +61,8 @@ pub(super) struct ApplyArgs {
     stay: DetachArgs,
     #[command(flatten)]
     kube: KubeMatrixArgs,
-    /// Print the delays as Kubernetes objects for `kubectl apply -f -`, instead of applying them;
-    /// --for sets how long they last
-    #[arg(long, requires = "stay", conflicts_with_all = ["dry_run", "json"])]
-    objects: bool,
-    /// With --objects, count the --for duration from when the objects are created in the cluster,
-    /// instead of from now
-    #[arg(long, requires = "objects")]
-    from_creation: bool,
+    #[command(flatten)]
+    objects: ObjectArgs,
     /// Show the current state, the desired state and the changes; apply nothing
     #[arg(long)]
     dry_run: bool,
@@ -107,7 +98,7 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
 
 fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let json = args.json.beside_text();
-    let selection = args.target.select(&args.kube)?;
+    let mut selection = args.target.select(&args.kube)?;
     let keeps_delays = selection.keeps_delays();
     args.stay.check(keeps_delays)?;
     let delays = UnresolvedDelays {
@@ -115,10 +106,16 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         place: args.matrix.source_name(),
         backends: args.backend.backends(),
     };
+    leave_out_new_nodes(
+        &mut *selection,
+        delays.table.matrix().names(),
+        &delays.place,
+    )?;
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
-        if args.objects {
+        if args.objects.objects {
             note_ignored(&delays.table, None, false);
-            return print_objects(args, &*selection, &delays, stay, out);
+            let objects = selection.objects(&delays, args.objects.expiry(stay))?;
+            return printed_objects::print(&objects, out);
         }
         let is_cluster = args.target.kube().is_given();
         let changes = is_cluster
@@ -295,34 +292,21 @@ pub(super) fn note_ignored(
     }
 }
 
-/// Prints the Kubernetes objects that make a cluster maintain the delays.
-fn print_objects(
-    args: &ApplyArgs,
-    selection: &dyn TestbedSelection,
-    delays: &UnresolvedDelays,
-    stay: Duration,
-    out: &mut dyn Write,
-) -> anyhow::Result<ExitCode> {
-    let expiry = if args.from_creation {
-        DelayExpiry::For(stay)
-    } else {
-        DelayExpiry::Until(SystemTime::now() + stay)
-    };
-    let objects = selection.objects(delays, expiry)?;
-    let items = objects["items"]
-        .as_array()
-        .map_or(std::slice::from_ref(&objects), Vec::as_slice);
-    if items
-        .iter()
-        .any(|item| item.to_string().len() >= MAX_ANNOTATION)
-    {
-        output::eprint([Message::note(
-            "these objects are too large for a client-side `kubectl apply`; use `kubectl \
-             apply --server-side -f -`",
-        )]);
+/// Leaves out the new nodes that the file `source` does not cover, with a warning.
+pub(super) fn leave_out_new_nodes(
+    selection: &mut dyn TestbedSelection,
+    in_file: &[NodeName],
+    source: &str,
+) -> anyhow::Result<()> {
+    let names = selection.leave_out_new_nodes(in_file)?;
+    if !names.is_empty() {
+        output::eprint([Message::warning(format!(
+            "these nodes get no delays, as {source} does not cover them: {}; add them to it, or \
+             leave them out with --selector",
+            names.join(", ")
+        ))]);
     }
-    writeln!(out, "{objects:#}")?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Runs `longhaul clear`.

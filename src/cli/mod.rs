@@ -46,6 +46,7 @@ mod path_options;
 mod place;
 mod plan;
 mod policy_try;
+mod printed_objects;
 mod recording_report;
 mod reject;
 mod replay;

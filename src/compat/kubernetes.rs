@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_kubernetes::kubectl::{KubectlError, TestbedNode};
 use longhaul_kubernetes::{
-    self as engine, KubernetesObject, Metadata, NodeDelaysStatus, Path, PodNetworks, PodQuery,
-    RegionPod, RegionPodsError, SpecError, UnsupportedImpairment, UnvalidatedPodDelays,
+    self as engine, Condition, KubernetesObject, Metadata, Path, PodNetworks, PodQuery, RegionPod,
+    RegionPodsError, SpecError, UnsupportedImpairment, UnvalidatedPodDelays,
 };
 use longhaul_network::compat::{
     FromEngine, Impairment, Row, RowPath, ToEngine, forward, mirror, released, serialized, wrapper,
@@ -30,6 +30,16 @@ mirror! {
         pub paths: Vec<Path>,
         pub except: Vec<PacketSelector>,
         pub row: Option<Row>,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct NodeDelaysStatus: extended engine::NodeDelaysStatus {
+        pub observed_generation: i64,
+        pub backend: Option<String>,
+        pub paths: usize,
+        pub conditions: Vec<Condition>,
     }
 }
 
@@ -119,7 +129,7 @@ impl RegionDelays {
     }
 }
 
-serialized!(NodeDelaysSpec, PodDelaysSpec, RegionPath);
+serialized!(NodeDelaysSpec, NodeDelaysStatus, PodDelaysSpec, RegionPath);
 
 mirror! {
     #[derive(Debug, Clone, Default)]

@@ -104,7 +104,7 @@ pub mod inventory {
 #[doc(hidden)]
 pub mod kubernetes {
     pub use crate::compat::kubernetes::{
-        Declared, DelaysObject, NodeDelaysSpec, PodDelaysSpec, Task,
+        Declared, DelaysObject, NodeDelaysSpec, NodeDelaysStatus, PodDelaysSpec, Task,
     };
     pub use crate::compat::node_latencies::{
         NodeLatenciesStatus, PathLatency, Row, latencies, read_row,
@@ -113,13 +113,12 @@ pub mod kubernetes {
         CONFIG_MAP, ClusterLatencies as Latencies, Condition, DEFAULT_IMAGE,
         DEFAULT_SCHEDULER_IMAGE, DELAYS_KIND, DELAYS_PLURAL, GROUP, KIND,
         KubernetesObject as Object, KubernetesVersion as Release, MAX_WHOLE, ManifestOptions,
-        ManifestSet as Set, MeasuringAgent as Agent, Metadata, NodeDelaysStatus, NodeLatenciesSpec,
-        NodeState, PLURAL, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path,
-        PathRtt as Round, Peer, PodDelaysStatus, PodError, PodNetworks,
-        PodOutsideNodeNetwork as StrayPod, PodQuery as PodChoice, REGION, RegionPod,
-        RegionPodsError, SpecError, TESTBED, UnsupportedImpairment as NotKept,
-        UnvalidatedPodDelays as KeptDelays, VERSION, instant, manifests, parse_image, peers_of,
-        region_of,
+        ManifestSet as Set, MeasuringAgent as Agent, Metadata, NodeLatenciesSpec, NodeState,
+        PLURAL, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path, PathRtt as Round,
+        Peer, PodDelaysStatus, PodError, PodNetworks, PodOutsideNodeNetwork as StrayPod,
+        PodQuery as PodChoice, REGION, RegionPod, RegionPodsError, SpecError, TESTBED,
+        UnsupportedImpairment as NotKept, UnvalidatedPodDelays as KeptDelays, VERSION, instant,
+        manifests, parse_image, peers_of, region_of,
     };
 
     pub mod kubectl {

@@ -50,7 +50,7 @@ data:
             expr: longhaul_delays_effective == 0
             for: 2m
             annotations:
-              summary: Node {{ $labels.node }} does not delay packets as its NodeDelays object says.
+              summary: Node {{ $labels.node }} should have delays and lacks them; see `longhaul status --kube`.
           - alert: LonghaulMetricsAbsent
             expr: absent(longhaul_node_missing)
             for: 5m
@@ -80,6 +80,15 @@ data:
             for: 15m
             annotations:
               summary: Round trips from node {{ $labels.node }} are much longer than usual.
+          - alert: LonghaulZoneLatencyRising
+            # One slow link leaves the nodes' medians as they are. The delay is one-way, so 1 ms equals the 2 ms above.
+            expr: |
+              longhaul_zone_delay_seconds > 1.5 * quantile_over_time(0.5, longhaul_zone_delay_seconds[1d])
+              and longhaul_zone_delay_seconds > 0.001 + quantile_over_time(0.5, longhaul_zone_delay_seconds[1d])
+              unless on () longhaul_delays_effective
+            for: 15m
+            annotations:
+              summary: The delay from zone {{ $labels.from }} to zone {{ $labels.to }} is much longer than usual.
           # A scrape without honor_labels may rename the label `namespace`.
           - alert: LonghaulRollbackStuck
             # A rollback normally takes up to three minutes.
@@ -127,7 +136,7 @@ data:
         {
           "id": 3, "type": "stat", "title": "Nodes with delays",
           "gridPos": {"x": 20, "y": 0, "w": 4, "h": 5}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "targets": [{"refId": "A", "expr": "count(longhaul_delays_effective) or vector(0)"}]
+          "targets": [{"refId": "A", "expr": "sum(longhaul_delays_effective) or vector(0)"}]
         },
         {
           "id": 4, "type": "stat", "title": "Age of the oldest measurement",

@@ -68,7 +68,8 @@ impl ReplaySteps {
         }
     }
 
-    pub(crate) fn instants(&self) -> Vec<Span> {
+    /// Returns the time of each step within a pass.
+    pub fn instants(&self) -> Vec<Span> {
         self.steps.iter().map(|step| step.at).collect()
     }
 

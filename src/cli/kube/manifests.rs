@@ -10,6 +10,7 @@ use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint};
 
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_kubernetes::pod_options::{PodOptions, Toleration};
 use longhaul_kubernetes::workloads::{PrometheusOptions, rescheduler_manifests, traffic_manifests};
 use longhaul_kubernetes::{
     DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, KubernetesVersion, ManifestOptions, ManifestSet,
@@ -171,12 +172,18 @@ impl PrometheusArgs {
     }
 }
 
-/// The program of the pods.
+/// The settings of the pods.
 #[derive(Debug, Args)]
 struct ImageArg {
     /// Container image of longhaul
     #[arg(long, value_name = "IMAGE", default_value = DEFAULT_IMAGE, value_parser = parse_image)]
     image: String,
+    /// Secret with which the nodes pull the image, in the namespace of the pods; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pull_secret: Vec<String>,
+    /// Also run on nodes with this taint, such as dedicated=edge:NoSchedule; may be repeated
+    #[arg(long, value_name = "TAINT")]
+    tolerate: Vec<Toleration>,
 }
 
 pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
@@ -220,7 +227,11 @@ pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow
         }
         ManifestSetCommand::OwnNodeOnly => (ManifestSet::OwnNodeOnly, None),
         ManifestSetCommand::Traffic { image } => {
-            return print(&traffic_manifests(&image.image, args.kubernetes)?, out);
+            return print(
+                &traffic_manifests(&image.image, args.kubernetes)?,
+                Some(image),
+                out,
+            );
         }
         ManifestSetCommand::Rescheduler {
             image,
@@ -233,16 +244,20 @@ pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow
                 namespaces,
                 prometheus.options()?.as_ref(),
             )?;
-            return print(&text, out);
+            return print(&text, Some(image), out);
         }
     };
     if let Some(pods) = pods {
         options.image.clone_from(&pods.image);
     }
-    print(&manifests(set, &options), out)
+    print(&manifests(set, &options), pods, out)
 }
 
-fn print(objects: &str, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    write!(out, "{objects}")?;
+fn print(objects: &str, pods: Option<&ImageArg>, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let options = pods.map_or_else(PodOptions::default, |pods| PodOptions {
+        pull_secrets: pods.pull_secret.clone(),
+        tolerations: pods.tolerate.clone(),
+    });
+    write!(out, "{}", options.add_to(objects))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -121,6 +121,7 @@ impl KubeArgs {
             map: matrix.map.clone(),
             no_protect: matrix.no_protect,
             nodes_only: matrix.nodes_only,
+            ..NodeSelection::default()
         })
     }
 

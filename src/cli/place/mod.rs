@@ -49,7 +49,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(group(
     ArgGroup::new("observed")
         .args(["namespace", "prometheus", "source", "names", "over", "by", "pin", "save", "patch"])
-        .arg("allow_trade_offs")
+        .args(["allow_trade_offs", "ignore_callers", "count_collectors"])
         .multiple(true)
         .requires("cluster")
 ))]
@@ -174,6 +174,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
                 .as_deref()
                 .map(|file| args.split.load(file))
                 .transpose()?,
+            delays_file: args.delays.as_deref(),
             placer: solve::placer(&args.policy, &args.set, args.seed)?,
             max_moves: args.max_moves,
             within: args.within,

@@ -3,6 +3,7 @@
 
 mod change_report;
 mod console;
+mod detached;
 mod dry_run_preview;
 mod measure_args;
 pub(super) mod timeline_args;
@@ -18,12 +19,13 @@ use self::change_report::{print_link_notes, report_first_changes, with_changes};
 use self::console::{ReplayConsole, summarize};
 use self::measure_args::MeasureArgs;
 use self::timeline_args::TimelineArgs;
-use super::apply_and_clear::claim;
-use super::exit_codes::{exit_code, yes_or_no};
+use super::apply_and_clear::{claim, leave_out_new_nodes};
+use super::exit_codes::exit_code;
 use super::hold;
 use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
 use super::output_formatting::backends;
+use super::printed_objects::ObjectArgs;
 use super::shared_args::{DelayLineArgs, NodeBackendArgs};
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::entry_points::lab_environment;
@@ -43,7 +45,9 @@ use longhaul_replay::{
 use longhaul_report::replay::plan_line;
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::ReplayStart;
-use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection};
+use longhaul_testbed::port::{
+    ConnectPurpose, ConnectedTestbed, MonitorEvent, ReplayStore, TestbedSelection,
+};
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_verify::applied_matrix;
 use longhaul_verify::judgement::TestbedStatus;
@@ -60,6 +64,7 @@ Examples:
   longhaul replay --lab --measure --output trace trace.csv
   longhaul replay --hosts edge.yaml day.yaml                   # until Ctrl-C
   longhaul replay --hosts edge.yaml day.yaml --detach --for 26h
+  longhaul replay --kube --every 10m --repeat forever light.csv heavy.csv --for 6h
 
 Every node validates the whole timeline first, and then switches from step to step by its own clock.
 Each switch is printed once all nodes have made it. Ctrl-C stops the replay: a lab keeps the current
@@ -91,6 +96,8 @@ pub(super) struct ReplayArgs {
     #[arg(id = "stay", long = "for", value_name = "DURATION", conflicts_with_all = ["lab", "dry_run", "json", "measure"], value_parser = hold::parse_stay)]
     stay: Option<Duration>,
     #[command(flatten)]
+    objects: ObjectArgs,
+    #[command(flatten)]
     measure: MeasureArgs,
     #[command(flatten)]
     json: JsonReportArgs,
@@ -115,7 +122,7 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         anyhow::bail!("`{name}` is a lab, not a file; to replay on it, use --name {name}");
     }
     let needs_no_testbed = args.lab || args.dry_run;
-    let selection = (!needs_no_testbed || args.target.is_named())
+    let mut selection = (!needs_no_testbed || args.target.is_named())
         .then(|| args.target.select(&args.kube))
         .transpose()?;
     let keeps_delays = selection
@@ -146,6 +153,13 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
     if let Some(warning) = loaded.burst_length_warning(None) {
         super::unused_inputs::warn(&warning);
     }
+    if let Some(selection) = &mut selection {
+        leave_out_new_nodes(
+            &mut **selection,
+            &loaded.names(),
+            &args.timeline.source_name(),
+        )?;
+    }
     let out = &mut *args.json.text(out);
     if args.dry_run {
         return match selection {
@@ -161,19 +175,27 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
     };
     let settings = loaded.settings();
     let timeline = timeline_for(loaded, &testbed)?;
-    hold::print_events(claim(&mut testbed, "replay", false)?);
+    let store = args.store(&testbed, &timeline)?;
+    let session = ReplaySession {
+        args,
+        timeline: &timeline,
+        settings: &settings,
+        store: store.as_deref(),
+    };
+    if args.objects.objects
+        && let Some((store, stay)) = session.store.zip(args.stay)
+    {
+        return session.print_objects(&mut testbed, store, stay, out);
+    }
+
+    hold::print_events(claim(&mut testbed, "replay", store.is_some())?);
     RealDelays::record(&mut testbed)?;
     let protected = Row {
         exclusions: testbed.protected().concat(),
         ..Row::default()
     };
     output::print(out, testbed.notes(&[protected]))?;
-    let code = ReplaySession {
-        args,
-        timeline: &timeline,
-        settings: &settings,
-    }
-    .execute(&mut testbed, out)?;
+    let code = session.execute(&mut testbed, out)?;
     if args.lab {
         testbed.end()?;
     }
@@ -191,7 +213,14 @@ fn timeline_for(loaded: LoadedTimeline, testbed: &ConnectedTestbed) -> anyhow::R
     let loaded = loaded.expand_regions(|intended, name| testbed.spread(intended, name))?;
     hold::print_events(loaded.unshared_note().map(MonitorEvent::Note));
     let names = testbed.aliases(&loaded.names());
-    let timeline = loaded.timeline(&names, &testbed.to_string())?;
+    let is_same_size = names.len() == loaded.names().len();
+    let timeline = match (
+        loaded.timeline(&names, &testbed.to_string()),
+        testbed.advice_on_mismatch(),
+    ) {
+        (Err(error), Some(advice)) if !is_same_size => anyhow::bail!("{advice}: {error}"),
+        (timeline, _) => timeline?,
+    };
     print_link_notes(&timeline);
     Ok(timeline.protecting(testbed.protected()))
 }
@@ -246,6 +275,7 @@ struct ReplaySession<'a> {
     args: &'a ReplayArgs,
     timeline: &'a Timeline,
     settings: &'a NetworkFileSettings,
+    store: Option<&'a dyn ReplayStore>,
 }
 
 impl ReplaySession<'_> {
@@ -276,10 +306,10 @@ impl ReplaySession<'_> {
                 .backends()
                 .choices_under(&testbed.scope(), &rules)?;
             let changes = report_first_changes(testbed, timeline, &rules, false)?;
-            Ok((self.begin(testbed, &choices, &rules)?, changes))
+            Ok((self.begin(testbed, &choices, &rules)?, changes, rules))
         });
         testbed.testbed().release();
-        let ((backends, measurement, begun), changes) = begun?;
+        let ((backends, measurement, begun), changes, rules) = begun?;
         let plan = plan_line(timeline);
         let tcp = testbed.tcp();
         let mut opening = vec![
@@ -290,7 +320,7 @@ impl ReplaySession<'_> {
         opening.extend(labelled(self.settings.tcp_note(tcp.as_ref())));
         output::print(out, opening)?;
         if args.detach || args.stay.is_some() {
-            return self.detach(testbed, out);
+            return self.detach(testbed, &begun, &rules, out);
         }
         let keeps_history = measure.measure || args.json.is_wanted();
         let mut tracker = ReplayTracker::new(timeline, begun, keeps_history);
@@ -388,29 +418,6 @@ impl ReplaySession<'_> {
             .testbed()
             .begin_replay_at(&clocks, measurement.replay_start_ns)?;
         Ok((backends, Some(measurement), start))
-    }
-
-    /// Leaves the replay running after this process exits.
-    fn detach(
-        &self,
-        testbed: &mut ConnectedTestbed,
-        out: &mut dyn Write,
-    ) -> anyhow::Result<ExitCode> {
-        let Some(stay) = self.args.stay else {
-            return Ok(ExitCode::SUCCESS);
-        };
-        let code = yes_or_no(hold::print(&testbed.detach(None, stay)?, out)?);
-        let end = self.timeline.end();
-        if end.is_none_or(|end| end.as_duration() > stay) {
-            let stay = humantime::format_duration(stay);
-            output::print(
-                out,
-                [format!(
-                    "note: the timeline is longer than --for, so the replay stops after {stay}"
-                )],
-            )?;
-        }
-        Ok(code)
     }
 
     /// Clears or keeps the delays after the replay, and returns the exit code. On remote hosts, the

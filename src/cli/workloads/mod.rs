@@ -1,6 +1,7 @@
 //! The commands for a user's workloads: `traffic`, `place --kube` and `move`.
 
 mod clear;
+mod move_checks;
 mod move_command;
 mod move_output;
 mod move_probes;
@@ -17,9 +18,10 @@ use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
+use longhaul_rescheduler::time::DurationWithUnit;
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, PrometheusClient};
 use longhaul_rescheduler::traffic::{
-    MetricSourceQueries, SOURCES, TrafficGraph, WorkloadNameMap, observe,
+    IgnoredCallers, MetricSourceQueries, SOURCES, TrafficGraph, WorkloadNameMap, observe,
 };
 
 pub(super) use self::clear::clear_moves;
@@ -30,6 +32,8 @@ use super::shared_args::{read_text, table_text};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
+
+const DEFAULT_WINDOW: &str = "5m";
 
 /// Chooses a namespace and the source of its traffic.
 #[derive(Debug, Clone, Args)]
@@ -73,7 +77,7 @@ pub(super) struct TrafficSourceArgs {
     #[arg(long, value_name = "FILE", requires = "prometheus")]
     names: Option<PathBuf>,
     /// Time window of traffic to analyse, ending now
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = time(Span::from_secs(1), Span::from_secs(90 * 86_400)))]
+    #[arg(long, value_name = "DURATION", default_value = DEFAULT_WINDOW, value_parser = time(Span::from_secs(1), Span::from_secs(90 * 86_400)))]
     over: Span,
 }
 
@@ -131,9 +135,11 @@ impl TrafficSourceArgs {
         flags.join(" ")
     }
 
-    /// Returns the options that choose the same Prometheus, each after a space.
-    fn as_prometheus_flags(&self) -> anyhow::Result<String> {
+    /// Returns the options that choose the same traffic, each after a space.
+    fn as_source_flags(&self) -> anyhow::Result<String> {
+        let window = DurationWithUnit(self.window()).to_string();
         let options = [
+            ("over", (window != DEFAULT_WINDOW).then_some(window)),
             (
                 "prometheus",
                 self.prometheus()?.map(|client| client.endpoint.to_string()),
@@ -193,30 +199,48 @@ impl TrafficSourceArgs {
         }))
     }
 
-    /// Reads the cluster's state, and its traffic data from `file` or from the source that the
-    /// options select.
+    /// Reads the cluster's state and its traffic.
     fn observe(
         &self,
         kubectl: &Kubectl,
         file: Option<&Path>,
+        ignored: &IgnoredCallers,
     ) -> anyhow::Result<(ClusterSnapshot, TrafficGraph)> {
+        let prometheus = self.prometheus_unless(file)?;
+        let snapshot = ClusterSnapshot::read(kubectl, &self.namespace(kubectl)?)?;
+        let traffic = self.traffic(kubectl, prometheus.as_ref(), file, &snapshot, ignored)?;
+        Ok((snapshot, traffic))
+    }
+
+    /// Returns the Prometheus of the options, which must not be combined with a `file` of traffic.
+    fn prometheus_unless(&self, file: Option<&Path>) -> anyhow::Result<Option<PrometheusClient>> {
         let prometheus = self.prometheus()?;
         anyhow::ensure!(
             file.is_none() || prometheus.is_none(),
             "--traffic and --prometheus cannot be used together; choose one source of traffic"
         );
-        let snapshot = ClusterSnapshot::read(kubectl, &self.namespace(kubectl)?)?;
-        let mut traffic = match (file, prometheus) {
-            (Some(file), _) => TrafficGraph::from_csv(
+        Ok(prometheus)
+    }
+
+    /// Reads the traffic from `file`, or else from Prometheus, or else from the agents.
+    fn traffic(
+        &self,
+        kubectl: &Kubectl,
+        prometheus: Option<&PrometheusClient>,
+        file: Option<&Path>,
+        snapshot: &ClusterSnapshot,
+        ignored: &IgnoredCallers,
+    ) -> anyhow::Result<TrafficGraph> {
+        let mut traffic = match file {
+            Some(file) => TrafficGraph::from_csv(
                 &file.display().to_string(),
                 table_text(file)?.as_bytes(),
                 self.window(),
             )?,
-            (None, prometheus) => {
-                observe(kubectl, prometheus.as_ref(), &snapshot, self.window(), None)?
-            }
+            None => observe(kubectl, prometheus, snapshot, self.window(), None)?,
         };
-        traffic.resolve(&snapshot);
-        Ok((snapshot, traffic))
+        traffic.ignore_callers(snapshot, ignored);
+        traffic.resolve(snapshot);
+        Ok(traffic)
     }
 }

@@ -1,20 +1,19 @@
 //! `longhaul move`.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::builder::Resettable;
 use clap::{Arg, ArgGroup, Args, Id};
-use longhaul_rescheduler::api::{ApiError, parse_name};
-use longhaul_rescheduler::cluster::ClusterSnapshot;
+use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::moves::client::{
     BatchOutcome, BatchReport, BatchSensors, ExternalProbe, MoveBatch, MoveRecord, PreflightResult,
-    SavedRecommendation, SystemClock,
+    SavedRecommendation, SystemClock, TradeOffPolicy,
 };
-use longhaul_rescheduler::moves::{AffinityMode, MoveSpec, Phase, client};
+use longhaul_rescheduler::moves::{AffinityMode, MoveSpec, Phase};
 use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
@@ -35,25 +34,25 @@ use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::measured_delays;
 use longhaul_matrix::DelayMatrix;
-use longhaul_rescheduler::traffic::observe;
+use longhaul_rescheduler::traffic::{IgnoredCallers, observe};
 
 /// The time for which probes and traffic are observed. Prometheus needs four scrapes.
-const WINDOW: Duration = Duration::from_secs(30);
+pub(super) const WINDOW: Duration = Duration::from_secs(30);
 const PROMETHEUS_WINDOW: Duration = Duration::from_secs(60);
 
 /// The options that compute a new recommendation.
-const RECOMMENDING: [&str; 11] = [
+const RECOMMENDING: [&str; 6] = ["by", "policy", "set", "max_moves", "within", "seed"];
+
+/// The options for the check of the moves, which a rollback skips.
+const CHECKING: [&str; 8] = [
     "allow_trade_offs",
+    "no_trade_offs",
     "over",
-    "by",
     "pin",
+    "ignore_callers",
+    "count_collectors",
     "traffic",
     "delays",
-    "policy",
-    "set",
-    "max_moves",
-    "within",
-    "seed",
 ];
 
 /// Lets given moves take the settings for Prometheus without `--prometheus`, as in 0.4.0.
@@ -101,7 +100,7 @@ pub(in crate::cli) struct MoveArgs {
     to: Option<String>,
     /// Further moves of the same round, each as WORKLOAD FROM TO
     #[arg(value_parser = parse_name)]
-    more: Vec<String>,
+    pub(super) more: Vec<String>,
     #[command(flatten)]
     pub(super) namespace: TrafficSourceArgs,
     /// Carry out the moves in this file, saved from `longhaul place --kube --json`
@@ -109,12 +108,15 @@ pub(in crate::cli) struct MoveArgs {
     pub(super) recommendation: Option<PathBuf>,
     /// Check the moves and show what they would interrupt or discard, without moving anything
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
+    /// Move nothing unless the present traffic and delays show that no edge gets longer
+    #[arg(long, conflicts_with = "allow_trade_offs")]
+    no_trade_offs: bool,
     #[command(flatten)]
-    probes: MoveProbeArgs,
+    pub(super) probes: MoveProbeArgs,
     /// Move a pod back to undo an earlier move, even if the Deployment is not ready, is scaling or
     /// is rolling out
-    #[arg(long, requires = "workload", conflicts_with_all = ["probe", "recommendation"], conflicts_with_all = RECOMMENDING)]
+    #[arg(long, requires = "workload", conflicts_with_all = ["probe", "recommendation"], conflicts_with_all = RECOMMENDING, conflicts_with_all = CHECKING)]
     pub(super) rollback: bool,
     /// Type of node affinity that puts the new pod on the target node; `required` guarantees the
     /// node, but may preempt other pods
@@ -124,11 +126,11 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(long, value_name = "DURATION", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
     timeout: Option<Span>,
     #[command(flatten)]
-    goal: ObjectiveArgs,
+    pub(super) goal: ObjectiveArgs,
     /// Read the traffic from this file, written by `longhaul traffic --output`, instead of
     /// observing it
     #[arg(long, short, value_name = "FILE")]
-    traffic: Option<PathBuf>,
+    pub(super) traffic: Option<PathBuf>,
     /// Matrix of one-way delays to use instead of the measured ones
     #[arg(
         long = "matrix",
@@ -171,6 +173,8 @@ pub(super) struct MovePlan {
     is_withheld: bool,
     /// The delays of `--matrix`.
     matrix: Option<DelayMatrix>,
+    pub(super) ignored: IgnoredCallers,
+    pub(super) trade_offs: TradeOffPolicy,
 }
 
 impl MoveArgs {
@@ -191,67 +195,80 @@ impl MoveArgs {
         }
     }
 
+    /// Completes `plan` with recommended moves. If they were `safe`, they must still be.
     fn recommended(
         &self,
-        namespace: String,
+        plan: MovePlan,
         moves: &[RecommendedMove],
         unit: &str,
-        gain_range: Option<[f64; 2]>,
+        is_safe: bool,
     ) -> MovePlan {
         let specs = moves.iter().map(|step| MoveSpec {
             pod: step.pod.clone(),
             ..self.spec(&step.workload, &step.from, &step.to)
         });
-        MovePlan {
-            namespace,
+        let mut plan = MovePlan {
             moves: specs.collect(),
-            gains_ms: moves
-                .iter()
-                .filter(|_| unit == "ms")
-                .map(|step| step.gain)
-                .collect(),
-            gain_range,
-            is_withheld: false,
-            matrix: None,
+            ..plan
+        };
+        if unit == "ms" {
+            plan.gains_ms = moves.iter().map(|step| step.gain).collect();
         }
+        if is_safe && !self.goal.allow_trade_offs && !self.no_trade_offs {
+            plan.trade_offs = TradeOffPolicy::StopIfFound;
+        }
+        plan
     }
 
-    fn plan(&self, kubectl: &Kubectl, out: &mut dyn Write) -> anyhow::Result<MovePlan> {
-        let is_given = self.recommendation.is_some() || self.workload.is_some();
-        anyhow::ensure!(
-            !is_given || self.namespace.prometheus.is_none() || self.probes.wants_verdict(),
-            "--prometheus has no effect on given moves, unless they are judged; add --probe or --judge"
-        );
-        if let Some(file) = &self.recommendation {
-            let saved = SavedRecommendation::parse(read_text(file)?.as_bytes())
-                .with_context(|| format!("cannot use {}", shown_path(file)))?;
-            anyhow::ensure!(
-                self.namespace
-                    .namespace
-                    .as_ref()
-                    .is_none_or(|given| *given == saved.namespace),
-                "the recommendation in {} is for the namespace {}; remove --namespace",
-                shown_path(file),
-                saved.namespace
-            );
-            if saved.moves.is_empty() {
-                writeln!(out, "No moves are recommended.")?;
-            }
-            return Ok(self.recommended(
-                saved.namespace,
-                &saved.moves,
-                &saved.unit,
-                saved.gain_range,
-            ));
-        }
-        let mut plan = MovePlan {
-            namespace: self.namespace.namespace(kubectl)?,
+    /// Returns a plan without moves.
+    fn empty_plan(&self, namespace: String) -> anyhow::Result<MovePlan> {
+        let matrix = self.delays.as_deref().map(|file| self.split.load(file));
+        Ok(MovePlan {
+            namespace,
             moves: Vec::new(),
             gains_ms: Vec::new(),
             gain_range: None,
             is_withheld: false,
-            matrix: None,
-        };
+            matrix: matrix.transpose()?,
+            ignored: self.goal.ignored(),
+            trade_offs: if self.no_trade_offs {
+                TradeOffPolicy::Forbid
+            } else {
+                TradeOffPolicy::Allow
+            },
+        })
+    }
+
+    fn saved_plan(&self, file: &Path, out: &mut dyn Write) -> anyhow::Result<MovePlan> {
+        let saved = SavedRecommendation::parse(read_text(file)?.as_bytes())
+            .with_context(|| format!("cannot use {}", shown_path(file)))?;
+        anyhow::ensure!(
+            self.namespace
+                .namespace
+                .as_ref()
+                .is_none_or(|given| *given == saved.namespace),
+            "the recommendation in {} is for the namespace {}; remove --namespace",
+            shown_path(file),
+            saved.namespace
+        );
+        if saved.moves.is_empty() {
+            writeln!(out, "No moves are recommended.")?;
+        }
+
+        let mut plan = self.empty_plan(saved.namespace)?;
+        plan.gain_range = saved.gain_range;
+        if plan.ignored == IgnoredCallers::default() {
+            plan.ignored = saved.ignored;
+        }
+        Ok(self.recommended(plan, &saved.moves, &saved.unit, saved.safe))
+    }
+
+    fn plan(&self, kubectl: &Kubectl, out: &mut dyn Write) -> anyhow::Result<MovePlan> {
+        if let Some(file) = &self.recommendation {
+            return self.saved_plan(file, out);
+        }
+
+        let mut plan = self.empty_plan(self.namespace.namespace(kubectl)?)?;
         if self.delays.is_none() {
             self.split.check_selection_used()?;
         }
@@ -271,18 +288,14 @@ impl MoveArgs {
         let options = Options {
             goal: &self.goal,
             traffic: self.traffic.as_deref(),
-            delays: self
-                .delays
-                .as_deref()
-                .map(|file| self.split.load(file))
-                .transpose()?,
+            delays: plan.matrix.clone(),
+            delays_file: self.delays.as_deref(),
             policy: &self.policy,
             placer: place::placer(&self.policy, &self.set, self.seed)?,
             max_moves: self.max_moves,
             within: self.within,
             is_rollout: false,
         };
-        let matrix = options.delays.clone();
         let advice = PlacementAdvice::new(&self.namespace, kubectl, options)?;
         advice.print(out)?;
         let found = &advice.recommendation;
@@ -296,75 +309,10 @@ impl MoveArgs {
             plan.is_withheld = true;
             return Ok(plan);
         }
-        Ok(MovePlan {
-            matrix,
-            ..self.recommended(
-                plan.namespace,
-                &found.moves,
-                found.unit.symbol(),
-                Some([found.gain.low, found.gain.high]),
-            )
-        })
-    }
 
-    fn check(&self, kubectl: &Kubectl, plan: &MovePlan) -> anyhow::Result<Vec<PreflightResult>> {
-        if plan.moves.is_empty() {
-            return Ok(Vec::new());
-        }
-        match client::check_installed(kubectl, &plan.namespace) {
-            Err(error) if self.dry_run => print_note(&error.to_string()),
-            result => result?,
-        }
-        match ClusterSnapshot::read(kubectl, &plan.namespace) {
-            // The right to create a `PodMove` is enough for a plain move.
-            Err(ApiError::Forbidden(_))
-                if self.workload.is_some() && !self.dry_run && !self.probes.wants_verdict() =>
-            {
-                print_note(
-                    "cannot show which data the move discards; that requires the role \
-                     longhaul-observer",
-                );
-                Ok(plan
-                    .moves
-                    .iter()
-                    .map(|_| PreflightResult::default())
-                    .collect())
-            }
-            snapshot => {
-                let snapshot = snapshot?;
-                // The output says so if the connections could not be counted.
-                let mut traffic = (!self.rollback)
-                    .then(|| observe(kubectl, None, &snapshot, 2 * WINDOW, None).ok())
-                    .flatten();
-                if let Some(traffic) = &mut traffic {
-                    traffic.resolve(&snapshot);
-                    let safety = client::assess(
-                        &snapshot,
-                        traffic,
-                        plan.delays(kubectl).as_ref(),
-                        &plan.moves,
-                    );
-                    if !safety.is_safe() {
-                        print_note(&safety.to_string());
-                        if self.probes.wants_verdict() && self.probes.queries().latency.is_none() {
-                            print_note(
-                                "without --latency-query, harm may go unseen, and the verdict is \
-                                 at best Inconclusive",
-                            );
-                        }
-                    }
-                }
-                Ok(client::check(snapshot, traffic.as_ref(), &plan.moves))
-            }
-        }
-    }
-
-    /// Returns `true` if a check ends the command. Other refusals are left to the rescheduler,
-    /// which waits for earlier moves and for pods that are starting.
-    fn is_stopped_by(&self, check: &PreflightResult) -> bool {
-        self.dry_run
-            || !check.consents.is_empty()
-            || ((self.recommendation.is_some() || !self.more.is_empty()) && check.refusal.is_some())
+        plan.gain_range = Some(found.gain.range());
+        let is_safe = found.safety().is_safe();
+        Ok(self.recommended(plan, &found.moves, found.unit.symbol(), is_safe))
     }
 
     fn carry_out(
@@ -390,13 +338,10 @@ impl MoveArgs {
         let sensors = BatchSensors {
             probes: probes.iter().map(ExternalProbe::series).collect(),
             traffic: &|snapshot, window, sent| {
-                observe(
-                    kubectl,
-                    prometheus.as_ref(),
-                    snapshot,
-                    window,
-                    (!probes.is_empty()).then_some(sent),
-                )
+                let sent = (!probes.is_empty()).then_some(sent);
+                let mut traffic = observe(kubectl, prometheus.as_ref(), snapshot, window, sent)?;
+                traffic.ignore_callers(snapshot, &plan.ignored);
+                Ok(traffic)
             },
             metrics: &|window| {
                 self.probes
@@ -408,6 +353,8 @@ impl MoveArgs {
                 .wants_verdict()
                 .then(|| plan.delays(kubectl))
                 .flatten(),
+            pinned: &self.goal.pin,
+            trade_offs: plan.trade_offs,
             window: if prometheus.is_some() {
                 PROMETHEUS_WINDOW
             } else {
@@ -429,7 +376,7 @@ impl MoveArgs {
 }
 
 impl MovePlan {
-    fn delays(&self, kubectl: &Kubectl) -> Option<DelayMatrix> {
+    pub(super) fn delays(&self, kubectl: &Kubectl) -> Option<DelayMatrix> {
         self.matrix.clone().or_else(|| {
             measured_delays(kubectl).unwrap_or_else(|error| {
                 print_note(&format!("cannot tell whether an edge gets longer: {error}"));
@@ -457,8 +404,12 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     let kubectl = args.namespace.kubectl()?;
     let mut text = args.json.text(out);
     let plan = args.plan(&kubectl, &mut text)?;
-    let checks = args.check(&kubectl, &plan)?;
-    let report = if checks.iter().any(|check| args.is_stopped_by(check)) {
+    let (checks, trade_off) = args.check(&kubectl, &plan)?;
+    let report = if let Some(why) = trade_off {
+        let mut report = BatchReport::default();
+        report.refuse(&plan.moves, why);
+        report
+    } else if checks.iter().any(|check| args.is_stopped_by(check)) {
         args.print_checks(&plan, &checks, &mut text)?
     } else {
         args.carry_out(&kubectl, &plan, &checks, &mut text)?
@@ -479,7 +430,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     args.json
         .write(|| output_formatting::to_json(formats::MOVES, document))?;
     let is_complete = if args.dry_run {
-        checks.iter().all(|check| check.refusal.is_none())
+        checks.iter().all(|check| check.refusal.is_none()) && report.trade_off.is_none()
     } else {
         done(&report).count() == plan.moves.len()
     };

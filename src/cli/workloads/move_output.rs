@@ -2,7 +2,9 @@
 
 use std::io::Write;
 
-use longhaul_rescheduler::moves::client::{BatchOutcome, BatchReport, MoveRecord, PreflightResult};
+use longhaul_rescheduler::moves::client::{
+    BatchOutcome, BatchReport, MoveRecord, PreflightResult, TradeOffPolicy,
+};
 use longhaul_rescheduler::moves::{MoveImpact, Phase, client};
 
 use super::move_command::{MoveArgs, MovePlan, done};
@@ -95,6 +97,21 @@ impl MoveArgs {
         out: &mut dyn Write,
     ) -> std::io::Result<()> {
         let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
+        if let Some(why) = &report.trade_off {
+            let consent = match plan.trade_offs {
+                TradeOffPolicy::Forbid => "leave out --no-trade-offs",
+                _ => "add --allow-trade-offs",
+            };
+            writeln!(
+                out,
+                "{}",
+                hanging("Nothing was moved, as ", why, 2, COLUMNS)
+            )?;
+            return writeln!(
+                out,
+                "Run `longhaul place --kube` again, or {consent} to move anyway."
+            );
+        }
         if let Some(evaluation) = &report.evaluation {
             writeln!(out)?;
             if let Some(measured) = evaluation

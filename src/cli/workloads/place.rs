@@ -13,7 +13,7 @@ use longhaul_rescheduler::recommend::{
     AffinityPatch, CostObjective, MoveRestrictions, RecommendError, Recommendation,
     RecommendationRequest, is_safe_by_default, possible, recommend,
 };
-use longhaul_rescheduler::traffic::TrafficGraph;
+use longhaul_rescheduler::traffic::{CallerPattern, IgnoredCallers, TrafficGraph};
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
 
 use super::recommendation_output::print_warning;
@@ -45,22 +45,68 @@ pub(in crate::cli) struct ObjectiveArgs {
     by: CostObjective,
     /// Comma-separated workloads that must not move, such as the front end
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
-    pin: Vec<String>,
-    /// Also recommend moves that lengthen an edge, which can make some requests slower
+    pub(super) pin: Vec<String>,
+    /// Also choose moves that lengthen an edge, which can make some requests slower
     #[arg(long)]
-    allow_trade_offs: bool,
+    pub(super) allow_trade_offs: bool,
+    /// Leave out the calls of these workloads or namespaces, such as cron,backup/
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    ignore_callers: Vec<CallerPattern>,
+    /// Count the calls of metrics collectors, such as Prometheus, which are left out by default
+    #[arg(long)]
+    count_collectors: bool,
+}
+
+impl ObjectiveArgs {
+    pub(super) fn ignored(&self) -> IgnoredCallers {
+        IgnoredCallers {
+            ignore_callers: self.ignore_callers.clone(),
+            count_collectors: self.count_collectors,
+        }
+    }
 }
 
 pub(in crate::cli) struct Options<'a> {
     pub(in crate::cli) goal: &'a ObjectiveArgs,
     pub(in crate::cli) traffic: Option<&'a Path>,
     pub(in crate::cli) delays: Option<DelayMatrix>,
+    /// The file from which `delays` were read.
+    pub(in crate::cli) delays_file: Option<&'a Path>,
     pub(in crate::cli) policy: &'a str,
     pub(in crate::cli) placer: Box<dyn Placer>,
     pub(in crate::cli) max_moves: Option<usize>,
     pub(in crate::cli) within: Option<Span>,
     /// True if the pods will move by their Deployments' own rollouts.
     pub(in crate::cli) is_rollout: bool,
+}
+
+impl Options<'_> {
+    /// Returns the options with which `move` checks the moves on the same data, each after a space.
+    fn as_flags(&self) -> String {
+        let goal = self.goal;
+        let callers: Vec<String> = goal
+            .ignore_callers
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let [traffic, matrix] = [self.traffic, self.delays_file]
+            .map(|file| file.map_or_else(String::new, |file| file.display().to_string()));
+        let values = [
+            ("traffic", traffic),
+            ("matrix", matrix),
+            ("pin", goal.pin.join(",")),
+            ("ignore-callers", callers.join(",")),
+        ];
+
+        let mut flags = vec![String::new()];
+        for (name, value) in values.iter().filter(|(_, value)| !value.is_empty()) {
+            flags.push(format!("--{name} {}", quoted(value)));
+        }
+        if goal.count_collectors {
+            flags.push("--count-collectors".to_owned());
+        }
+        flags.join(" ")
+    }
 }
 
 pub(in crate::cli) struct Outputs<'a> {
@@ -75,6 +121,7 @@ pub(in crate::cli) struct Outputs<'a> {
 pub(super) struct PlacementAdvice {
     pub(super) snapshot: ClusterSnapshot,
     pub(super) traffic: TrafficGraph,
+    pub(super) ignored: IgnoredCallers,
     delays: Option<DelayMatrix>,
     pub(super) recommendation: Recommendation,
     /// A better plan that needs blocked moves.
@@ -97,6 +144,7 @@ pub(in crate::cli) fn run(
             shown_path(folder)
         );
     }
+    let flags = args.as_source_flags()? + &options.as_flags();
     let advice = PlacementAdvice::new(args, &args.kubectl()?, options)?;
     let found = &advice.recommendation;
     if let Some((folder, patch)) = outputs.patch.zip(advice.patch.as_ref()) {
@@ -126,7 +174,7 @@ pub(in crate::cli) fn run(
         advice.print_stays(outputs.explain, out)?;
         match outputs.patch.zip(advice.patch.as_ref()) {
             Some((folder, patch)) => print_patch(patch, folder, out)?,
-            None => print_commands(&advice, args, outputs.save, out)?,
+            None => print_commands(&advice, args, &flags, outputs.save, out)?,
         }
     }
     if let Some(folder) = outputs.save {
@@ -176,6 +224,7 @@ fn print_patch(patch: &AffinityPatch, folder: &Path, out: &mut dyn Write) -> std
 fn print_commands(
     advice: &PlacementAdvice,
     args: &TrafficSourceArgs,
+    data_flags: &str,
     saved: Option<&Path>,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -198,7 +247,10 @@ fn print_commands(
         .map_or("--judge".to_owned(), |service| {
             format!("--probe {}/", service.metadata.name)
         });
-    probe.push_str(&args.as_prometheus_flags()?);
+    if found.safety().is_safe() {
+        probe.push_str(" --no-trade-offs");
+    }
+    probe.push_str(data_flags);
     let command = format!(
         "longhaul move {}",
         args.as_flags(&advice.snapshot.namespace)
@@ -258,12 +310,14 @@ impl PlacementAdvice {
             by,
             pin,
             allow_trade_offs,
+            ..
         } = options.goal;
         let follows_rule = is_safe_by_default(*by, options.policy);
         if *allow_trade_offs && !follows_rule {
             print_note("--allow-trade-offs has no effect: this cost or policy always allows them");
         }
-        let (snapshot, traffic) = args.observe(kubectl, options.traffic)?;
+        let ignored = options.goal.ignored();
+        let (snapshot, traffic) = args.observe(kubectl, options.traffic, &ignored)?;
         traffic.notes.iter().for_each(|note| print_note(note));
         let workloads = snapshot.workloads();
         if let Some(name) = pin.iter().find(|name| !workloads.contains_key(*name)) {
@@ -316,6 +370,7 @@ impl PlacementAdvice {
             possible,
             snapshot,
             traffic,
+            ignored,
             delays,
             recommendation,
         })

@@ -260,6 +260,8 @@ impl PlacementAdvice {
             "lengthened": lengthened(found),
             "safe": found.safety().is_safe(),
             "tradeOff": trade_off,
+            "ignoreCallers": self.ignored.ignore_callers,
+            "countCollectors": self.ignored.count_collectors,
             "accompanying": self.accompanying().map(|(step, _)| step).collect::<Vec<_>>(),
             "responseMs": found.response_ms,
             "patch": self.patch.as_ref().map(|patch| json!({"nodes": patch.nodes, "warnings": patch.warnings})),
@@ -340,6 +342,12 @@ fn print_moves(found: &Recommendation, is_rollout: bool, out: &mut dyn Write) ->
     }
     if found.moves.len() > 1 {
         writeln!(out, "Each gain assumes that the moves above it were made.")?;
+    }
+    if found.is_mean {
+        writeln!(
+            out,
+            "These are means over all replicas; a connection that stays with one may see more or less."
+        )?;
     }
     if matches!(found.unit, CostUnit::PerRequest(_)) {
         writeln!(

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Args;
 use comfy_table::CellAlignment;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
-use longhaul_rescheduler::traffic::{TrafficEdge, TrafficEndpoint, TrafficGraph};
+use longhaul_rescheduler::traffic::{IgnoredCallers, TrafficEdge, TrafficEndpoint, TrafficGraph};
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
 use serde_json::{Value, json};
 
@@ -100,7 +100,11 @@ fn observe(args: &TrafficSourceArgs) -> anyhow::Result<(String, TrafficGraph, Wo
         args.has_cluster() || args.prometheus.is_some(),
         "a source of traffic is required: use --kube or --prometheus http://HOST:9090"
     );
-    let (snapshot, traffic) = args.observe(&kubectl, None)?;
+    let none = IgnoredCallers {
+        count_collectors: true,
+        ..IgnoredCallers::default()
+    };
+    let (snapshot, traffic) = args.observe(&kubectl, None, &none)?;
     // Ignore errors: the delays only add one column, and reading them needs an extra permission.
     let delays = measured_delays(&kubectl).unwrap_or_default();
     let locations = WorkloadLocations::new(&snapshot, &traffic, delays);

@@ -11,8 +11,14 @@ use longhaul_core::units::Span;
 use longhaul_testbed::port::DelayExpiry;
 
 /// Returns an object's spec with any relative `duration` converted to an absolute `expires` time.
+/// A timeline without a start gets the creation of the object.
 pub(crate) fn resolved_spec(object: &Value) -> Result<Value, SpecError> {
     let mut spec = object["spec"].clone();
+    if let Some(timeline) = spec.get_mut("timeline").and_then(Value::as_object_mut) {
+        let created = &object["metadata"]["creationTimestamp"];
+        timeline.entry("start").or_insert_with(|| created.clone());
+    }
+
     let Some(duration) = spec
         .as_object_mut()
         .and_then(|spec| spec.remove("duration"))

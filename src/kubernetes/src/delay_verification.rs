@@ -12,6 +12,9 @@ const MAX_PEERS: usize = 3;
 /// own latency.
 const MIN_DELAY: Delay = Delay::from_millis(1);
 
+/// The reason of a verification that has no delay to confirm.
+pub(crate) const NOTHING_TO_PROVE: &str = "NothingToProve";
+
 /// A delayed peer to be pinged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PingTarget {
@@ -73,7 +76,7 @@ pub(crate) fn judge(
     if targets.is_empty() {
         return finding(
             "Unknown",
-            "NothingToProve",
+            NOTHING_TO_PROVE,
             format!("there is nothing to verify: no path is delayed by {MIN_DELAY} or more"),
         );
     }

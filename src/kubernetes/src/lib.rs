@@ -33,12 +33,15 @@ mod metrics;
 mod node_delays;
 mod node_latencies;
 mod node_measurement;
+mod node_timeline;
 mod peer_selection;
 mod pod_delays;
 mod pod_delays_state;
 mod pod_delays_validation;
 mod pod_discovery;
 mod pod_networks;
+#[doc(hidden)]
+pub mod pod_options;
 #[cfg(feature = "cluster")]
 mod pod_start_sync;
 #[cfg(feature = "cluster")]
@@ -53,6 +56,7 @@ pub mod scheduler_extender;
 #[cfg(test)]
 mod schema_tests;
 mod serde_units;
+mod service_ports;
 mod spec_parsing;
 #[doc(hidden)]
 pub mod testbeds;
@@ -75,6 +79,7 @@ pub use node_latencies::{
     CONFIG_MAP, Condition, GROUP, KIND, KubernetesObject, LatenciesObject, Metadata,
     NodeLatenciesSpec, NodeLatenciesStatus, PLURAL, PathLatency, Peer, VERSION, read_row,
 };
+pub use node_timeline::NodeTimeline;
 #[allow(deprecated)]
 pub use peer_selection::MAX_WHOLE;
 pub use peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};

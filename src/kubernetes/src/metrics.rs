@@ -1,6 +1,6 @@
 //! Prometheus metrics, by default with one series per node or pair of zones. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,8 +13,9 @@ use prometheus_client::registry::{Registry, Unit};
 use serde_json::Value;
 
 use super::delay_lifetime::instant;
+use super::delay_verification::NOTHING_TO_PROVE;
 use super::latency_matrix::ClusterLatencies;
-use super::node_delays::NodeDelaysObject;
+use super::node_delays::{NodeDelaysStatus, UnvalidatedNodeDelays};
 use super::node_latencies::LatenciesObject;
 use super::pod_delays_state::PodDelaysState;
 use super::pod_delays_validation::ValidatedPodDelays;
@@ -35,7 +36,9 @@ pub(crate) struct MetricsInput<'a> {
     /// Zones of the nodes.
     pub zones: &'a NodeLabels,
     /// The `NodeDelays` objects.
-    pub delays: &'a [NodeDelaysObject],
+    pub delays: &'a [UnvalidatedNodeDelays],
+    /// The nodes that lack the object that they should have.
+    pub undelayed: &'a BTreeSet<String>,
     /// The `PodDelays` objects of all namespaces.
     pub pod_delays: &'a [Value],
     /// True if a series is exported for each pair of nodes.
@@ -49,7 +52,7 @@ pub(crate) fn metrics(input: &MetricsInput<'_>) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("longhaul");
     nodes(&mut registry, input);
     latencies(&mut registry, input);
-    delays(&mut registry, input.delays, input.now);
+    delays(&mut registry, input);
     pod_delays(&mut registry, input.pod_delays, input.now);
     let mut text = String::new();
     encode(&mut text, &registry)?;
@@ -141,31 +144,52 @@ fn latencies(registry: &mut Registry, input: &MetricsInput<'_>) {
 
 /// Registers the `NodeDelays` metrics. Expired and suspended objects have no series, as they are
 /// not expected to be effective.
-fn delays(registry: &mut Registry, all: &[NodeDelaysObject], now: SystemTime) {
-    let help = "1 if pings confirm the node's delays, otherwise 0";
+fn delays(registry: &mut Registry, input: &MetricsInput<'_>) {
+    let help = "1 if pings confirm the node's delays, 0 if it should have delays and may lack them";
     let effective = series(registry, "delays_effective", help);
+    let help = "Step of the node's timeline that is in force, counted from 1";
+    let steps = series(registry, "delays_step", help);
     let expires = seconds(
         registry,
         "delays_expire_timestamp",
         "Time at which the node's delays expire",
     );
-    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    for object in all {
-        let end = object.spec.expires.as_deref().and_then(timestamp);
-        if object.spec.suspend || end.is_some_and(|end| end <= now.as_secs_f64()) {
-            continue;
+
+    for name in input.undelayed {
+        set(&effective, [("node", name)], 0.0);
+    }
+    for object in input
+        .delays
+        .iter()
+        .filter(|object| object.is_active(input.now))
+    {
+        let labels = [("node", object.metadata.name.as_str())];
+        // A killed agent leaves its last status behind.
+        let status = object.status.as_ref().filter(|status| {
+            let valid_until = status.valid_until.as_deref().and_then(instant);
+            valid_until.is_none_or(|valid_until| valid_until > input.now)
+        });
+        set(
+            &effective,
+            labels,
+            f64::from(status.is_some_and(is_effective)),
+        );
+        if let Some(step) = status.and_then(|status| status.step) {
+            set(&steps, labels, step as f64);
         }
-        let name = &object.metadata.name;
-        let is_effective = object
-            .status
-            .iter()
-            .flat_map(|status| &status.conditions)
-            .any(|condition| condition.kind == "Effective" && condition.status == "True");
-        set(&effective, [("node", name)], f64::from(is_effective));
-        if let Some(end) = end {
-            set(&expires, [("node", name)], end);
+        if let Ok(spec) = &object.spec
+            && let Some(end) = spec.expires.as_deref().and_then(timestamp)
+        {
+            set(&expires, labels, end);
         }
     }
+}
+
+fn is_effective(status: &NodeDelaysStatus) -> bool {
+    status.conditions.iter().any(|condition| {
+        condition.kind == "Effective"
+            && (condition.status == "True" || condition.reason == NOTHING_TO_PROVE)
+    })
 }
 
 /// Registers the `PodDelays` metrics. Expired and suspended objects have no series.
@@ -246,11 +270,13 @@ mod tests {
             ("n2", json!({"expires": "2026-12-22T12:00:00Z"})),
             ("expired", json!({"expires": "2026-12-22T10:00:00Z"})),
             ("suspended", json!({"permanent": true, "suspend": true})),
+            ("killed", json!({"permanent": true})),
         ]
         .map(|(name, spec)| {
             let condition = json!({"type": "Effective", "status": "True", "reason": "x", "lastTransitionTime": "x"});
-            let status = json!({"conditions": [condition]});
-            longhaul_core::json::from_value(json!({"metadata": {"name": name}, "spec": spec, "status": status}))
+            let valid_until = format!("2026-12-22T10:0{}:00Z", if name == "killed" { 4 } else { 6 });
+            let status = json!({"conditions": [condition], "step": 2, "validUntil": valid_until});
+            UnvalidatedNodeDelays::read(json!({"metadata": {"name": name}, "spec": spec, "status": status}))
                 .unwrap()
         });
         let zones = [("n\"1", "a"), ("n2", "b")];
@@ -262,6 +288,7 @@ mod tests {
                     .map(|(node, zone)| (node.to_owned(), zone.to_owned()))
                     .into(),
                 delays: &delays,
+                undelayed: &["new".to_owned()].into(),
                 pod_delays: &[],
                 with_pairs,
                 now,
@@ -275,6 +302,9 @@ mod tests {
             "longhaul_lost_probes{node=\"n2\"} 1.0",
             "longhaul_zone_delay_seconds{from=\"a\",to=\"b\"} 0.004",
             "longhaul_delays_effective{node=\"n2\"} 1.0",
+            "longhaul_delays_effective{node=\"new\"} 0.0",
+            "longhaul_delays_effective{node=\"killed\"} 0.0",
+            "longhaul_delays_step{node=\"n2\"} 2.0",
             "longhaul_delays_expire_timestamp_seconds{node=\"n2\"} 1797940800.0",
         ] {
             assert!(few.lines().any(|actual| actual == line), "{line}\n{few}");

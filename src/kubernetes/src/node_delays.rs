@@ -8,9 +8,11 @@ use serde_json::Value;
 
 use super::delay_lifetime::{end, resolved_spec};
 use super::node_latencies::{Condition, KubernetesObject, Metadata};
+use super::node_timeline::{NodeTimeline, row_at};
 use super::serde_units;
 use super::spec_parsing::{MAX_PATHS, SpecError, parse_spec};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
+use longhaul_rescheduler::cluster::Node;
 use longhaul_shaping::{
     BackendChoice, CorrelatedProbability, Impairment, ImpairmentError, LossModel, PacketSelector,
     RowPath,
@@ -20,6 +22,9 @@ use longhaul_shaping::{
 pub const DELAYS_KIND: &str = "NodeDelays";
 /// Plural resource name of the kind, as used in API paths.
 pub const DELAYS_PLURAL: &str = "nodedelays";
+
+/// The annotation with the label selector of the nodes that should all have an object.
+pub(crate) const SELECTOR_ANNOTATION: &str = "longhaul.dev/selector";
 
 /// Delays of the packets that a node sends.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -58,6 +63,9 @@ pub struct NodeDelaysSpec {
     /// impairments that paths cannot express.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub row: Option<longhaul_shaping::Row>,
+    /// Alternative to `paths` and `row`: delays that change over time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<NodeTimeline>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +111,14 @@ pub struct NodeDelaysStatus {
     pub backend: Option<String>,
     #[serde(default)]
     pub paths: usize,
+    /// The step of the timeline that is in force, counted from 1.
+    #[serde(default)]
+    pub step: Option<usize>,
+    #[serde(default)]
+    pub step_name: Option<String>,
+    /// The time, RFC 3339, before which an agent that applies the delays renews this status.
+    #[serde(default)]
+    pub valid_until: Option<String>,
     /// The status conditions `Accepted`, `Applied`, `Effective` and `Interrupted`.
     #[serde(default)]
     pub conditions: Vec<Condition>,
@@ -140,6 +156,24 @@ impl UnvalidatedNodeDelays {
         >(object)?);
         Ok(Self { spec, ..declared })
     }
+
+    /// Returns `true` if the object is neither expired nor suspended. An invalid one is active.
+    pub(crate) fn is_active(&self, now: SystemTime) -> bool {
+        let task = self.spec.as_ref().map(|spec| spec.task(now));
+        !matches!(
+            task,
+            Ok(Ok(ValidatedSpec::Expired | ValidatedSpec::Suspended))
+        )
+    }
+}
+
+/// Returns `true` if the agent cannot run on a node, because of a custom taint or because it runs
+/// Windows.
+pub(crate) fn repels_agents(node: &Node) -> bool {
+    node.metadata.label("kubernetes.io/os") == Some("windows")
+        || node.taints().iter().any(|taint| {
+            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
+        })
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -196,7 +230,10 @@ impl NodeDelaysSpec {
     /// Validates the spec and returns what the node must do at time `now`.
     pub fn task(&self, now: SystemTime) -> Result<ValidatedSpec, SpecError> {
         let until = end(self.expires.as_deref(), self.permanent)?;
-        let row = self.to_row()?;
+        let row = match self.replay()? {
+            Some(replay) => row_at(&replay, now)?,
+            None => self.to_row()?,
+        };
         Ok(match until {
             Some(until) if until <= now => ValidatedSpec::Expired,
             _ if self.suspend => ValidatedSpec::Suspended,
@@ -214,17 +251,10 @@ impl NodeDelaysSpec {
         if self.paths.len() > MAX_PATHS {
             return Err(SpecError::TooMany(self.paths.len()));
         }
-        let mut paths = Vec::new();
-        for (number, path) in (1..).zip(&self.paths) {
-            let impairment = path.impairment(number).map_err(|cause| SpecError::Path {
-                to: path.to.clone(),
-                cause,
-            })?;
-            paths.push(RowPath {
-                selectors: path.selectors.clone(),
-                impairment,
-            });
-        }
+        let paths = (1..)
+            .zip(&self.paths)
+            .map(|(number, path)| path.to_row_path(number))
+            .collect::<Result<_, _>>()?;
         Ok(longhaul_shaping::Row {
             paths,
             exclusions: self.except.clone(),
@@ -234,10 +264,18 @@ impl NodeDelaysSpec {
 }
 
 impl Path {
-    /// Builds the path's impairment. `number` identifies the path, so that each path gets its own
-    /// random number stream and rate limiter.
-    fn impairment(&self, number: u16) -> Result<Impairment, ImpairmentError> {
-        path_impairment(self.delay, self.jitter, self.loss, self.rate, number)
+    /// Validates the path. `number` identifies it, so that each path gets its own random number
+    /// stream and rate limiter.
+    pub(crate) fn to_row_path(&self, number: u16) -> Result<RowPath, SpecError> {
+        let impairment = path_impairment(self.delay, self.jitter, self.loss, self.rate, number)
+            .map_err(|cause| SpecError::Path {
+                to: self.to.clone(),
+                cause,
+            })?;
+        Ok(RowPath {
+            selectors: self.selectors.clone(),
+            impairment,
+        })
     }
 }
 

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::node_operations::failure_of;
 use super::{OperationError, Testbed, TestbedError, nanos};
-use longhaul_agent::protocol::{ReplayRequest, ReplayState, ReplayStep, Request, Response};
+use longhaul_agent::protocol::{
+    ReplayRequest, ReplayResumption, ReplayState, ReplayStep, Request, Response,
+};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::NodeClocks;
@@ -75,28 +77,11 @@ impl dyn Testbed + '_ {
         backends: &[BackendChoice],
     ) -> Result<Vec<ReplayAcceptance>, OperationError> {
         self.check_size(timeline.names().len())?;
-        let requests = (0..self.nodes().len()).map(|from| {
-            let mut changes = timeline.row_changes(self.nodes(), from).peekable();
-            if *rules != Rules::default()
-                && let Some(RowChange::Whole(row)) = changes.peek_mut()
-            {
-                row.rules = Some(rules.for_replay(scope, from).into());
-            }
-            let steps = timeline.steps().iter().zip(changes);
-            let order = ReplayRequest {
-                name: name.to_owned(),
-                steps: steps
-                    .map(|(step, change)| ReplayStep {
-                        at: step.at,
-                        name: step.name.clone(),
-                        change,
-                    })
-                    .collect(),
-                pace: timeline.pace(),
-                backend: backends.get(from).copied().unwrap_or_default(),
-            };
-            (from, Request::Replay(order))
-        });
+        let requests = self
+            .replay_requests(rules, scope, name, timeline, backends)
+            .into_iter()
+            .map(Request::Replay)
+            .enumerate();
         let accepted = self.ask_some(requests.collect(), |response| match response {
             Response::Replaying {
                 backend,
@@ -111,6 +96,63 @@ impl dyn Testbed + '_ {
         });
         // Nodes that accepted must not keep the timeline for a later start.
         self.all_or_none(accepted)
+    }
+
+    /// Returns the part of a timeline that each node gets.
+    #[doc(hidden)]
+    pub fn replay_requests(
+        &self,
+        rules: &Rules,
+        scope: &NameScope,
+        name: &str,
+        timeline: &Timeline,
+        backends: &[BackendChoice],
+    ) -> Vec<ReplayRequest> {
+        let requests = (0..self.nodes().len()).map(|from| {
+            let mut changes = timeline.row_changes(self.nodes(), from).peekable();
+            if *rules != Rules::default()
+                && let Some(RowChange::Whole(row)) = changes.peek_mut()
+            {
+                row.rules = Some(rules.for_replay(scope, from).into());
+            }
+
+            let steps = timeline.steps().iter().zip(changes);
+            ReplayRequest {
+                name: name.to_owned(),
+                steps: steps
+                    .map(|(step, change)| ReplayStep {
+                        at: step.at,
+                        name: step.name.clone(),
+                        change,
+                    })
+                    .collect(),
+                pace: timeline.pace(),
+                backend: backends.get(from).copied().unwrap_or_default(),
+            }
+        });
+        requests.collect()
+    }
+
+    /// Has `node` validate a timeline that may have started already, and join it at its current
+    /// step. Returns the backend.
+    #[doc(hidden)]
+    pub fn join_replay(
+        &mut self,
+        node: NodeIndex,
+        replay: &ReplayResumption,
+    ) -> Result<Vec<Backend>, OperationError> {
+        let order = Request::Replay(replay.order.clone());
+        let backends = self.ask_some(vec![(node, order)], |response| match response {
+            Response::Replaying { backend, .. } => Ok(backend),
+            other => Err(other),
+        })?;
+
+        let take_up = Request::TakeUp(Box::new(replay.clone()));
+        self.ask_some(vec![(node, take_up)], |response| match response {
+            Response::Switched(_) => Ok(()),
+            other => Err(other),
+        })?;
+        Ok(backends)
     }
 
     /// Returns a start time that all nodes can meet with a wide margin, in nanoseconds since the

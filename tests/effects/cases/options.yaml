@@ -69,6 +69,8 @@ samples:
   - --fsync-cost=2ms
   - --env=NAME=value
   - --image=other:1
+  - --pull-secret=registry
+  - --tolerate=dedicated
   - --repetitions=3
   - --plot=out.svg
   - --to=json
@@ -422,6 +424,7 @@ subjects:
   - name: replay
     elsewhere:
       --for: acts on hosts; see tests/hosts
+      --objects --from-creation: acts once the cluster has answered
       --name: selects a lab, and is refused if there is none of that name
       --measure --output --interval --tolerance --ipv6 --line --lab --detach: needs a replay in real time; see tests
     samples:
@@ -559,7 +562,7 @@ subjects:
 
   - name: place
     elsewhere:
-      --prometheus --metrics --names --over --by --pin --allow-trade-offs --save --patch --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
+      --prometheus --metrics --names --over --by --pin --ignore-callers --count-collectors --allow-trade-offs --save --patch --prometheus-credentials --prometheus-cluster: acts once the cluster has answered; see tests
     samples:
       - --traffic=less.csv
       - --matrix=trade-heavy.csv
@@ -586,6 +589,8 @@ subjects:
       - --over=1m
       - --by=bytes
       - --pin=web
+      - --ignore-callers=cron
+      - --count-collectors
       - --allow-trade-offs
       - --save=saved
       - --patch=patch

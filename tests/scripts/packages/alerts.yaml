@@ -28,3 +28,15 @@ tests:
         exp_alerts:
           - exp_labels: {node: lossy}
             exp_annotations: {summary: Probes of node lossy have been lost in every measurement for half an hour.}
+  - interval: 10m
+    input_series:
+      - {series: 'longhaul_zone_delay_seconds{from="a",to="b"}', values: 0.005x50 0.040x10}
+      - {series: 'longhaul_zone_delay_seconds{from="a",to="c"}', values: 0.005x60}
+      - {series: 'longhaul_zone_delay_seconds{from="a",to="a"}', values: 0.0001x50 0.0005x10}
+    alert_rule_test:
+      - {eval_time: 400m, alertname: LonghaulZoneLatencyRising, exp_alerts: []}
+      - eval_time: 550m
+        alertname: LonghaulZoneLatencyRising
+        exp_alerts:
+          - exp_labels: {from: a, to: b}
+            exp_annotations: {summary: The delay from zone a to zone b is much longer than usual.}

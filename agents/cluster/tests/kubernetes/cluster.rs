@@ -356,10 +356,22 @@ impl Cluster {
         !kinds.is_empty()
     }
 
-    /// Kills the kubelet of a node and deletes the node.
-    pub(crate) fn remove_node(&self, number: usize) {
+    /// Kills all processes of a node, as a power failure does.
+    pub(crate) fn kill_node(&self, number: usize) {
         let process = fs::read_to_string(self.state.join(format!("n{number}.pid"))).unwrap();
         succeed(Command::new("kill").args(["-KILL", process.trim()]));
+    }
+
+    /// Kills the API server, which starts again after a second.
+    pub(crate) fn kill_api_server(&self) {
+        let keys = format!("kube-apiserver .*{}/keys", self.state.display());
+        let process = finish(Command::new("pgrep").args(["--full", &keys])).succeeded();
+        succeed(Command::new("kill").args(["-KILL", process.trim()]));
+    }
+
+    /// Kills the kubelet of a node and deletes the node.
+    pub(crate) fn remove_node(&self, number: usize) {
+        self.kill_node(number);
         self.kubectl(&format!("delete node n{number}"));
     }
 

@@ -22,5 +22,6 @@ mod safety;
 mod scheduler;
 mod shared;
 mod shop;
+mod timelines;
 mod trials;
 mod zones;

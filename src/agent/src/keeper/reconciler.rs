@@ -9,7 +9,7 @@ use super::{AgentDaemon, LeaseTime};
 use crate::heartbeat::HeartbeatStatus;
 use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::watchdog::WatchdogProcess;
-use crate::protocol::{ALL_INTERFACES, ReplayRequest, Request, Response};
+use crate::protocol::{ALL_INTERFACES, ReplayRequest, ReplayResumption, Request, Response};
 use crate::replay::now_ns;
 use crate::worker_restarts;
 
@@ -111,6 +111,12 @@ impl Reconciler {
         let replay = SavedReplay::new(order, start_ns, before);
         self.desired = Some(DesiredState::in_place(DesiredImpairments::Timeline(replay)));
         self.retry_at = None;
+    }
+
+    /// Records that the node has joined a timeline that started earlier.
+    pub(super) fn taken_up(&mut self, replay: ReplayResumption) {
+        self.accepted_timeline = Some(replay.order);
+        self.begun(replay.start_realtime_ns);
     }
 
     /// Records the end of a replay, if there was one. The impairments of its last applied step

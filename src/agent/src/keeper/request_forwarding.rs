@@ -7,10 +7,10 @@ use longhaul_core::log::{LogLine, OrLog, Verbosity};
 use super::saved_replay::continues_replay;
 use super::{AgentDaemon, LeaseTime};
 use crate::hold_request::HoldRequest;
-use crate::protocol::ReplayRequest;
 use crate::protocol::{
     CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
 };
+use crate::protocol::{ReplayRequest, ReplayResumption};
 use crate::request_failure::RequestFailure;
 use crate::session::request_id;
 
@@ -42,6 +42,8 @@ pub(super) enum RequestKind {
     Replay(Box<ReplayRequest>),
     /// Starts the most recently accepted timeline at this time.
     Begin(u64),
+    /// Joins a timeline that started earlier.
+    TakeUp(Box<ReplayResumption>),
     Stop,
     /// Queries the progress of a replay.
     Switches,
@@ -57,6 +59,7 @@ impl RequestKind {
             Request::Clear => Self::Clear,
             Request::Replay(order) => Self::Replay(Box::new(order.clone())),
             Request::BeginReplay { start_realtime_ns } => Self::Begin(*start_realtime_ns),
+            Request::TakeUp(replay) => Self::TakeUp(replay.clone()),
             Request::StopReplay => Self::Stop,
             Request::Switches { .. } => Self::Switches,
             Request::Status => Self::Status,
@@ -283,7 +286,8 @@ impl AgentDaemon<'_> {
             }
             (RequestKind::Replay(order), _) => self.reconciler.ordered(*order, response),
             (RequestKind::Begin(start_ns), None) => self.reconciler.begun(start_ns),
-            (RequestKind::Stop, _) | (RequestKind::Clear, Some(_)) => {
+            (RequestKind::TakeUp(replay), None) => self.reconciler.taken_up(*replay),
+            (RequestKind::Stop, _) | (RequestKind::Clear | RequestKind::TakeUp(_), Some(_)) => {
                 self.reconciler.stopped(response);
             }
             (RequestKind::Switches, _) => {

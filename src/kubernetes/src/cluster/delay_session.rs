@@ -1,10 +1,12 @@
 //! A session with the agent of a node or pod. The delays last as long as the session.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail};
 use longhaul_agent::hold_request;
+use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress, ReplayResumption};
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{IcmpProber, ProbeError, Prober, StopSignal, percentile};
 use longhaul_sessions::inventory::{Host, InterfaceChoice};
@@ -16,12 +18,20 @@ use longhaul_testbed::{Sessions, Testbed};
 use super::measurement_status::round_trips;
 use super::measuring_agent::order;
 use crate::delay_verification::{PingTarget, VerificationOutcome, judge, peers};
+use crate::node_timeline::{row_at, unix_nanos};
 use crate::testbeds::{host, inventory};
 
 /// Number of pings sent to each peer when verifying the delays.
 const PINGS: u32 = 3;
 /// Lead time before the first ping.
 const LEAD_TIME: Duration = Duration::from_millis(50);
+/// The time that an agent may take to switch to the next step.
+const SWITCH_TIME: Duration = Duration::from_secs(2);
+/// The time after which a timeline is applied again. Until then, a command that has replaced it may
+/// be about to replace its object.
+const HANDOVER_TIME: Duration = Duration::from_secs(30);
+
+const NO_ANSWER: &str = "the node's agent did not answer the request to apply the delays";
 
 /// A guard that keeps delays applied on this node or in one of its pods. Dropping it removes them.
 pub(super) struct DelaySession {
@@ -30,6 +40,8 @@ pub(super) struct DelaySession {
     pod: Option<IpAddr>,
     claim: hold_request::DelayHolder,
     applied: Option<AppliedDelays>,
+    /// The time since which the agent has not followed the applied timeline.
+    out_of_step_since: Option<Instant>,
 }
 
 impl Drop for DelaySession {
@@ -40,20 +52,44 @@ impl Drop for DelaySession {
 
 struct AppliedDelays {
     hosts: Box<dyn Testbed>,
-    row: Row,
-    choice: BackendChoice,
+    plan: DelayPlan,
     backend: Backend,
 }
 
+#[derive(PartialEq, Eq)]
+enum DelayPlan {
+    Fixed(Row, BackendChoice),
+    Timeline(ReplayResumption),
+}
+
 impl AppliedDelays {
-    fn current_row(&mut self) -> Option<Row> {
+    /// Returns the agent's status, unless another session has replaced the delays.
+    fn status(&mut self) -> Option<NodeStatus> {
         let status = self.hosts.statuses().ok()?.pop()?.ok()?;
-        status.backend.is_some().then_some(status.row)
+        let is_own = match &self.plan {
+            DelayPlan::Fixed(row, _) => {
+                status.backend.is_some()
+                    && status.replay.is_none()
+                    && (status.row == *row || differs_by_expiry(row, &status.row))
+            }
+            DelayPlan::Timeline(replay) => status.replay.as_ref().is_some_and(|progress| {
+                progress.name == replay.order.name && progress.phase != ReplayPhase::Stopped
+            }),
+        };
+        is_own.then_some(status)
     }
 
     fn is_in_force(&mut self) -> bool {
-        self.current_row()
-            .is_some_and(|row| row == self.row || differs_by_expiry(&self.row, &row))
+        self.status().is_some()
+    }
+
+    /// Returns `true` if the agent has made every switch of `replay` that is overdue.
+    fn is_in_step(&mut self, replay: &ReplayResumption) -> bool {
+        let overdue = unix_nanos(SystemTime::now() - SWITCH_TIME);
+        let due = replay.order.latest(replay.start_realtime_ns, overdue);
+        self.status()
+            .and_then(|status| status.replay)
+            .is_some_and(|progress| progress.last.map_or(0, |last| last.number) >= due)
     }
 }
 
@@ -74,6 +110,7 @@ impl DelaySession {
             pod,
             claim,
             applied: None,
+            out_of_step_since: None,
         }
     }
 
@@ -92,28 +129,88 @@ impl DelaySession {
         if self.is_lost() {
             self.applied = None;
         }
+
+        let plan = DelayPlan::Fixed(row.clone(), choice);
         if let Some(applied) = &self.applied
-            && applied.row == *row
-            && applied.choice == choice
+            && applied.plan == plan
         {
             return Ok(Some(applied.backend));
         }
-        let mut hosts = match self.applied.take() {
-            Some(applied) => applied.hosts,
-            None => Box::new(self.connect(row)?),
-        };
+
+        let mut hosts = self.take_connection(row)?;
         let applied = hosts.apply(vec![row.clone()], &[choice])?;
-        let backend = applied
-            .first()
-            .context("the node's agent did not answer the request to apply the delays")?
-            .backend;
+        let backend = applied.first().context(NO_ANSWER)?.backend;
         self.applied = Some(AppliedDelays {
             hosts,
-            row: row.clone(),
-            choice,
+            plan,
             backend,
         });
         Ok(Some(backend))
+    }
+
+    /// Like [`hold`](Self::hold), for a timeline. The agent joins it at its current step.
+    pub(super) fn replay(&mut self, replay: &ReplayResumption) -> anyhow::Result<Option<Backend>> {
+        if self.is_lost() {
+            self.applied = None;
+        }
+
+        let plan = DelayPlan::Timeline(replay.clone());
+        if let Some(applied) = &mut self.applied
+            && applied.plan == plan
+        {
+            if applied.is_in_step(replay) {
+                self.out_of_step_since = None;
+                return Ok(Some(applied.backend));
+            }
+            let since = self.out_of_step_since.get_or_insert_with(Instant::now);
+            if since.elapsed() < HANDOVER_TIME {
+                bail!("the node is not at the current step of its timeline");
+            }
+        }
+        self.out_of_step_since = None;
+
+        let now = SystemTime::now();
+        let mut all_paths = row_at(replay, now)?;
+        for step in replay.order.steps.iter() {
+            all_paths.paths.extend_from_slice(&step.change.row().paths);
+        }
+        // Earlier delays must not last until the first step.
+        if all_paths.paths.is_empty()
+            || replay
+                .order
+                .latest(replay.start_realtime_ns, unix_nanos(now))
+                == 0
+        {
+            self.release();
+        }
+        if all_paths.paths.is_empty() {
+            return Ok(None);
+        }
+
+        let mut hosts = self.take_connection(&all_paths)?;
+        hosts.reserve()?;
+        let backends = hosts.join_replay(0, replay);
+        hosts.release();
+        let backend = backends?.pop().context(NO_ANSWER)?;
+        self.applied = Some(AppliedDelays {
+            hosts,
+            plan,
+            backend,
+        });
+        Ok(Some(backend))
+    }
+
+    /// Returns the session of the applied delays, or else a new one for the paths of `row`.
+    fn take_connection(&mut self, row: &Row) -> anyhow::Result<Box<dyn Testbed>> {
+        Ok(match self.applied.take() {
+            Some(applied) => applied.hosts,
+            None => Box::new(self.connect(row)?),
+        })
+    }
+
+    /// Returns the progress of the applied timeline, if there is one.
+    pub(super) fn progress(&mut self) -> Option<ReplayProgress> {
+        self.applied.as_mut()?.status()?.replay
     }
 
     /// Returns `true` if the delays ended unexpectedly, because the agent exited or a command
@@ -191,10 +288,13 @@ impl DelaySession {
         let Some(applied) = &mut self.applied else {
             return Row::default();
         };
-        applied
-            .current_row()
-            .filter(|row| differs_by_expiry(&applied.row, row))
-            .unwrap_or_else(|| applied.row.clone())
+        match (applied.status(), &applied.plan) {
+            (Some(status), _) => status.row,
+            (None, DelayPlan::Fixed(row, _)) => row.clone(),
+            (None, DelayPlan::Timeline(replay)) => {
+                row_at(replay, SystemTime::now()).unwrap_or_default()
+            }
+        }
     }
 
     pub(super) async fn prove(&mut self) -> VerificationOutcome {
@@ -230,7 +330,7 @@ impl DelaySession {
 }
 
 fn interface_toward(row: &Row) -> anyhow::Result<String> {
-    let toward: Vec<IpAddr> = row
+    let toward: BTreeSet<IpAddr> = row
         .paths
         .iter()
         .chain(&row.as_applied().paths)
@@ -238,7 +338,7 @@ fn interface_toward(row: &Row) -> anyhow::Result<String> {
         .filter(|selector| selector.prefix.prefix_len() == selector.prefix.max_prefix_len())
         .map(|selector| selector.prefix.addr())
         .collect();
-    Ok(route_lookup::interface_toward(&mut Connection::open()?, &toward)?.name)
+    Ok(route_lookup::interface_toward(&mut Connection::open()?, &Vec::from_iter(toward))?.name)
 }
 
 /// Pings `targets` from the node or from a pod. Pinging from a pod needs a dedicated thread, which

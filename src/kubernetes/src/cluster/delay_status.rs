@@ -17,6 +17,12 @@ const INTERRUPTED: &str = "Interrupted";
 /// Condition reason for delays that ended because their agent exited.
 const STOPPED: &str = "Stopped";
 
+/// Interval between renewals of the status. It stays valid for three times as long.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+const MIN_UPDATE_PAUSE: Duration = Duration::from_secs(2);
+/// The rate at which the routine updates of one object may make the API server write.
+const MAX_BYTES_PER_SECOND: usize = 4_000;
+
 /// State of a node's delays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DelayState {
@@ -157,6 +163,43 @@ pub(super) fn status(
     status
 }
 
+/// Returns the least time between routine updates of an object's status. Each makes the API server
+/// store the whole object again, which has `bytes`.
+pub(super) fn update_pause(bytes: usize) -> Duration {
+    MIN_UPDATE_PAUSE.max(Duration::from_secs((bytes / MAX_BYTES_PER_SECOND) as u64))
+}
+
+/// Returns the status of applied delays with a new validity, or `before` if no update is due.
+pub(super) fn renewed(
+    mut status: NodeDelaysStatus,
+    before: &NodeDelaysStatus,
+    pause: Duration,
+    now: SystemTime,
+) -> NodeDelaysStatus {
+    let interval = pause.max(RENEWAL_INTERVAL);
+    let valid_until = now + 3 * interval;
+    let age = before
+        .valid_until
+        .as_deref()
+        .and_then(instant)
+        .and_then(|earlier| valid_until.duration_since(earlier).ok())
+        .unwrap_or(Duration::MAX);
+
+    status.valid_until.clone_from(&before.valid_until);
+    let is_urgent = status.observed_generation != before.observed_generation
+        || status.conditions.len() != before.conditions.len()
+        || status
+            .conditions
+            .iter()
+            .zip(&before.conditions)
+            .any(|(new, old)| new.reason != old.reason);
+    if !is_urgent && age < if status == *before { interval } else { pause } {
+        return before.clone();
+    }
+    status.valid_until = Some(rfc3339(valid_until));
+    status
+}
+
 /// Returns the time at which the previous agent removed the delays, if the status records one.
 pub(super) fn stopped_at(before: &NodeDelaysStatus) -> Option<SystemTime> {
     let stopped = before
@@ -207,6 +250,25 @@ mod tests {
             .iter()
             .find(|condition| condition.kind == INTERRUPTED)
             .map(|condition| condition.message.clone())
+    }
+
+    #[test]
+    fn large_objects_report_their_steps_less_often() {
+        for (bytes, expected) in [(2_000, 60), (100_000, 20), (1_000_000, 3)] {
+            let mut stored = NodeDelaysStatus::default();
+            let mut updates = 0;
+            for tick in 0..60 {
+                let now = SystemTime::UNIX_EPOCH + Duration::from_secs(10) * tick;
+                let mut current = status(held(), &DelayInterruptions::default(), 1, now, &stored);
+                current.step = Some(tick as usize);
+
+                let next = renewed(current, &stored, update_pause(bytes), now);
+                assert!(next.valid_until.as_deref().and_then(instant) > Some(now));
+                updates += usize::from(next != stored);
+                stored = next;
+            }
+            assert_eq!(updates, expected, "{bytes} bytes");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use longhaul_agent::hold_request;
+use longhaul_agent::protocol::ReplayResumption;
 use longhaul_network::intended::{Expiry, Rules};
 use longhaul_shaping::Row;
 use serde_json::json;
@@ -13,7 +14,9 @@ use tokio::sync::watch;
 
 use super::delay_cleanup::sweep_node;
 use super::delay_session::DelaySession;
-use super::delay_status::{DelayInterruptions, DelayState, status, stopped_at};
+use super::delay_status::{
+    DelayInterruptions, DelayState, renewed, status, stopped_at, update_pause,
+};
 use super::node_resource_watch::{follow, objects};
 use super::timeout_client::{ConflictPolicy, ThrottlingPolicy, client, is_answer, patch_status};
 use crate::connectivity_monitor::ConnectivityMonitor;
@@ -22,6 +25,7 @@ use crate::delay_verification::VerificationOutcome;
 use crate::node_delays::{
     DELAYS_KIND, NodeDelays, NodeDelaysSpec, NodeDelaysStatus, ValidatedSpec,
 };
+use crate::node_timeline::time_to_next_step;
 use crate::spec_parsing::{SpecError, parse_spec};
 use crate::testbeds::NODE_DELAYS_TOKEN;
 
@@ -31,6 +35,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between verifications of the delays by ping.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
+/// Attempts at a verification during which the delays do not change.
+const VERIFY_ATTEMPTS: usize = 3;
+/// Time after a step is due at which the agent is asked about it.
+const STEP_MARGIN: Duration = Duration::from_millis(200);
 /// Timeout for a request to the API server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -73,15 +81,22 @@ struct DesiredState {
     /// UID and generation of the object.
     version: (Option<String>, i64),
     spec: Result<NodeDelaysSpec, SpecError>,
+    replay: Option<ReplayResumption>,
     status: NodeDelaysStatus,
+    update_pause: Duration,
 }
 
 impl DesiredState {
     fn from_object(object: &DynamicObject) -> Self {
         let status = object.data.get("status").cloned();
+        let spec =
+            resolved_spec(&json!(object)).and_then(|spec| parse_spec::<NodeDelaysSpec>(&spec));
         Self {
             version: version(object),
-            spec: resolved_spec(&json!(object)).and_then(|spec| parse_spec(&spec)),
+            // `task` reports an invalid timeline.
+            replay: spec.as_ref().ok().and_then(|spec| spec.replay().ok()?),
+            spec,
+            update_pause: update_pause(object.data["spec"].to_string().len()),
             status: status
                 .and_then(|status| longhaul_core::json::from_value(status).ok())
                 .unwrap_or_default(),
@@ -94,7 +109,10 @@ impl DesiredState {
 
     /// Returns the first end of a rule after `now`.
     fn next_rule_end(&self, now: SystemTime) -> Option<SystemTime> {
-        let mut rules = Rules::newest(&self.spec.as_ref().ok()?.row).ok()?;
+        let Ok(ValidatedSpec::Delay(row, ..)) = self.task(now) else {
+            return None;
+        };
+        let mut rules = Rules::newest([&row]).ok()?;
         rules.expire(Expiry::at(now), None);
         rules.next_expiry().map(Expiry::time)
     }
@@ -246,23 +264,41 @@ impl<'a> NodeDelaysReconciler<'a> {
             }
             return;
         }
-        let generation = desired.version.1;
-        let status = status(
-            state,
-            &self.interruptions,
-            generation,
-            SystemTime::now(),
-            &desired.status,
-        );
+
+        let status = self.status(state, desired);
         if status != desired.status && self.is_answering {
             self.write(&status).await;
         }
-        let pause = if self.connectivity.is_fine() {
+
+        let mut pause = if self.connectivity.is_fine() {
             CHECK_INTERVAL
         } else {
             RETRY_INTERVAL
         };
+        if let Some(replay) = &desired.replay
+            && let Some(next_step) = time_to_next_step(replay, SystemTime::now())
+        {
+            pause = pause.min(desired.update_pause.max(next_step + STEP_MARGIN));
+        }
         tokio::time::sleep(pause.min(self.connectivity.time_left(self.start.elapsed()))).await;
+    }
+
+    fn status(&mut self, state: DelayState, desired: &DesiredState) -> NodeDelaysStatus {
+        let now = SystemTime::now();
+        let is_held = matches!(state, DelayState::Held(..));
+        let generation = desired.version.1;
+        let mut status = status(state, &self.interruptions, generation, now, &desired.status);
+        if !is_held {
+            return status;
+        }
+
+        if let Some(progress) = self.session.progress()
+            && let Some(last) = progress.last
+        {
+            status.step = Some(last.step + 1);
+            status.step_name = Some(progress.step);
+        }
+        renewed(status, &desired.status, desired.update_pause, now)
     }
 
     async fn apply(&mut self, desired: &DesiredState) -> DelayState {
@@ -288,7 +324,12 @@ impl<'a> NodeDelaysReconciler<'a> {
                 DelayState::CheckingContact
             };
         }
-        match self.session.hold(&row, choice) {
+
+        let applied = match &desired.replay {
+            Some(replay) => self.session.replay(replay),
+            None => self.session.hold(&row, choice),
+        };
+        match applied {
             Ok(backend) => {
                 if let Some((at, since)) = self.interrupted_since.take() {
                     self.interruptions.add(at, since.elapsed());
@@ -358,18 +399,29 @@ impl<'a> NodeDelaysReconciler<'a> {
     }
 
     /// Returns the latest result of verifying the delays by ping, verifying again if it is older
-    /// than `VERIFY_INTERVAL` or a rule has ended since it began.
+    /// than `VERIFY_INTERVAL` or the delays have changed.
     async fn proof(&mut self) -> VerificationOutcome {
-        loop {
-            let row = self.session.current_row();
-            if let Some((at, verified, finding)) = &self.verification
-                && at.elapsed() < VERIFY_INTERVAL
-                && *verified == row
-            {
-                return finding.clone();
-            }
+        let mut row = self.session.current_row();
+        if let Some((at, verified, finding)) = &self.verification
+            && at.elapsed() < VERIFY_INTERVAL
+            && *verified == row
+        {
+            return finding.clone();
+        }
+
+        for _ in 0..VERIFY_ATTEMPTS {
             let finding = self.session.prove().await;
-            self.verification = Some((Instant::now(), row, finding));
+            let verified = std::mem::replace(&mut row, self.session.current_row());
+            // Pings may be faster than expected because a step or a rule has ended meanwhile.
+            if finding.status == "True" || verified == row {
+                self.verification = Some((Instant::now(), verified, finding.clone()));
+                return finding;
+            }
+        }
+        VerificationOutcome {
+            status: "Unknown",
+            reason: "Changing",
+            message: "cannot verify the delays: they changed during each attempt".to_owned(),
         }
     }
 }

@@ -73,6 +73,8 @@ pub(crate) enum RejectionReason {
     Forbidden,
     /// The request is invalid, for example because of its label selector.
     BadRequest,
+    /// An object does not match the definition of its kind.
+    Invalid,
     Conflict,
     Expired,
     TooManyRequests,
@@ -95,6 +97,7 @@ impl RejectionReason {
             None if message.contains("the server doesn't have a resource type") => {
                 Self::UnknownKind
             }
+            None if message.contains(" is invalid: ") => Self::Invalid,
             _ => Self::Other,
         }
     }
@@ -161,9 +164,10 @@ impl From<KubectlError> for ApiError {
             RejectionReason::Conflict => Self::Conflict(message),
             RejectionReason::Expired => Self::Expired(message),
             RejectionReason::TooManyRequests => Self::TooManyRequests(message),
-            RejectionReason::UnknownKind | RejectionReason::BadRequest | RejectionReason::Other => {
-                Self::Other(message)
-            }
+            RejectionReason::UnknownKind
+            | RejectionReason::BadRequest
+            | RejectionReason::Invalid
+            | RejectionReason::Other => Self::Other(message),
         }
     }
 }

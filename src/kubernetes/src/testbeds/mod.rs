@@ -7,12 +7,14 @@ mod node_delays_client;
 mod node_map;
 mod node_rule_updates;
 mod node_testbed;
+mod node_timeline_store;
 mod pod_adapter;
 mod pod_cleanup;
 mod pod_delays_objects;
 mod pod_overrides;
 mod pod_selection;
 mod pod_testbed;
+mod target_ports;
 mod trial_nodes;
 
 use std::collections::BTreeSet;

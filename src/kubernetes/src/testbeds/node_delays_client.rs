@@ -7,9 +7,11 @@ use serde_json::{Value, json};
 
 use super::{AGENT_TIMEOUT, POLL_INTERVAL};
 use crate::delay_lifetime::set_end;
-use crate::kubectl::{Kubectl, TestbedNode};
+use crate::kubectl::{Kubectl, KubectlError, RejectionReason, TestbedNode};
+use crate::node_delays::SELECTOR_ANNOTATION;
+use crate::spec_parsing::parse_spec;
 use crate::{
-    DELAYS_KIND, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, ValidatedSpec, instant,
+    DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
 };
 use longhaul_core::topology::Node;
 use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
@@ -22,55 +24,94 @@ const REQUIRED_CONDITIONS: [&str; 3] = ["Accepted", "Applied", "Effective"];
 /// The `NodeDelays` objects of a set of nodes.
 pub(super) struct NodeDelaysClient<'a> {
     pub(super) kubectl: &'a Kubectl,
+    /// The label selector that chose the nodes, which is empty for all. `None` if they were named.
+    pub(super) selector: Option<&'a str>,
     pub(super) nodes: &'a [TestbedNode],
 }
 
 impl NodeDelaysClient<'_> {
-    /// Builds a Kubernetes `List` with one `NodeDelays` object for each node's outgoing
-    /// impairments.
+    /// Builds a Kubernetes `List` of objects, given the spec of each node.
     pub(super) fn list(
         &self,
-        nodes: &[Node],
-        rows: &[(Row, BackendChoice)],
+        specs: impl Iterator<Item = NodeDelaysSpec>,
         expiry: DelayExpiry,
     ) -> Value {
-        let items = self.nodes.iter().zip(rows).map(|(node, (row, backend))| {
-            let mut object = object(node, &spec(nodes, row, *backend, SystemTime::UNIX_EPOCH));
+        let items = self.nodes.iter().zip(specs).map(|(node, spec)| {
+            let mut object = self.object(node, &spec);
             set_end(&mut object, expiry);
             object
         });
         json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })
     }
 
-    /// Writes `NodeDelays` objects that keep the impairments in `rows` applied until `until`, and
-    /// waits for every agent to apply its object.
-    pub(super) fn keep(
-        &self,
-        nodes: &[Node],
-        rows: &[(Row, BackendChoice)],
-        until: SystemTime,
-    ) -> Result<OperationReport, TestbedError> {
-        let known = self.kubectl.delays()?;
+    fn object(&self, node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
+        let mut object = json!({
+            "apiVersion": format!("{GROUP}/{VERSION}"),
+            "kind": DELAYS_KIND,
+            "metadata": { "name": node.name },
+            "spec": spec,
+        });
+        if let Some(selector) = self.selector {
+            object["metadata"]["annotations"] = json!({ SELECTOR_ANNOTATION: selector });
+        }
+        object
+    }
+
+    /// Reads the objects of all nodes as they are stored.
+    pub(super) fn stored(&self) -> Result<Vec<Value>, KubectlError> {
+        self.kubectl.list(&[&format!("{DELAYS_PLURAL}.{GROUP}")])
+    }
+
+    /// Creates or replaces the `wanted` objects, unless the stored ones are equivalent.
+    fn write(&self, wanted: &[Value]) -> Result<(), KubectlError> {
+        let stored = self.stored()?;
         let now = SystemTime::now();
         let mut new = Vec::new();
         let mut changed = Vec::new();
-        for (node, (row, backend)) in self.nodes.iter().zip(rows) {
-            let spec = spec(nodes, row, *backend, until);
-            let mut object = object(node, &spec);
-            // The object is garbage-collected with its node.
-            object["metadata"]["ownerReferences"] =
-                json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
-            let Some(known) = known.iter().find(|known| known.metadata.name == node.name) else {
-                new.push(object);
-                continue;
-            };
-            if !matches!(&known.spec, Ok(known) if is_equivalent(known, &spec, now)) {
-                object["metadata"]["resourceVersion"] = json!(known.metadata.resource_version);
-                changed.push(object);
+        for mut object in wanted.iter().cloned() {
+            let name = &object["metadata"]["name"];
+            match stored
+                .iter()
+                .find(|known| known["metadata"]["name"] == *name)
+            {
+                None => new.push(object),
+                Some(known) if is_equivalent(known, &object, now) => {}
+                Some(known) => {
+                    let version = known["metadata"]["resourceVersion"].clone();
+                    object["metadata"]["resourceVersion"] = version;
+                    changed.push(object);
+                }
             }
         }
         self.kubectl.write("create", &new)?;
-        self.kubectl.write("replace", &changed)?;
+        self.kubectl.write("replace", &changed)
+    }
+
+    /// Writes objects that keep the spec of each node applied until `until`, and waits for every
+    /// agent to apply its object.
+    pub(super) fn keep(
+        &self,
+        specs: impl Iterator<Item = NodeDelaysSpec>,
+        until: SystemTime,
+    ) -> Result<OperationReport, TestbedError> {
+        let mut wanted = Vec::new();
+        for (node, spec) in self.nodes.iter().zip(specs) {
+            let mut object = self.object(node, &spec);
+            set_end(&mut object, DelayExpiry::Until(until));
+            // The object is garbage-collected with its node.
+            object["metadata"]["ownerReferences"] =
+                json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
+            wanted.push(object);
+        }
+
+        // An agent that updates its status at the same time causes a conflict.
+        let start = Instant::now();
+        while let Err(error) = self.write(&wanted) {
+            if error.reason() != RejectionReason::Conflict || start.elapsed() > AGENT_TIMEOUT {
+                return Err(error.into());
+            }
+        }
+
         let found = self.wait_for_agents()?;
         Ok(OperationReport {
             lines: lines(&found),
@@ -122,7 +163,7 @@ impl NodeDelaysClient<'_> {
         };
         let message = format!(
             "node `{}` already has delays from a {DELAYS_KIND} object; delete it with `longhaul \
-             clear --kube`, or replace it with `apply --for`",
+             clear --kube`, or replace it by adding --for to `apply` or `replay`",
             first.metadata.name
         );
         Err(TestbedError::new(ErrorKind::Held, message))
@@ -138,27 +179,19 @@ pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
     }
 }
 
-/// Returns `true` if an object is neither expired nor suspended. An invalid object counts as
-/// active.
-pub(super) fn is_active(object: &UnvalidatedNodeDelays, now: SystemTime) -> bool {
-    let task = object.spec.as_ref().map(|spec| spec.task(now));
-    !matches!(
-        task,
-        Ok(Ok(ValidatedSpec::Expired | ValidatedSpec::Suspended))
-    )
-}
-
-fn spec(nodes: &[Node], row: &Row, backend: BackendChoice, until: SystemTime) -> NodeDelaysSpec {
-    let expires = Some(humantime::format_rfc3339_seconds(until).to_string());
-    NodeDelaysSpec {
-        expires,
+/// Returns the spec for each node's row and backend, without an end.
+pub(super) fn row_specs(
+    nodes: &[Node],
+    rows: impl Iterator<Item = (Row, BackendChoice)>,
+) -> impl Iterator<Item = NodeDelaysSpec> {
+    rows.map(|(row, backend)| NodeDelaysSpec {
         backend,
-        ..NodeDelaysSpec::from_row(row, |path| receiver(nodes, path))
-    }
+        ..NodeDelaysSpec::from_row(&row, |path| receiver(nodes, path))
+    })
 }
 
 /// Returns the name of the node that `path` leads to.
-fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
+pub(super) fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
     nodes
         .iter()
         .find(|node| {
@@ -172,27 +205,25 @@ fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
 
 /// Returns `true` if `known` equals `wanted`, except that it may expire early by up to 1 % of the
 /// remaining time.
-fn is_equivalent(known: &NodeDelaysSpec, wanted: &NodeDelaysSpec, now: SystemTime) -> bool {
-    let [Some(known_end), Some(wanted_end)] =
-        [known, wanted].map(|spec| instant(spec.expires.as_deref()?))
+fn is_equivalent(known: &Value, wanted: &Value, now: SystemTime) -> bool {
+    let [known_selector, wanted_selector] =
+        [known, wanted].map(|object| &object["metadata"]["annotations"][SELECTOR_ANNOTATION]);
+    let [Ok(mut known), Ok(mut wanted)] =
+        [known, wanted].map(|object| parse_spec::<NodeDelaysSpec>(&object["spec"]))
     else {
         return false;
     };
+    let [Some(known_end), Some(wanted_end)] =
+        [&mut known, &mut wanted].map(|spec| instant(&spec.expires.take()?))
+    else {
+        return false;
+    };
+
     let remaining = wanted_end.duration_since(now).unwrap_or_default();
     let early = wanted_end.duration_since(known_end);
-    let expires = wanted.expires.clone();
-    let known = known.clone();
     early.is_ok_and(|early| early <= remaining / 100)
-        && *wanted == NodeDelaysSpec { expires, ..known }
-}
-
-fn object(node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
-    json!({
-        "apiVersion": format!("{GROUP}/{VERSION}"),
-        "kind": DELAYS_KIND,
-        "metadata": { "name": node.name },
-        "spec": spec,
-    })
+        && known == wanted
+        && known_selector == wanted_selector
 }
 
 /// Returns `true` if the status refers to the current generation of the spec.
@@ -289,7 +320,8 @@ mod tests {
             (permanent, false),
             (other, false),
         ] {
-            assert_eq!(is_equivalent(&known, &wanted, now), expected, "{known:?}");
+            let [known, wanted] = [&known, &wanted].map(|spec| json!({"spec": spec}));
+            assert_eq!(is_equivalent(&known, &wanted, now), expected, "{known}");
         }
     }
 }

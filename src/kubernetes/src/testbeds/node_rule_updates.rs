@@ -1,6 +1,6 @@
 //! Changes the rules of nodes whose delays are stored in `NodeDelays` objects.
 //!
-//! Each object holds its node's whole row, with the base and a copy of the rules.
+//! Each object holds a copy of the rules: in its node's whole row, or beside its timeline.
 
 use std::time::SystemTime;
 
@@ -60,13 +60,25 @@ impl NodeDelaysClient<'_> {
     pub(super) fn change(
         &self,
         testbed: &mut dyn Testbed,
-        edit: &RuleEdit<'_>,
+        mut edit: RuleEdit<'_>,
     ) -> Result<RuleEditOutcome, TestbedError> {
+        let new_nodes = self.remove_new_nodes(&mut edit.scope)?;
+
         // The lock orders concurrent commands. The agents need it to apply their objects.
         testbed.reserve()?;
-        let outcome = self.rewrite(edit);
+        let outcome = self.rewrite(&edit);
         testbed.release();
-        let changed = outcome?;
+        let mut changed = outcome?;
+        for name in new_nodes {
+            let text =
+                format!("`{name}` has no {DELAYS_KIND} object, so this change leaves it out");
+            if edit.change.cuts() {
+                changed.leaks.push(text);
+            } else {
+                changed.notes.push(text);
+            }
+        }
+
         let objects = self.wait_for_agents()?;
         if objects.iter().any(has_failed) {
             return Err(TestbedError::new(
@@ -77,8 +89,23 @@ impl NodeDelaysClient<'_> {
         Ok(changed)
     }
 
+    /// Removes the nodes without an object from `scope`, and returns their names.
+    fn remove_new_nodes(&self, scope: &mut NameScope) -> Result<Vec<NodeName>, TestbedError> {
+        let objects = self.kubectl.delays()?;
+        let mut names = Vec::new();
+        for index in (0..scope.nodes.len()).rev() {
+            let name = scope.nodes[index].name.as_str();
+            if objects.iter().all(|object| object.metadata.name != name) {
+                scope.members.remove(index);
+                scope.protected.remove(index);
+                names.insert(0, scope.nodes.remove(index).name);
+            }
+        }
+        Ok(names)
+    }
+
     fn rewrite(&self, edit: &RuleEdit<'_>) -> Result<RuleEditOutcome, TestbedError> {
-        let all: Vec<Value> = self.kubectl.list(&[&format!("{DELAYS_PLURAL}.{GROUP}")])?;
+        let all = self.stored()?;
         let mut objects = Vec::new();
         let mut before = Vec::new();
         for node in &edit.scope.nodes {
@@ -102,11 +129,13 @@ impl NodeDelaysClient<'_> {
             before.clone()
         };
         let (rows, paths) = edit.on(&mut rules, &before)?;
-        for (object, row) in objects.iter_mut().zip(&rows) {
+        for (index, (object, row)) in objects.iter_mut().zip(&rows).enumerate() {
             // Unlike a replacement, a patch does not conflict with the agent's status updates.
             let spec = &mut object["spec"];
-            spec["row"] = json!(row);
-            if let Some(spec) = spec.as_object_mut() {
+            if let Some(timeline) = spec.get_mut("timeline") {
+                timeline["rules"] = json!(rules.for_replay(&edit.scope, index));
+            } else if let Some(spec) = spec.as_object_mut() {
+                spec.insert("row".to_owned(), json!(row));
                 spec.retain(|field, _| field != "paths" && field != "except");
             }
             let patch = json!([{"op": "replace", "path": "/spec", "value": spec}]);

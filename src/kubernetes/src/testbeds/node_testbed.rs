@@ -1,34 +1,26 @@
 //! The nodes of a cluster as a testbed.
 
+mod adapter;
 mod node_lookup;
 mod selection;
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::net::IpAddr;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use self::node_lookup::NodeLookup;
-use super::exempt_services::vital;
-use super::node_delays_client::{self, NodeDelaysClient};
-use super::{
-    NODE_DELAYS_TOKEN, NewNodeTracker, NodeMap, UndelayedNode, host, identity, inventory,
-    pod_cleanup, pod_delays_objects,
-};
-use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
+use self::adapter::NodeTestbedAdapter;
+use super::node_delays_client::NodeDelaysClient;
+use super::{NodeMap, host, identity, inventory, pod_cleanup};
+use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode};
 use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{Regions, RuleChange};
 use longhaul_rescheduler::cluster::Node;
 use longhaul_sessions::inventory::{Host, Inventory};
 use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
-use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
-    AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, MonitorEvent,
-    OperationReport, RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity, UnresolvedDelays,
-    change_rules, mismatch, wait_for_hold,
+    CleanupReport, ConnectPurpose, ConnectedTestbed, is_positional, mismatch,
 };
-use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
+use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// Criteria that select the cluster nodes to use as a testbed.
 #[derive(Debug, Clone, Default)]
@@ -42,6 +34,8 @@ pub struct NodeSelection {
     pub no_protect: bool,
     /// True if only the nodes' own traffic is impaired, not that of their pods.
     pub nodes_only: bool,
+    /// Nodes that match, but that the delays do not cover.
+    pub left_out: BTreeSet<String>,
 }
 
 impl NodeSelection {
@@ -68,13 +62,46 @@ impl NodeSelection {
     fn objects_of<'a>(&'a self, nodes: &'a [TestbedNode]) -> NodeDelaysClient<'a> {
         NodeDelaysClient {
             kubectl: &self.kubectl,
+            selector: match self.map {
+                Some(NodeMap::Pairs(_)) => None,
+                _ => Some(self.selector.as_deref().unwrap_or_default()),
+            },
             nodes,
         }
+    }
+
+    /// Returns the nodes without delays, if a file with the nodes `in_file` covers exactly the
+    /// others. It does so by their names, or else by their order if they have delays already.
+    fn new_nodes(&self, in_file: &[NodeName]) -> Result<BTreeSet<String>, TestbedError> {
+        let nodes = self.nodes(ConnectPurpose::Inspect)?;
+        if nodes.len() <= in_file.len() || matches!(self.map, Some(NodeMap::Pairs(_))) {
+            return Ok(BTreeSet::new());
+        }
+
+        let now = SystemTime::now();
+        let mut objects = self.objects_of(&nodes).declared()?;
+        objects.retain(|object| object.is_active(now));
+        let delayed: BTreeSet<String> = objects
+            .into_iter()
+            .map(|object| object.metadata.name)
+            .collect();
+        let all: BTreeSet<String> = nodes.into_iter().map(|node| node.name).collect();
+        let named: BTreeSet<String> = in_file.iter().map(ToString::to_string).collect();
+
+        let is_by_order = self.map.is_some() || is_positional(in_file);
+        Ok(if is_by_order && delayed.len() == in_file.len() {
+            &all - &delayed
+        } else if self.map.is_none() && named.is_subset(&all) && delayed.is_subset(&named) {
+            &all - &named
+        } else {
+            BTreeSet::new()
+        })
     }
 
     /// Looks up the selected nodes that have a running agent.
     fn nodes(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
         let mut nodes = self.kubectl.testbed(self.selector.as_deref())?;
+        nodes.retain(|node| !self.left_out.contains(&node.name));
         if let Some(NodeMap::Pairs(pairs)) = &self.map {
             nodes = pairs
                 .iter()
@@ -128,19 +155,7 @@ impl NodeSelection {
             &hosts(&nodes)?,
             shell,
             false,
-            |_| {
-                Box::new(NodeTestbedAdapter {
-                    protected: if self.no_protect {
-                        Vec::new()
-                    } else {
-                        vital(&self.kubectl)
-                    },
-                    selection: self.clone(),
-                    nodes,
-                    new_nodes: NewNodeTracker::default(),
-                    lookup: NodeLookup::new(),
-                })
-            },
+            |hosts| Box::new(NodeTestbedAdapter::new(self.clone(), nodes, hosts)),
         )
     }
 
@@ -171,6 +186,7 @@ impl NodeSelection {
     /// Lists the `Node` objects that match the selection, with or without an agent.
     fn matching(&self) -> Result<Vec<Node>, TestbedError> {
         let mut nodes = self.kubectl.nodes(self.selector.as_deref())?;
+        nodes.retain(|node| !self.left_out.contains(&node.metadata.name));
         if let Some(NodeMap::Pairs(pairs)) = &self.map {
             nodes.retain(|node| {
                 pairs
@@ -205,266 +221,6 @@ impl NodeSelection {
         };
         pod_cleanup::sweep_pods(&self.kubectl, self.is_whole(), dry_run, &mut report)?;
         Ok(report)
-    }
-}
-
-struct NodeTestbedAdapter {
-    selection: NodeSelection,
-    nodes: Vec<TestbedNode>,
-    /// Services on the nodes themselves that are never impaired.
-    protected: Vec<ProtocolPorts>,
-    new_nodes: NewNodeTracker,
-    lookup: NodeLookup,
-}
-
-impl NodeTestbedAdapter {
-    fn objects(&self) -> NodeDelaysClient<'_> {
-        self.selection.objects_of(&self.nodes)
-    }
-
-    /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
-    /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
-    fn unconnected(&self, selection: &NodeSelection) -> Result<Vec<(Node, bool)>, TestbedError> {
-        let mut nodes = selection.matching()?;
-        nodes.retain(|node| {
-            self.nodes
-                .iter()
-                .all(|known| known.uid != node.metadata.uid.as_str())
-        });
-        if nodes.is_empty() {
-            return Ok(Vec::new());
-        }
-        let agents = selection.kubectl.pods_of_set(TESTBED)?;
-        let objects = selection.kubectl.delays()?;
-        Ok(nodes
-            .into_iter()
-            .map(|node| {
-                let name = node.metadata.name.as_str();
-                let is_wanted = !selection.is_whole()
-                    || agents.iter().any(|pod| node_name(pod) == name)
-                    || objects.iter().any(|object| object.metadata.name == name);
-                let is_left_out = !is_wanted && repels_agents(&node);
-                (node, is_left_out)
-            })
-            .collect())
-    }
-
-    fn read_status(&self, selection: &NodeSelection) -> Result<AdapterStatus, TestbedError> {
-        let objects = selection.objects_of(&self.nodes).declared()?;
-        let now = SystemTime::now();
-        let mut status = AdapterStatus {
-            has_failed: objects.iter().any(|object| {
-                node_delays_client::is_active(object, now) && node_delays_client::has_failed(object)
-            }),
-            kept: node_delays_client::lines(&objects),
-            ..AdapterStatus::default()
-        };
-        status
-            .kept
-            .extend(pod_delays_objects::describe_active(&selection.kubectl)?);
-        for (node, is_left_out) in self.unconnected(selection)? {
-            let name = node.metadata.name.as_str();
-            if is_left_out {
-                status.notes.push(format!(
-                    "note: skipping node `{name}`, which has a taint and no agent"
-                ));
-            } else {
-                let why = format!(
-                    "no delays applied: the node has no running agent; see: kubectl --namespace \
-                     {TESTBED} get pods --output wide"
-                );
-                status.absent.push((name.parse().map_err(mismatch)?, why));
-            }
-        }
-        Ok(status)
-    }
-
-    fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        let mut new_nodes = std::mem::take(&mut self.new_nodes);
-        let events = new_nodes.report(is_final, || {
-            let nodes = self
-                .unconnected(&self.selection)?
-                .into_iter()
-                .filter(|(_, is_left_out)| !is_left_out);
-            Ok(nodes
-                .map(|(node, _)| UndelayedNode {
-                    id: node.metadata.uid.clone(),
-                    name: node.metadata.name.clone(),
-                    cause: "matches the selection but has no delays: it is new, or has no agent"
-                        .to_owned(),
-                })
-                .collect())
-        });
-        self.new_nodes = new_nodes;
-        events
-    }
-
-    /// Returns a message listing the services at the nodes' own addresses that `exclusions` exempts
-    /// from delays, if any.
-    fn exceptions<'a>(
-        &self,
-        exclusions: impl IntoIterator<Item = &'a PacketSelector>,
-    ) -> Option<String> {
-        let own: BTreeSet<&IpAddr> = self.nodes.iter().flat_map(|node| &node.addresses).collect();
-        let ports: BTreeSet<ProtocolPorts> = exclusions
-            .into_iter()
-            .filter(|selector| {
-                let prefix = selector.prefix;
-                prefix.prefix_len() == prefix.max_prefix_len() && own.contains(&prefix.addr())
-            })
-            .map(|selector| selector.service)
-            .collect();
-        let names: Vec<String> = ports.iter().map(ToString::to_string).collect();
-        let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
-        Some(format!("these ports of the nodes get no delay: {names}"))
-    }
-}
-
-/// Returns `true` if the agent cannot run on a node, because of a custom taint or because it runs
-/// Windows.
-fn repels_agents(node: &Node) -> bool {
-    node.metadata.label("kubernetes.io/os") == Some("windows")
-        || node.taints().iter().any(|taint| {
-            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
-        })
-}
-
-impl TestbedAdapter for NodeTestbedAdapter {
-    fn aliases(&self, in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
-        match &self.selection.map {
-            // Treat the matrix's names as the names of the nodes, in order.
-            Some(NodeMap::Sorted) if in_file.len() == nodes.len() => in_file.to_vec(),
-            Some(NodeMap::Pairs(pairs)) => pairs.iter().map(|(own, _)| own.clone()).collect(),
-            _ => nodes,
-        }
-    }
-
-    fn advice_on_mismatch(&self) -> Option<&'static str> {
-        Some("choose nodes with --selector or --map, or use the cluster's node names in the matrix")
-    }
-
-    /// Returns, for each node, selectors for the traffic that is never impaired: essential
-    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
-    /// delayed.
-    fn protected(&self) -> Vec<Vec<PacketSelector>> {
-        self.nodes
-            .iter()
-            .map(|node| {
-                node.addresses
-                    .iter()
-                    .flat_map(|address| {
-                        let prefix = (*address).into();
-                        self.protected
-                            .iter()
-                            .map(move |&service| PacketSelector { prefix, service })
-                    })
-                    .collect()
-            })
-            .collect()
-    }
-
-    fn claim(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        holder: &DelayHolder,
-    ) -> Result<(), TestbedError> {
-        self.objects().ensure_none()?;
-        wait_for_hold(testbed, holder)
-    }
-
-    fn claim_to_detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        holder: &DelayHolder,
-    ) -> Result<(), TestbedError> {
-        let shared = DelayHolder {
-            token: NODE_DELAYS_TOKEN.to_owned(),
-            ..holder.clone()
-        };
-        wait_for_hold(testbed, &shared)
-    }
-
-    fn refresh_nodes(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-        interval: Duration,
-    ) -> Result<(), TestbedError> {
-        let updated = self
-            .lookup
-            .update(&self.selection, interval, &mut self.nodes);
-        longhaul_sessions::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
-        updated
-    }
-
-    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        self.lookup.survey(&self.selection.kubectl, |kubectl| {
-            self.read_status(&self.selection.with_kubectl(kubectl))
-        })
-    }
-
-    fn notes(&self, rows: &[Row]) -> Vec<String> {
-        Vec::from_iter(self.exceptions(rows.iter().flat_map(|row| &row.exclusions)))
-    }
-
-    fn change(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        change: &RuleChange,
-        regions: &Regions,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        let mut edit = RuleEdit::new(change, regions, self.scope(testbed.nodes()));
-        if self.objects().declared()?.is_empty() {
-            return change_rules(testbed, identity, &edit);
-        }
-        let unconnected = self
-            .unconnected(&self.selection)?
-            .into_iter()
-            .map(|(node, _)| node);
-        self.objects()
-            .include(unconnected, &self.protected, &mut edit.scope)?;
-        self.objects().change(testbed, &edit)
-    }
-
-    fn detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        delays: Option<&UnresolvedDelays>,
-        stay: Duration,
-    ) -> Result<OperationReport, TestbedError> {
-        // An object holds only one row, so the agents keep a replay running themselves.
-        if delays.is_none() {
-            return longhaul_testbed::port::keep_for(testbed, identity, stay);
-        }
-        let statuses = testbed.status()?;
-        let rows: Vec<_> = statuses
-            .into_iter()
-            .map(|status| {
-                let fixed = status.backend.filter(|_| !status.is_backend_automatic);
-                (status.row, node_delays_client::backend_choice(fixed))
-            })
-            .collect();
-        self.objects()
-            .keep(testbed.nodes(), &rows, SystemTime::now() + stay)
-    }
-
-    fn maintain(
-        &mut self,
-        _testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(false)
-    }
-
-    fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(is_final)
-    }
-
-    fn settle(
-        &mut self,
-        _testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(true)
     }
 }
 

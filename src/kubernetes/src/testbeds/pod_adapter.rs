@@ -4,19 +4,22 @@ use super::background_lookup::BackgroundLookup;
 use super::pod_delays_objects::PodDelaysObject;
 use super::pod_overrides::{overrides_after, rules_after};
 use super::pod_selection::{OverlappingPodDelays, PodSelection, region, replace, undelayable};
+use super::target_ports::with_target_ports;
 use super::{NewNodeTracker, UndelayedNode};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
+use crate::service_ports::map_cluster_ips;
 use crate::{PodError, RegionPod, cluster_ip_delays};
+use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::log::OrLog;
-use longhaul_core::topology::NodeName;
+use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
 use longhaul_sessions::HostTestbed;
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, RuleEdit, RuleEditOutcome,
-    TestbedAdapter, TestbedIdentity, change_rules, in_order, mismatch, refuse_node_settings,
-    regions_of, wait_for_hold,
+    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, ReplayStorage, RuleEdit,
+    RuleEditOutcome, TestbedAdapter, TestbedIdentity, change_rules, in_order, mismatch,
+    refuse_node_settings, regions_of, wait_for_hold,
 };
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
@@ -161,11 +164,28 @@ impl PodTestbedAdapter {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
+        let has_port_rules =
+            change.selects_ports() || !stored_rules(testbed)?.named_services().is_empty();
+        let mappings = if has_port_rules {
+            self.selection.port_mappings()
+        } else {
+            Ok(Vec::new())
+        };
+        let (change, notes) = with_target_ports(change, &mappings, &[]);
+        let mappings = mappings.unwrap_or_default();
+
         let edit = RuleEdit {
-            finalizer: Some(cluster_ip_delays::reroute),
-            ..RuleEdit::new(change, regions, self.scope(testbed.nodes()))
+            finalizer: Some(&|nodes, rows| {
+                cluster_ip_delays::reroute(nodes, rows);
+                for row in rows {
+                    map_cluster_ips(row, &mappings);
+                }
+            }),
+            ..RuleEdit::new(&change, regions, self.scope(testbed.nodes()))
         };
         let mut outcome = change_rules(testbed, identity, &edit)?;
+        outcome.notes.extend(notes);
+
         let has_earlier_rules = outcome
             .rows
             .iter()
@@ -373,13 +393,7 @@ impl TestbedAdapter for PodTestbedAdapter {
                 )));
             }
         };
-        if change.selects_ports() {
-            outcome.notes.push(
-                "requests to a cluster IP may miss a rule for ports, so that only their replies \
-                 are affected; a headless service avoids that"
-                    .to_owned(),
-            );
-        } else if change.cuts() {
+        if change.cuts() && !change.selects_ports() {
             let statuses = testbed.statuses()?.into_iter();
             let rows: Vec<Row> = statuses
                 .map(|status| status.unwrap_or_default().row)
@@ -401,6 +415,15 @@ impl TestbedAdapter for PodTestbedAdapter {
             }));
         }
         Ok(outcome)
+    }
+
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        let why = "a PodDelays object holds only fixed delays; replay on the nodes, without --pods";
+        Ok(ReplayStorage::Unavailable(why.to_owned()))
     }
 
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {

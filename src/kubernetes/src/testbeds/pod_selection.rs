@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 use super::pod_delays_objects::{self, PodDelaysObject, canonical};
 use super::{AGENT_TIMEOUT, POLL_INTERVAL};
 use crate::delay_lifetime::set_end;
+use crate::kubectl::KubectlError;
 use crate::kubectl::{Kubectl, text};
 use crate::pod_delays_validation::{ALLOW_DELAYS, namespaces};
 use crate::pod_discovery::SelectedPods;
+use crate::service_ports::{PortMapping, port_mappings};
 use crate::{
     GROUP, POD_DELAYS_KIND, POD_DELAYS_NAME, PODS, PodDelaysSpec, PodError, PodQuery, RegionPod,
     VERSION, cluster_ip_delays, region_of,
@@ -315,6 +317,14 @@ impl PodSelection {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Returns the mapped ports of the Services in the selected namespaces.
+    pub(super) fn port_mappings(&self) -> Result<Vec<PortMapping>, KubectlError> {
+        let namespaces = self.namespaces.as_deref();
+        let services = self.kubectl.list_in(namespaces, &["services"])?;
+        let slices = self.kubectl.list_in(namespaces, &["endpointslices"])?;
+        Ok(port_mappings(&services, &slices))
     }
 
     /// Returns the Services of the selected namespaces.

@@ -307,6 +307,11 @@ impl Service {
         self.spec.ports.iter().map(|port| port.port)
     }
 
+    pub fn port_named(&self, name: &str) -> Option<u16> {
+        let port = self.spec.ports.iter().find(|port| port.name == name)?;
+        Some(port.port)
+    }
+
     pub fn selects(&self, labels: &Labels) -> bool {
         !self.spec.selector.is_empty() && contains_all(labels, &self.spec.selector)
     }
@@ -366,11 +371,17 @@ pub struct EndpointSlice {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointPort {
+    /// The name of the Service's port.
+    pub name: String,
     pub port: Option<u16>,
     protocol: String,
 }
 
 impl EndpointPort {
+    pub fn protocol(&self) -> &str {
+        &self.protocol
+    }
+
     pub fn is_tcp(&self) -> bool {
         matches!(self.protocol.as_str(), "" | "TCP")
     }

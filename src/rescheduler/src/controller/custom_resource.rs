@@ -11,6 +11,7 @@ use crate::moves::AffinityMode;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::recommend::{CostObjective, MoveSafety, RecommendedMove, is_safe_by_default};
 use crate::time::{DurationWithUnit, Timestamp};
+use crate::traffic::IgnoredCallers;
 use crate::traffic::prometheus::MetricQueries;
 use crate::verdict::{
     Evidence, MeasurementWindow, ResponseStats, RollbackThresholds, serde_percentage,
@@ -29,6 +30,8 @@ pub(super) struct Spec {
     pub(super) by: CostObjective,
     pub(super) allow_trade_offs: bool,
     pub(super) pinned: Vec<String>,
+    #[serde(flatten)]
+    pub(super) ignored: IgnoredCallers,
     pub(super) steering: AffinityMode,
     pub(super) trigger: Trigger,
     pub(super) budget: BudgetSpec,

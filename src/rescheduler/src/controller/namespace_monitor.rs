@@ -266,7 +266,8 @@ impl<'a> NamespaceMonitor<'a> {
         self.update_probe(spec, &snapshot, now)?;
         if !self.is_probing() {
             let window = RECENT.min(spec.trigger.window.0);
-            let traffic = self.source.traffic(self.api, &snapshot, window, None)?;
+            let mut traffic = self.source.traffic(self.api, &snapshot, window, None)?;
+            traffic.ignore_callers(&snapshot, &spec.ignored);
             self.reported = Some((
                 now,
                 ResponseStats::from_edge(&traffic.arriving_at(&entries(spec, &snapshot)?)),
@@ -334,6 +335,7 @@ impl<'a> NamespaceMonitor<'a> {
             .is_probing()
             .then(|| self.probes_since(now - window).len());
         let mut traffic = self.source.traffic(self.api, &snapshot, window, probes)?;
+        traffic.ignore_callers(&snapshot, &spec.ignored);
         traffic.resolve(&snapshot);
         // An inferred entry must be the same in both windows of a round.
         let judged = rounds

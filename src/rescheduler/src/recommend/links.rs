@@ -1,15 +1,12 @@
 //! Maps the traffic between replicas to the services of a placement problem. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_policies::placement::problem::{Edge, ServiceIndex};
 
 use super::cost::CostScale;
 use super::forecast::{ServiceFlow, WorkloadTraffic};
 use crate::traffic::{ReplicaRouting, ReplicaTraffic, TrafficEndpoint, TrafficGraph, shares};
-
-/// The share of a workload's incoming calls below which a caller does not count as load.
-const MIN_LOAD: f64 = 0.02;
 
 /// A caller, a callee and the traffic between their replicas.
 pub(super) type CallerCalleeTraffic<'a> =
@@ -22,14 +19,7 @@ pub(super) fn links<'a>(
     traffic: &TrafficGraph,
     scale: &CostScale,
 ) -> Vec<WorkloadTraffic<'a>> {
-    let mut load = BTreeMap::<&TrafficEndpoint, f64>::new();
-    for ((_, to), edge) in &traffic.edges {
-        *load.entry(to).or_default() += scale.calls(edge).expected;
-    }
-    let mut explained = BTreeMap::<&TrafficEndpoint, f64>::new();
-    for (_, to, split) in calls {
-        *explained.entry(to).or_default() += scale.calls(&split.total).expected;
-    }
+    let callers: BTreeSet<&TrafficEndpoint> = traffic.edges.keys().map(|(from, _)| from).collect();
     let mut links = Vec::new();
     for (from, to, split) in calls {
         let mut traffic = WorkloadTraffic {
@@ -37,26 +27,28 @@ pub(super) fn links<'a>(
             to,
             routing: split.routing,
             lacks_calls: scale.lacks_calls(&split.total),
-            target_pods: split.targets.len(),
-            carries_load: scale.calls(&split.total).expected >= MIN_LOAD * load[to],
-            has_outside_load: explained
-                .get(from)
-                .is_none_or(|calls| *calls < (1.0 - MIN_LOAD) * load[from]),
-            callers: shares(services[from].iter().copied()),
-            targets: shares(split.targets.iter().map(|replica| services[to][*replica])),
+            callers: services[from].iter().copied().collect(),
+            targets: split
+                .targets
+                .iter()
+                .map(|replica| services[to][*replica])
+                .collect(),
+            may_swap_targets: split.are_targets_alike && !callers.contains(to),
             flows: Vec::new(),
         };
         if split.routing == ReplicaRouting::Unknown {
             // Callers may use another Service than the expected one, or none.
-            traffic.target_pods = services[to].len();
+            let mut targets = shares(traffic.targets.iter().copied());
+            traffic.targets.clone_from(&services[to]);
             for service in &services[to] {
-                traffic.targets.entry(*service).or_default();
+                targets.entry(*service).or_default();
             }
+
             let weight = scale.weight(&split.total);
-            for (from, share) in &traffic.callers {
+            for (from, share) in &shares(services[from].iter().copied()) {
                 traffic
                     .flows
-                    .extend(traffic.targets.iter().map(|(to, other)| ServiceFlow {
+                    .extend(targets.iter().map(|(to, other)| ServiceFlow {
                         from: *from,
                         to: *to,
                         weight,

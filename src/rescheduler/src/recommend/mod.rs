@@ -10,6 +10,7 @@
 
 mod affinity_patch;
 mod cost;
+mod edge_length;
 mod forecast;
 mod links;
 mod move_planning;
@@ -37,7 +38,7 @@ use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 pub use self::affinity_patch::AffinityPatch;
 pub(crate) use self::cost::CostScale;
 pub use self::cost::{CostObjective, CostUnit};
-pub use self::move_safety::{MoveSafety, is_safe_by_default};
+pub use self::move_safety::{AssessmentError, MoveSafety, is_safe_by_default};
 pub(crate) use self::outside_servers::describe_unknown;
 use self::placement_model::{MovablePods, PlacementModel};
 pub use self::range_estimate::RangeEstimate;
@@ -141,6 +142,8 @@ pub struct Recommendation {
     pub moves: Vec<RecommendedMove>,
     /// One entry for each move.
     pub details: Vec<MoveDetails>,
+    /// True if an edge has several pairs of replicas, so that its cost is their mean.
+    pub is_mean: bool,
     /// The callers and callees of the edges that the moves may lengthen.
     pub lengthened: Vec<[String; 2]>,
     /// A plan that gains more, but is forbidden because it is not safe.
@@ -202,11 +205,34 @@ pub fn recommend(
     placer: &mut dyn Placer,
     time_up: TimeUp<'_>,
 ) -> Result<Recommendation, RecommendError> {
-    solve(
-        &PlacementModel::new(request, MovablePods::Unblocked(PodMoveBlockers::All))?,
-        placer,
-        time_up,
-    )
+    let model = PlacementModel::new(request, MovablePods::Unblocked(PodMoveBlockers::All))?;
+    let found = solve(&model, placer, time_up)?;
+    try_other_replicas(&model, PodMoveBlockers::All, found, time_up)
+}
+
+/// Improves safe moves, if other replicas than those of `model` gain more safely.
+fn try_other_replicas(
+    model: &PlacementModel<'_>,
+    kinds: PodMoveBlockers,
+    found: Recommendation,
+    time_up: TimeUp<'_>,
+) -> Result<Recommendation, RecommendError> {
+    if !model.request.restrictions.forbids_trade_offs {
+        return Ok(found);
+    }
+    let other = PlacementModel::new(model.request, MovablePods::Approaching(kinds))?;
+    if other.problem == model.problem {
+        return Ok(found);
+    }
+
+    let (mut safe, note) = safe_search::best_safe_plan(&other, time_up);
+    if safe.after >= found.after * (1.0 - move_planning::EPSILON) {
+        return Ok(found);
+    }
+    safe.notes.extend(note);
+    let limit = safe.after - MIN_TRADE_OFF * safe.before;
+    safe.trade_off = found.trade_off.filter(|trade_off| trade_off.after < limit);
+    Ok(safe)
 }
 
 /// Recommends as if the operator had removed all blockers that can be removed. Returns `None`
@@ -223,6 +249,7 @@ pub fn possible(
         return Ok(None);
     }
     let found = solve(&model, placer, time_up)?;
+    let found = try_other_replicas(&model, PodMoveBlockers::Permanent, found, time_up)?;
     let is_blocked = restrictions != request.restrictions
         || found
             .details

@@ -104,6 +104,7 @@ impl PlacementModel<'_> {
             gain,
             moves,
             details,
+            is_mean: self.traffic.iter().any(|link| link.flows.len() > 1),
             lengthened: self.lengthened(cluster.evaluator.placement()),
             trade_off: None,
             unmoved: self.stays(&cluster, &outlook),

@@ -11,7 +11,6 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::{Placement, start};
 
-use super::forecast::lengthened_links;
 use super::placement_model::{MovablePods, PlacementModel};
 use super::{
     CostObjective, MAX_UNASSIGNED, MoveRestrictions, RecommendError, RecommendationRequest,
@@ -58,15 +57,34 @@ impl MoveSafety {
         delays: Option<&DelayMatrix>,
         moves: &[RecommendedMove],
     ) -> Self {
+        Self::try_assess(snapshot, traffic, delays, &[], moves)
+            .unwrap_or_else(|error| Self::Unknown(error.to_string()))
+    }
+
+    /// Like [`Self::assess`], but fails if data is missing. The `pinned` workloads are preferred as
+    /// the entry, as they are in a recommendation.
+    pub fn try_assess(
+        snapshot: &ClusterSnapshot,
+        traffic: &TrafficGraph,
+        delays: Option<&DelayMatrix>,
+        pinned: &[String],
+        moves: &[RecommendedMove],
+    ) -> Result<Self, AssessmentError> {
         let request = RecommendationRequest {
             snapshot,
             traffic,
             delays,
             objective: CostObjective::Calls,
             entries: &[],
-            restrictions: &MoveRestrictions::default(),
+            restrictions: &MoveRestrictions {
+                pinned: pinned
+                    .iter()
+                    .map(|name| (name.clone(), String::new()))
+                    .collect(),
+                ..MoveRestrictions::default()
+            },
         };
-        assess(request, moves).unwrap_or_else(|error| Self::Unknown(error.to_string()))
+        assess(request, moves)
     }
 
     pub fn is_safe(&self) -> bool {
@@ -82,9 +100,11 @@ pub fn is_safe_by_default(objective: CostObjective, policy: &str) -> bool {
 
 /// The reason why moves cannot be assessed.
 #[derive(Debug, thiserror::Error)]
-enum AssessmentError {
+pub enum AssessmentError {
     #[error("the delays between the nodes are unknown")]
     NoDelays,
+    #[error("the traffic is unknown: {0}")]
+    UnknownTraffic(String),
     #[error("the delays of {0} are unknown")]
     UnmeasuredNode(String),
     #[error("no traffic of {0} was seen")]
@@ -178,8 +198,10 @@ impl PlacementModel<'_> {
 
     /// Returns the callers and callees of the edges that may get longer.
     pub(super) fn lengthened(&self, placement: &Placement) -> Vec<[String; 2]> {
-        lengthened_links(&self.problem, &self.traffic, placement)
-            .into_iter()
+        let before = start(&self.problem);
+        self.traffic
+            .iter()
+            .filter(|link| link.is_lengthened(&self.problem, &before, placement))
             .map(|link| [link.from.to_string(), link.to.to_string()])
             .collect()
     }

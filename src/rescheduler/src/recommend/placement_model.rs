@@ -1,5 +1,7 @@
 //! Builds the placement problem of a namespace. Performs no I/O.
 
+mod replica_choice;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_core::topology::NodeIndex;
@@ -11,9 +13,9 @@ use super::forecast::WorkloadTraffic;
 use super::links::{self, CallerCalleeTraffic};
 use super::node_distances::NodeDistances;
 use super::outside_servers::OutsideServers;
-use super::resources::{self, FILL_PERCENT, RESOURCES, is_modelled};
+use super::resources::{self, RESOURCES};
 use super::{CostObjective, PodMoveBlockers, RecommendError, RecommendationRequest};
-use crate::cluster::{PodAssignment, SchedulingObstacle};
+use crate::cluster::PodAssignment;
 use crate::traffic::{ReplicaTraffic, TrafficEndpoint};
 
 /// The replica of a workload that may move.
@@ -28,6 +30,8 @@ pub(super) struct MovableReplica {
 pub(super) enum MovablePods<'a> {
     /// The most promising replica of each workload, unless it has one of these blockers.
     Unblocked(PodMoveBlockers),
+    /// Like `Unblocked`, but prefers the replica that gains most without getting further from a peer.
+    Approaching(PodMoveBlockers),
     /// These pods, by their index in the snapshot, to any node.
     Given(&'a [usize]),
 }
@@ -182,7 +186,7 @@ impl<'a> ModelBuilder<'a> {
                 routes.push((
                     from,
                     to,
-                    ReplicaTraffic::new(snapshot, &self.workloads, traffic, &ends),
+                    ReplicaTraffic::new(snapshot, &self.workloads, traffic, &ends).by_location(),
                 ));
                 if scale.lacks_calls(edge) {
                     without_calls.push(format!("{from} → {to}"));
@@ -310,7 +314,7 @@ impl<'a> ModelBuilder<'a> {
             let snapshot = self.request.snapshot;
             let mut chosen = Vec::new();
             match self.pods {
-                MovablePods::Unblocked(kinds) => {
+                MovablePods::Unblocked(kinds) | MovablePods::Approaching(kinds) => {
                     match self.choose_replica(workload, &hosts, traffic_weights, kinds) {
                         Ok((replica, allowed)) => {
                             chosen.push((replica, workload.to_owned(), Some(allowed)));
@@ -364,131 +368,5 @@ impl<'a> ModelBuilder<'a> {
             });
         }
         services
-    }
-
-    /// Chooses the replica whose move alone would reduce the cost most, or else the one with the
-    /// highest cost. Returns its index among the replicas, and the nodes it may move to.
-    fn choose_replica(
-        &self,
-        workload: &str,
-        hosts: &[NodeIndex],
-        traffic_weights: &[NodeTrafficWeights],
-        kinds: PodMoveBlockers,
-    ) -> Result<(usize, Vec<NodeIndex>), String> {
-        let snapshot = self.request.snapshot;
-        let replicas = &self.workloads[workload];
-        if let Some(why) = self.request.restrictions.pinned.get(workload) {
-            return Err(why.clone());
-        }
-        if let Some(service) = self.node_local_callee(workload) {
-            return Err(format!(
-                "the workload calls the Service {service}, which is reachable only from nodes \
-                 that run its pods"
-            ));
-        }
-        let mut costs = Vec::new();
-        let mut best = None;
-        let mut refusal = String::new();
-        let mut tried = BTreeSet::new();
-        for (replica, (index, host)) in replicas.iter().zip(hosts).enumerate() {
-            let pod = &snapshot.pods[*index];
-            // Replicas with the same traffic and the same node are equivalent.
-            if replica == 0 || traffic_weights[replica] != traffic_weights[replica - 1] {
-                costs = self.costs(&traffic_weights[replica]);
-                tried.clear();
-            }
-            if tried.contains(host) {
-                continue;
-            }
-            let blockers = self.request.blockers(pod, replicas);
-            if let Some(why) = blockers.iter().find(|why| kinds.includes(why)) {
-                refusal = why.to_string();
-                continue;
-            }
-            tried.insert(*host);
-            let mut services = snapshot.services.iter().filter(|_| replicas.len() > 1);
-            if let Some(service) = services.find(|service| {
-                service.routes_by_topology() && service.selects(&pod.metadata.labels)
-            }) {
-                let name = &service.metadata.name;
-                return Err(format!(
-                    "the Service {name} already routes callers to nearby replicas"
-                ));
-            }
-            let allowed = self.allowed_hosts(workload, *index, *host);
-            let min_cost = allowed
-                .iter()
-                .map(|host| costs[*host])
-                .fold(f64::MAX, f64::min);
-            let rank = (costs[*host] - min_cost, costs[*host]);
-            if best.as_ref().is_none_or(|(best, _)| rank > *best) {
-                best = Some((rank, (replica, allowed)));
-            }
-        }
-        best.map(|(_, choice)| choice).ok_or(refusal)
-    }
-
-    /// Returns a Service that a workload calls, and could not reach from every node.
-    fn node_local_callee(&self, workload: &str) -> Option<&str> {
-        let snapshot = self.request.snapshot;
-        let mut local = snapshot
-            .services
-            .iter()
-            .filter(|service| service.is_internally_local());
-        let service = local.find(|service| {
-            let nodes: BTreeSet<&str> = (self.request.traffic.assigned())
-                .filter(|(from, _, _)| from.local() == Some(workload))
-                .filter_map(|(_, to, _)| self.workloads.get(to.local()?))
-                .flatten()
-                .map(|index| &snapshot.pods[*index])
-                .filter(|pod| service.selects(&pod.metadata.labels))
-                .filter_map(|pod| pod.node())
-                .collect();
-            !nodes.is_empty() && nodes.len() < snapshot.nodes.len()
-        })?;
-        Some(&service.metadata.name)
-    }
-
-    /// Returns the cost of a replica on each node.
-    fn costs(&self, weights: &NodeTrafficWeights) -> Vec<f64> {
-        (0..self.distances.nodes.len())
-            .map(|host| {
-                weights
-                    .iter()
-                    .map(|(other, weight)| weight * self.distances.delay_ms(host, *other))
-                    .sum()
-            })
-            .collect()
-    }
-
-    fn allowed_hosts(&self, workload: &str, pod: usize, current: NodeIndex) -> Vec<NodeIndex> {
-        let constraints = self.assignment.constraints(pod);
-        let snapshot = self.request.snapshot;
-        let demand = snapshot.demand(&snapshot.pods[pod]);
-        let needs_devices = demand.iter().any(|(name, _)| !is_modelled(name));
-        (0..self.distances.nodes.len())
-            .filter(|host| {
-                let node = self.distances.nodes[*host];
-                // Other moves may free the resources that the policy models, but not other
-                // resources such as devices.
-                let lacks_devices = needs_devices
-                    && matches!(
-                        self.assignment.check_room(pod, node, FILL_PERCENT),
-                        Err(SchedulingObstacle::NoRoom(name)) if !is_modelled(&name)
-                    );
-                *host == current
-                    || (!lacks_devices
-                        && !self.request.is_barred(workload, node)
-                        && self
-                            .outside
-                            .unknown_from(workload, self.distances.names[*host].as_str())
-                            .is_none()
-                        && constraints.check(&snapshot.nodes[node]).is_ok()
-                        && self
-                            .assignment
-                            .check_diversity(pod, &self.workloads[workload], node)
-                            .is_ok())
-            })
-            .collect()
     }
 }

@@ -40,14 +40,6 @@ impl RangeEstimate {
         }
     }
 
-    pub(super) fn minus(self, other: Self) -> Self {
-        Self {
-            low: self.low - other.high,
-            expected: self.expected - other.expected,
-            high: self.high - other.low,
-        }
-    }
-
     /// Multiplies by a factor that is not negative.
     pub(super) fn times(self, factor: Self) -> Self {
         Self {

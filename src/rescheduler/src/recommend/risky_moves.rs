@@ -77,9 +77,7 @@ impl PlacementModel<'_> {
             .iter()
             .map(|index| &self.traffic[*index])
             .filter(|link| link.lacks_calls || outlook.unbounded.is_empty())
-            .any(|traffic| {
-                traffic.callers.contains_key(&service) || traffic.targets.contains_key(&service)
-            })
+            .any(|traffic| traffic.callers.contains(&service) || traffic.targets.contains(&service))
     }
 
     /// Describes the risk that one more move adds to a plan, given the forecasts for both.

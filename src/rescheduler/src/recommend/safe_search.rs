@@ -9,7 +9,7 @@ use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Evaluator, Placement, Problem, TimeUp, start};
 
 use super::Recommendation;
-use super::forecast::{round_trip_limit_ms, round_trip_ms};
+use super::edge_length::round_trip_ms;
 use super::move_planning::{EPSILON, cost};
 use super::placement_model::PlacementModel;
 
@@ -105,10 +105,11 @@ impl<'a> SafeSearch<'a> {
         let problem = &model.problem;
         let current = start(problem);
         let mut limits = vec![Vec::new(); current.len()];
-        for flow in model.traffic.iter().flat_map(|link| &link.flows) {
-            let limit = round_trip_limit_ms(problem, &current, flow);
-            limits[flow.from].push((flow.to, limit));
-            limits[flow.to].push((flow.from, limit));
+        for link in &model.traffic {
+            for ([from, to], limit) in link.pair_limits_ms(problem, &current) {
+                limits[from].push((to, limit));
+                limits[to].push((from, limit));
+            }
         }
         let mut hosts: Vec<Vec<NodeIndex>> = current.iter().map(|(_, home)| vec![home]).collect();
         for (service, movable) in &model.movable {
@@ -156,7 +157,7 @@ impl<'a> SafeSearch<'a> {
     }
 
     /// Adopts a cheaper placement if it passes the checks that pairs of services cannot express:
-    /// connections that reopen to other replicas, and the cluster's scheduling rules.
+    /// replicas that swap their distances, and the cluster's scheduling rules.
     fn offer(&mut self, placement: &Placement, traffic: f64, moves: usize) {
         self.steps += 4 * self.problem.edges().len() + moves * moves;
         if self.model.lengthened(placement).is_empty()

@@ -25,6 +25,9 @@ const NODES: usize = 3;
 /// The indices of a workload and of one of its replicas.
 type Replica = (usize, usize);
 
+/// The probability of each time in milliseconds.
+type Distribution = BTreeMap<u64, f64>;
+
 #[derive(Debug, Clone)]
 struct Call {
     to: usize,
@@ -73,7 +76,7 @@ struct Application {
 
 impl Application {
     fn draw(rng: &mut ChaCha8Rng, max_replicas: usize, has_outside_server: bool) -> Self {
-        let mut nodes = vec![vec![0]];
+        let mut nodes = vec![(0..pick(rng, &[1, max_replicas])).collect()];
         for _ in 0..rng.random_range(2..6) {
             let replicas = pick(rng, &[1, 1, max_replicas]);
             nodes.push((0..replicas).map(|_| rng.random_range(0..NODES)).collect());
@@ -122,30 +125,51 @@ impl Application {
             .as_millis_f64()
     }
 
-    /// Returns the time that `server` takes for a call. `user` seeds the choices of a mesh.
-    fn wait_ms(&self, server: Replica, parent: &Call, user: usize) -> f64 {
-        let waits = parent.calls.iter().map(|next| {
-            let targets = self.targets(server, next.to);
-            let target = targets[user % targets.len()];
-            let once = self.round_trip_ms(server, target)
-                + self.wait_ms(target, next, user / targets.len());
-            if next.is_parallel {
-                once
-            } else {
-                once * f64::from(next.times)
+    /// Returns the distribution of the time that `server` takes for a call, over all replicas to
+    /// which its connections may open.
+    fn wait_ms(&self, server: Replica, parent: &Call) -> Distribution {
+        let mut total = Distribution::from([(0, 1.0)]);
+        for next in &parent.calls {
+            let replicas = self.nodes[next.to].len();
+            let times = if next.is_parallel { 1 } else { next.times };
+            let mut waits = Distribution::new();
+            for target in (0..replicas).map(|replica| (next.to, replica)) {
+                let round_trip = self.delays.round_trip(
+                    self.nodes[server.0][server.1],
+                    self.nodes[next.to][target.1],
+                );
+                for (ms, probability) in self.wait_ms(target, next) {
+                    let wait = (round_trip.as_nanos() / 1_000_000 + ms) * u64::from(times);
+                    *waits.entry(wait).or_default() += probability / replicas as f64;
+                }
             }
-        });
-        if parent.is_parallel {
-            waits.fold(0.0, f64::max)
-        } else {
-            waits.sum()
+
+            let mut combined = Distribution::new();
+            for (a, first) in &total {
+                for (b, second) in &waits {
+                    let ms = if parent.is_parallel { *a.max(b) } else { a + b };
+                    *combined.entry(ms).or_default() += first * second;
+                }
+            }
+            total = combined;
         }
+        total
     }
 
+    /// Returns `true` if any percentile of any kind of request is higher than `before`.
     fn is_slower_than(&self, before: &Self) -> bool {
         self.requests.iter().any(|(_, root)| {
-            (0..9).any(|user| {
-                self.wait_ms((0, 0), root, user) > before.wait_ms((0, 0), root, user) + 1e-6
+            (0..self.nodes[0].len()).any(|entry| {
+                let mut surplus = self.wait_ms((0, entry), root);
+                for (ms, probability) in before.wait_ms((0, entry), root) {
+                    *surplus.entry(ms).or_default() -= probability;
+                }
+
+                let mut above = 0.0;
+                surplus.values().rev().any(|probability| {
+                    above += probability;
+                    above > 1e-9
+                })
             })
         })
     }
@@ -156,7 +180,10 @@ impl Application {
         let mut pending: Vec<(Replica, &Call, f64)> = self
             .requests
             .iter()
-            .map(|(count, root)| ((0, 0), root, *count))
+            .flat_map(|(count, root)| {
+                let entries = self.nodes[0].len();
+                (0..entries).map(move |entry| ((0, entry), root, count / entries as f64))
+            })
             .collect();
         while let Some((from, parent, count)) = pending.pop() {
             for next in &parent.calls {
@@ -199,10 +226,9 @@ impl Application {
             let edge = TrafficEdge {
                 calls: Some(count),
                 request: Some(100.0 * count),
-                is_balanced: self.connections.is_empty(),
                 ..TrafficEdge::default()
             };
-            if edge.is_balanced {
+            if self.connections.is_empty() {
                 traffic.add(client, server, &edge);
             } else {
                 let pods = [from, to].map(|(workload, replica)| format!("w{workload}-h-{replica}"));
@@ -252,18 +278,12 @@ impl Application {
         recommend(request, &mut *placer("exact", 1), NO_DEADLINE).unwrap()
     }
 
-    /// Makes the moves, and reopens the connections of their pods to random replicas.
-    fn after(&self, found: &Recommendation, rng: &mut ChaCha8Rng) -> Self {
+    fn after(&self, found: &Recommendation) -> Self {
         let mut moved = self.clone();
         for step in &found.moves {
             let (workload, replica) = step.pod.as_ref().unwrap()[1..].split_once("-h-").unwrap();
             let pod: Replica = (workload.parse().unwrap(), replica.parse().unwrap());
             moved.nodes[pod.0][pod.1] = step.to[1..].parse::<usize>().unwrap() - 1;
-            for ((from, to), target) in &mut moved.connections {
-                if *from == pod || (*to, *target) == pod {
-                    *target = rng.random_range(0..self.nodes[*to].len());
-                }
-            }
         }
         moved
     }
@@ -312,15 +332,26 @@ fn safe_moves_slow_no_kind_of_request() {
                 .is_none_or(|limit| safe.moves.len() <= limit),
             "seed {seed}"
         );
-        for _ in 0..4 {
-            assert!(
-                !application.after(&safe, rng).is_slower_than(&application),
-                "seed {seed}"
-            );
-        }
+        assert!(
+            !application.after(&safe).is_slower_than(&application),
+            "seed {seed}"
+        );
+
+        let balanced = Application {
+            connections: BTreeMap::new(),
+            ..application.clone()
+        };
+        let assessed = MoveSafety::assess(
+            &balanced.snapshot(),
+            &balanced.traffic(),
+            Some(&balanced.delays),
+            &safe.moves,
+        );
+        assert_eq!(assessed, MoveSafety::Safe, "seed {seed}");
+
         rounds += usize::from(!safe.moves.is_empty());
         let free = safe.trade_off.as_deref().unwrap_or(&safe);
-        if application.after(free, rng).is_slower_than(&application) {
+        if application.after(free).is_slower_than(&application) {
             assert!(!free.safety().is_safe(), "seed {seed}");
             harmful_trade_offs += 1;
         }
@@ -352,6 +383,49 @@ fn search_finds_the_best_safe_moves_and_an_assessment_agrees() {
             assert_eq!(assessed, found.safety(), "seed {seed}");
         }
     }
+}
+
+/// Moving `w1` next to `w3` leaves the sorted round trips of every edge as they are, or shorter.
+#[test]
+fn swapping_the_distances_of_callers_is_a_trade_off() {
+    let both = Call {
+        is_parallel: true,
+        ..call(0, 1, &[call(1, 1, &[]), call(2, 1, &[])])
+    };
+    let application = Application {
+        delays: delays(NODES, |_, _| 20_000),
+        nodes: vec![vec![0, 1], vec![0], vec![0], vec![1]],
+        pinned: vec![0, 2, 3],
+        requests: vec![
+            (100.0, both),
+            (100.0, call(0, 1, &[call(1, 1, &[call(3, 1, &[])])])),
+        ],
+        connections: BTreeMap::new(),
+        max_moves: None,
+    };
+
+    let safe = application.recommend(true);
+    assert_eq!(safe.moves, []);
+    let swapped = application.after(&safe.trade_off.unwrap());
+    assert_eq!(swapped.nodes[1], [1]);
+    assert!(swapped.is_slower_than(&application));
+}
+
+#[test]
+fn caller_may_swap_its_distances_from_replicas_that_call_nothing() {
+    let booking = call(1, 1, &[call(2, 1, &[]), call(3, 2, &[])]);
+    let application = Application {
+        delays: delays(NODES, |a, b| [0, 20_000, 40_000, 30_000][a + b]),
+        nodes: vec![vec![0], vec![1, 2], vec![0, 2], vec![0]],
+        pinned: vec![0, 2, 3],
+        requests: vec![(100.0, call(0, 1, &[booking]))],
+        connections: BTreeMap::new(),
+        max_moves: None,
+    };
+    assert_eq!(
+        application.after(&application.recommend(true)).nodes[1],
+        [1, 0]
+    );
 }
 
 /// Returns the calls of Online Boutique. Its Redis holds local data, and so stays.
@@ -419,7 +493,7 @@ fn most_of_the_gain_remains_for_online_boutique() {
     let mut shares = Vec::new();
     for _ in 0..=20 {
         let safe = application.recommend(true);
-        assert!(!application.after(&safe, rng).is_slower_than(&application));
+        assert!(!application.after(&safe).is_slower_than(&application));
         shares.push(100.0 * safe.gain.expected / application.recommend(false).gain.expected);
         for nodes in &mut application.nodes[1..] {
             nodes[0] = rng.random_range(0..NODES);

@@ -3,6 +3,7 @@
 
 mod csv_file;
 mod entry_points;
+mod ignored_callers;
 pub mod prometheus;
 mod promql;
 mod replica_traffic;
@@ -12,6 +13,7 @@ mod workload_graph;
 
 pub use csv_file::HEADER;
 pub use entry_points::ScarceTraffic;
+pub use ignored_callers::{CallerPattern, IgnoredCallers, InvalidCallerPattern};
 pub use promql::{MetricSourceQueries, SOURCES, WorkloadNameMap};
 pub(crate) use replica_traffic::{ReplicaRouting, ReplicaTraffic, shares};
 pub(crate) use workload_graph::CallSamples;

@@ -38,9 +38,8 @@ pub struct MetricSourceQueries {
     reporters: Vec<String>,
     /// The reporter that is a proxy in a pod of its own, between the caller and the callee.
     relay: Option<String>,
-    /// True if callers that report their calls choose a replica for each call.
-    #[serde(default)]
-    balanced: bool,
+    /// Accepted for the files of earlier releases. Replicas always count equally.
+    balanced: Option<bool>,
     /// Label values that denote an unknown peer.
     #[serde(default)]
     unknown: Vec<String>,
@@ -245,7 +244,6 @@ impl MetricSourceQueries {
             call_reporters.entry(ends.clone()).or_insert(reporter);
             let edge = edges.entry(ends.clone()).or_default();
             edge.calls = sum(edge.calls, Some(value));
-            edge.is_balanced = self.balanced && (reporter == 0 || self.reporters.is_empty());
             relayed.extend((Some(reporter) == relay).then(|| ends.clone()));
             edge.failed = (!self.failed.is_empty()).then_some(0.0);
         }
@@ -265,6 +263,10 @@ impl MetricSourceQueries {
         let milliseconds = run(&self.milliseconds)?;
         let mut traffic = TrafficGraph::new(&self.name, scope.window);
         traffic.notes.extend(self.note.clone());
+        if self.balanced.is_some() {
+            let note = "`balanced` has no effect, as replicas are judged by their locations";
+            traffic.notes.push(note.to_owned());
+        }
         for (ends, mut edge) in edges {
             // Failures and times must come from the reporter that counted the calls.
             if let Some(reporter) = call_reporters.get(&ends) {

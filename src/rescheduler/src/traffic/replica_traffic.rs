@@ -8,17 +8,15 @@ use crate::cluster::{ClusterSnapshot, Pod};
 /// The share of an edge's bytes that running pods must account for, or its pairs are outdated.
 const MIN_COVERAGE: f64 = 0.9;
 
-/// The number of new connections of each pair that shows that callers do not stick to a replica.
-const MIN_CONNECTIONS: f64 = 10.0;
-
-/// The way in which callers choose among the replicas of a callee.
+/// The way in which an edge's calls are spread over the replicas at its ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReplicaRouting {
-    /// Callers keep choosing anew, so a replacement gets the share of the pod that it replaces.
-    Balanced,
-    /// Callers keep their connections. If either end is replaced, they reconnect to any replica.
-    Sticky,
-    /// The pairs are unknown, so any one of them may carry all of the traffic.
+    /// The replicas are interchangeable, so all pairs count equally, whichever the connections use
+    /// at the moment.
+    Even,
+    /// The replicas have roles, or callers prefer nearby ones, so the observed pairs count.
+    Observed,
+    /// The replicas have roles and the pairs are unknown, so any one may carry all of the traffic.
     Unknown,
 }
 
@@ -30,6 +28,9 @@ pub(crate) struct ReplicaTraffic {
     pub(crate) total: TrafficEdge,
     /// The replicas of the callee that a new connection is expected to reach.
     pub(crate) targets: Vec<usize>,
+    /// True if a new connection reaches each of the targets with the same probability.
+    pub(crate) are_targets_alike: bool,
+    are_callers_alike: bool,
     callers: usize,
     /// The traffic by caller and callee. Empty if the source has no pairs.
     observed: Vec<(usize, usize, TrafficEdge)>,
@@ -66,28 +67,52 @@ impl ReplicaTraffic {
                 }
             }
         }
-        let total = traffic.edges[ends];
-        let routing = if observed.is_empty() {
-            let is_uniform = are_interchangeable(&callers)
-                && are_interchangeable(&servers)
-                && targets.len() == servers.len();
-            if total.is_balanced && is_uniform && !prefers_nearby {
-                ReplicaRouting::Balanced
-            } else {
-                ReplicaRouting::Unknown
-            }
-        } else if keeps_connecting(&observed, targets.len()) && !prefers_nearby {
-            ReplicaRouting::Balanced
+
+        // Without pairs, nothing shows whether the callers use a narrower Service.
+        let are_targets_known = !observed.is_empty() || targets.len() >= servers.len();
+        let are_targets_alike =
+            are_targets_known && are_interchangeable(&servers) && !prefers_nearby;
+        let are_callers_alike = are_interchangeable(&callers) && !prefers_nearby;
+        let routing = if are_targets_alike && are_callers_alike {
+            ReplicaRouting::Even
+        } else if observed.is_empty() {
+            ReplicaRouting::Unknown
         } else {
-            ReplicaRouting::Sticky
+            ReplicaRouting::Observed
         };
         Self {
             routing,
-            total,
+            total: traffic.edges[ends],
             targets,
+            are_targets_alike,
+            are_callers_alike,
             callers: callers.len().max(1),
             observed,
         }
+    }
+
+    /// Forgets which of several interchangeable replicas the present connections use.
+    pub(crate) fn by_location(mut self) -> Self {
+        if self.routing == ReplicaRouting::Even {
+            self.observed.clear();
+            return self;
+        }
+
+        let mut spread = Vec::new();
+        if self.are_targets_alike && !self.observed.is_empty() {
+            for ((caller, ()), edge) in self.grouped(|caller| caller, |_| ()) {
+                let edge = edge.scaled(1.0 / self.targets.len() as f64);
+                spread.extend(self.targets.iter().map(|target| (caller, *target, edge)));
+            }
+            self.observed = spread;
+        } else if self.are_callers_alike && !self.observed.is_empty() {
+            for (((), target), edge) in self.grouped(|_| (), |target| target) {
+                let edge = edge.scaled(1.0 / self.callers as f64);
+                spread.extend((0..self.callers).map(|caller| (caller, target, edge)));
+            }
+            self.observed = spread;
+        }
+        self
     }
 
     /// Sums the traffic by groups of replicas, to which the two functions map each replica. Without
@@ -128,15 +153,6 @@ pub(crate) fn shares<K: Ord>(items: impl ExactSizeIterator<Item = K>) -> BTreeMa
 
 fn are_interchangeable(pods: &[&Pod]) -> bool {
     pods.len() == 1 || pods.iter().all(|pod| pod.workload().0 == "Deployment")
-}
-
-/// Returns `true` if every active caller opened many connections to each of the targets.
-fn keeps_connecting(observed: &[(usize, usize, TrafficEdge)], targets: usize) -> bool {
-    let callers: BTreeSet<usize> = observed.iter().map(|(caller, ..)| *caller).collect();
-    observed.len() == callers.len() * targets
-        && observed
-            .iter()
-            .all(|(.., edge)| edge.connections >= Some(MIN_CONNECTIONS))
 }
 
 /// Returns the traffic between running pods, scaled up to the edge's total.

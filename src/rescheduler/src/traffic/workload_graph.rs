@@ -122,8 +122,6 @@ pub struct TrafficEdge {
     pub connections: Option<f64>,
     /// The largest amount by which `calls` may be too high.
     pub excess_calls: f64,
-    /// True if a proxy chooses a replica for each call.
-    pub is_balanced: bool,
     pub(crate) samples: CallSamples,
 }
 
@@ -144,7 +142,6 @@ impl TrafficEdge {
         self.milliseconds = sum(self.milliseconds, other.milliseconds);
         self.connections = sum(self.connections, other.connections);
         self.excess_calls += other.excess_calls;
-        self.is_balanced |= other.is_balanced;
         self.samples.add(&other.samples);
     }
 

@@ -1,5 +1,6 @@
 //! A connected testbed, and the operations that are common to all kinds.
 
+mod detached_replay;
 mod members;
 mod replacement;
 mod timed_change;

@@ -20,6 +20,7 @@ mod network_partition;
 pub mod node_matching;
 pub mod program_launcher;
 mod proof;
+mod replay_store;
 pub(crate) mod rule_edit;
 pub mod testbed_lock;
 pub mod unreachable_nodes;
@@ -42,6 +43,7 @@ pub use self::node_matching::{
 };
 pub use self::program_launcher::{FixedNodesAdapter, LaunchCommand, ProgramLauncher, TrialNodes};
 pub use self::proof::{CutState, PartitionCheck, PathCutCheck, prove_cut};
+pub use self::replay_store::{ReplayStorage, ReplayStore};
 pub use self::rule_edit::{RuleEdit, RuleEditOutcome, change_rules};
 pub use self::testbed_lock::{
     HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
@@ -54,6 +56,7 @@ use crate::evidence::TrafficEvidence;
 use crate::link_counters::SharedLinks;
 use crate::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use crate::{ErrorKind, Testbed, TestbedError};
+use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{
     IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
@@ -99,6 +102,12 @@ pub trait TestbedSelection {
     /// because no node has a region.
     fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         Ok(None)
+    }
+
+    /// Leaves out new nodes, which a file with the nodes `in_file` does not cover, and returns
+    /// their names.
+    fn leave_out_new_nodes(&mut self, _in_file: &[NodeName]) -> Result<Vec<String>, TestbedError> {
+        Ok(Vec::new())
     }
 
     /// Declares delays for the duration `stay` without connecting to the nodes. Returns `None` if
@@ -274,6 +283,16 @@ pub trait TestbedAdapter: Send {
         stay: Duration,
     ) -> Result<OperationReport, TestbedError> {
         keep_for(testbed, identity, stay)
+    }
+
+    /// Returns the place in which a detached replay on `nodes` is kept. `timelines` builds the
+    /// timeline of each.
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
     }
 
     /// Declares the next delays a step of a timeline, whose latest outage began at step `outage`.

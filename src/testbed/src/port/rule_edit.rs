@@ -22,7 +22,6 @@ use longhaul_network::intended::{
 use longhaul_shaping::{Row, Topology};
 
 /// A change of the rules, with everything that its names refer to.
-#[derive(Debug)]
 pub struct RuleEdit<'a> {
     pub change: &'a RuleChange,
     pub regions: &'a Regions,
@@ -30,7 +29,7 @@ pub struct RuleEdit<'a> {
     /// The rules so far, unless an agent has newer ones.
     pub known: Rules,
     /// Adapts the computed rows to the testbed. It cannot open a partition.
-    pub finalizer: Option<RowFinalizer>,
+    pub finalizer: Option<RowFinalizer<'a>>,
 }
 
 /// The result of `Target::change`.
@@ -57,7 +56,7 @@ pub struct RuleEditOutcome {
     pub notes: Vec<String>,
 }
 
-type RowFinalizer = fn(&[Node], &mut [Row]);
+type RowFinalizer<'a> = &'a dyn Fn(&[Node], &mut [Row]);
 
 type NodePair = (NodeIndex, NodeIndex);
 

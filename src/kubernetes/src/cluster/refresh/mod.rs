@@ -6,6 +6,7 @@ mod damping;
 mod label_removal;
 mod output_publisher;
 mod proxy_alias;
+mod undelayed_nodes;
 
 use std::collections::BTreeMap;
 use std::pin::pin;

@@ -22,11 +22,11 @@ use super::add_ons::{AddOnSettings, LABELS, METRICS, TOPOLOGY, label, write_topo
 use super::damping::damped;
 use super::list_nodes;
 use super::proxy_alias::keep_alias;
+use super::undelayed_nodes::undelayed_nodes;
 use crate::cluster::http_server::{TextResponse, any_address, serve};
-use crate::delay_lifetime::resolved_spec;
 use crate::latency_matrix::ClusterLatencies;
 use crate::metrics::{METRICS_TYPE, MetricsInput, metrics};
-use crate::node_delays::{NodeDelays, NodeDelaysObject};
+use crate::node_delays::{NodeDelays, UnvalidatedNodeDelays};
 use crate::node_latencies::{CONFIG_MAP, GROUP, LatenciesObject, VERSION};
 use crate::peer_selection::MAX_FULL_MESH_NODES;
 use crate::zone_latencies::{
@@ -272,11 +272,19 @@ impl OutputPublisher {
             .as_ref()
             .map_or(Ok(None), |settings| settings.value("pairs"));
         let text = if settings.is_some() {
+            let stored = self.objects(&ApiResource::erase::<NodeDelays>(&())).await;
+            let nodes = Api::all(self.client.clone());
+            let undelayed = undelayed_nodes(&nodes, &stored, SystemTime::now()).await?;
+            let delays: Result<Vec<_>, _> = stored
+                .into_iter()
+                .map(UnvalidatedNodeDelays::read)
+                .collect();
             Some(metrics(&MetricsInput {
                 objects,
                 latencies,
                 zones,
-                delays: &self.delays().await,
+                delays: &delays?,
+                undelayed: &undelayed,
                 pod_delays: &self.objects(&crate::cluster::pods::kind()).await,
                 with_pairs: matches!(with_pairs, Ok(Some(true))),
                 now: SystemTime::now(),
@@ -325,19 +333,6 @@ impl OutputPublisher {
             Ok(_) => self.is_scraped = Some(is_scraped),
             Err(error) => tracing::debug!(%error, "cannot update the Prometheus scrape annotation"),
         }
-    }
-
-    /// Lists the `NodeDelays` objects. Empty if no testbed is installed.
-    async fn delays(&self) -> Vec<NodeDelaysObject> {
-        // An invalid object is not in force, so it is skipped.
-        self.objects(&ApiResource::erase::<NodeDelays>(&()))
-            .await
-            .into_iter()
-            .filter_map(|mut object| {
-                object["spec"] = resolved_spec(&object).ok()?;
-                longhaul_core::json::from_value(object).ok()
-            })
-            .collect()
     }
 
     /// Lists all objects of `kind`. Empty if the request fails, for example because the cluster

@@ -1,5 +1,6 @@
 //! Connects to the selected nodes of a cluster, and declares or clears their delays.
 
+use super::super::node_delays_client::row_specs;
 use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
 use crate::DELAYS_KIND;
@@ -32,12 +33,18 @@ impl TestbedSelection for NodeSelection {
         let nodes = self.nodes(ConnectPurpose::Apply)?;
         let testbed = self.connect_nodes(nodes.clone())?;
         let intended = testbed.fit(delays.table.clone(), &delays.place)?;
-        let rows: Vec<_> = intended
+        let rows = intended
             .to_rows(testbed.nodes())
             .into_iter()
-            .zip(delays.backends.choices(&testbed.scope(), &intended)?)
-            .collect();
-        Ok(self.objects_of(&nodes).list(testbed.nodes(), &rows, expiry))
+            .zip(delays.backends.choices(&testbed.scope(), &intended)?);
+        Ok(self
+            .objects_of(&nodes)
+            .list(row_specs(testbed.nodes(), rows), expiry))
+    }
+
+    fn leave_out_new_nodes(&mut self, in_file: &[NodeName]) -> Result<Vec<String>, TestbedError> {
+        self.left_out = self.new_nodes(in_file)?;
+        Ok(self.left_out.iter().cloned().collect())
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {

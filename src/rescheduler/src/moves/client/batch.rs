@@ -81,6 +81,20 @@ pub struct BatchReport {
     pub moves: Vec<MoveRecord>,
     pub evaluation: Option<BatchEvaluation>,
     pub error: Option<MoveError>,
+    /// The reason why the moves were not made as a trade-off.
+    pub trade_off: Option<String>,
+}
+
+impl BatchReport {
+    /// Records that none of `moves` is made, because they are a trade-off.
+    pub fn refuse(&mut self, moves: &[MoveSpec], why: String) {
+        self.moves.extend(moves.iter().map(|spec| MoveRecord {
+            phase: Phase::Refused,
+            message: why.clone(),
+            ..MoveRecord::new(spec)
+        }));
+        self.trade_off = Some(why);
+    }
 }
 
 pub struct MoveBatch<'a> {
@@ -112,6 +126,10 @@ impl MoveBatch<'_> {
                 sensors.window.as_secs()
             ));
             let started = BatchMonitor::start(self.api, self.namespace, self.clock, sensors)?;
+            if let Some(why) = started.refusal(moves) {
+                report.refuse(moves, why);
+                return Ok(());
+            }
             if let Some(why) = started.expected_gap(moves) {
                 (self.progress)(&format!(
                     "warning: expect an inconclusive result, because {why}"

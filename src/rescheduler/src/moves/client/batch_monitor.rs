@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use longhaul_matrix::DelayMatrix;
 
-use super::{Clock, MoveError, POLL_INTERVAL};
+use super::{Clock, MoveError, POLL_INTERVAL, TradeOffPolicy};
 use crate::api::ApiClient;
 use crate::cluster::ClusterSnapshot;
 use crate::moves::MoveSpec;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::probe::{ProbeSample, ProbeSeries};
-use crate::recommend::MoveSafety;
+use crate::recommend::{AssessmentError, MoveSafety};
 use crate::time::Timestamp;
 use crate::traffic::prometheus::MetricReadings;
 use crate::traffic::{TrafficError, TrafficGraph};
@@ -36,6 +36,8 @@ pub struct BatchSensors<'a> {
     /// Evaluates the operator's queries for a window that ends now.
     pub metrics: &'a dyn Fn(Duration) -> MetricReadings,
     pub delays: Option<DelayMatrix>,
+    pub pinned: &'a [String],
+    pub trade_offs: TradeOffPolicy,
     /// The time for which the application is observed before and after the moves.
     pub window: Duration,
 }
@@ -173,22 +175,42 @@ impl<'a> BatchMonitor<'a> {
         observed.ok()
     }
 
+    /// Assesses `moves` by the traffic of the baseline, if that was observed.
+    fn assessment(&self, moves: &[MoveSpec]) -> Option<Result<MoveSafety, AssessmentError>> {
+        let (snapshot, traffic) = self.observed.as_ref()?;
+        let BatchSensors { delays, pinned, .. } = self.sensors;
+        Some(super::assess(
+            snapshot,
+            traffic,
+            delays.as_ref(),
+            pinned,
+            moves,
+        ))
+    }
+
+    fn safety_of(&self, moves: &[MoveSpec]) -> Option<MoveSafety> {
+        let assessment = self.assessment(moves)?;
+        Some(assessment.unwrap_or_else(|error| MoveSafety::Unknown(error.to_string())))
+    }
+
+    /// Returns the reason why the baseline rules out `moves`, if it does.
+    pub(super) fn refusal(&self, moves: &[MoveSpec]) -> Option<String> {
+        self.sensors.trade_offs.refusal(&self.assessment(moves)?)
+    }
+
     /// Describes the evidence that `moves` are already known to lack.
     pub(super) fn expected_gap(&self, moves: &[MoveSpec]) -> Option<&str> {
         self.before.gap().or_else(|| {
-            let (snapshot, traffic) = self.observed.as_ref()?;
-            let safety = super::assess(snapshot, traffic, self.sensors.delays.as_ref(), moves);
+            let safety = self.safety_of(moves)?;
             (!safety.is_safe() && self.before.metrics.latency_ms.is_none()).then_some(NEEDS_QUERY)
         })
     }
 
     /// Decides whether the completed moves are safe. A part of a safe set need not be.
     pub(super) fn assess(&mut self, moves: &[MoveSpec], done: usize) {
-        if let Some((snapshot, traffic)) = &self.observed {
-            let delays = self.sensors.delays.as_ref();
-            self.safety = super::assess(snapshot, traffic, delays, &moves[..done]);
-            self.is_stranded =
-                !self.safety.is_safe() && super::assess(snapshot, traffic, delays, moves).is_safe();
+        if let Some((part, whole)) = self.safety_of(&moves[..done]).zip(self.safety_of(moves)) {
+            self.is_stranded = !part.is_safe() && whole.is_safe();
+            self.safety = part;
         }
     }
 

@@ -18,7 +18,7 @@ pub use self::batch::{BatchEvaluation, BatchOutcome, BatchReport, MoveBatch, Mov
 pub use self::batch_monitor::BatchSensors;
 pub use self::external_probe::{ExternalProbe, ProbeError, ProbeOptions, ProbeTarget};
 pub use self::preflight::{
-    PreflightResult, RecommendationFileError, SavedRecommendation, assess, check,
+    PreflightResult, RecommendationFileError, SavedRecommendation, TradeOffPolicy, assess, check,
     is_waived_by_rollback,
 };
 use super::NAME;

@@ -11,8 +11,8 @@ use crate::api::{InvalidName, parse_name};
 use crate::cluster::{ClusterSnapshot, MoveBlocker};
 use crate::moves::move_validation::{AdmissionError, admit};
 use crate::moves::{MoveImpact, MoveSpec};
-use crate::recommend::{MoveSafety, RecommendedMove};
-use crate::traffic::TrafficGraph;
+use crate::recommend::{AssessmentError, MoveSafety, RecommendedMove};
+use crate::traffic::{IgnoredCallers, TrafficGraph};
 
 /// The executor's expected answer to a move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,13 +60,36 @@ pub fn check(
     checks
 }
 
+/// Decides whether moves that lengthen an edge may be made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TradeOffPolicy {
+    #[default]
+    Allow,
+    /// Moves stop if they are found to be a trade-off.
+    StopIfFound,
+    /// Moves stop unless they are found to be safe.
+    Forbid,
+}
+
+impl TradeOffPolicy {
+    /// Returns the reason why moves with this assessment must not be made, if there is one.
+    pub fn refusal(self, assessment: &Result<MoveSafety, AssessmentError>) -> Option<String> {
+        match (self, assessment) {
+            (Self::Allow, _) | (Self::StopIfFound, Err(_)) | (_, Ok(MoveSafety::Safe)) => None,
+            (_, Ok(safety)) => Some(format!("this is a trade-off: {safety}")),
+            (Self::Forbid, Err(error)) => Some(format!("this may be a trade-off: {error}")),
+        }
+    }
+}
+
 /// Finds the edges that the moves lengthen, from the state before them.
 pub fn assess(
     snapshot: &ClusterSnapshot,
     traffic: &TrafficGraph,
     delays: Option<&DelayMatrix>,
+    pinned: &[String],
     moves: &[MoveSpec],
-) -> MoveSafety {
+) -> Result<MoveSafety, AssessmentError> {
     let steps: Vec<_> = moves
         .iter()
         .map(|spec| RecommendedMove {
@@ -77,7 +100,7 @@ pub fn assess(
             gain: 0.0,
         })
         .collect();
-    MoveSafety::assess(snapshot, traffic, delays, &steps)
+    MoveSafety::try_assess(snapshot, traffic, delays, pinned, &steps)
 }
 
 fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) -> PreflightResult {
@@ -146,6 +169,11 @@ pub struct SavedRecommendation {
     /// The range of the gain of all moves.
     #[serde(default, rename = "gainRange")]
     pub gain_range: Option<[f64; 2]>,
+    /// True if the moves lengthened no edge when they were recommended.
+    #[serde(default)]
+    pub safe: bool,
+    #[serde(flatten)]
+    pub ignored: IgnoredCallers,
 }
 
 impl SavedRecommendation {

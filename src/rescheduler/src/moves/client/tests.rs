@@ -60,6 +60,7 @@ struct State {
     samples: Vec<ProbeSample>,
     /// True if the callers of `cart` are on n2, which it leaves.
     is_trade_off: bool,
+    trade_offs: TradeOffPolicy,
     is_unprobed: bool,
     /// True if `cart` calls `store` on n2, whose move is refused.
     has_store: bool,
@@ -115,6 +116,8 @@ impl World {
             metrics: &|_| MetricReadings::default(),
             traffic: &|_, _, _| Ok(users.clone()),
             delays: Some(delays(2, |_, _| 20_000)),
+            pinned: &[],
+            trade_offs: self.0.lock().trade_offs,
             window: Duration::from_secs(30),
         };
         batch.run(moves, Some(&sensors))
@@ -554,5 +557,18 @@ proptest! {
         let text = json!({"namespace": "shop", "moves": [step]}).to_string();
         let is_valid = crate::api::parse_name(&name).is_ok();
         prop_assert_eq!(SavedRecommendation::parse(text.as_bytes()).is_ok(), is_valid);
+    }
+}
+
+#[test]
+fn forbidden_trade_off_stops_before_the_first_move() {
+    for is_trade_off in [false, true] {
+        let world = World::new(|_| answer(20.0));
+        world.0.lock().is_trade_off = is_trade_off;
+        world.0.lock().trade_offs = TradeOffPolicy::Forbid;
+
+        let report = world.run(&[cart("n2", "n1")]);
+        assert_eq!(world.0.lock().moves.is_empty(), is_trade_off);
+        assert_eq!(report.trade_off.is_some(), is_trade_off);
     }
 }

@@ -19,22 +19,13 @@ use longhaul_policies::placement::{Evaluator, NO_DEADLINE, Problem, start};
 use super::*;
 use crate::test_fixtures::{CHAIN, cluster, delays, placer, shop, traffic};
 
-/// Returns traffic that a mesh spreads evenly over the replicas.
-fn balanced(edges: &str) -> TrafficGraph {
-    let mut traffic = traffic(edges);
-    for edge in traffic.edges.values_mut() {
-        edge.is_balanced = true;
-    }
-    traffic
-}
-
 /// Computes a recommendation with `front` pinned and a one-way delay of 20 ms between all nodes.
 fn advise(
     snapshot: &ClusterSnapshot,
     edges: &str,
     objective: CostObjective,
 ) -> Result<Recommendation, RecommendError> {
-    let mut traffic = balanced(edges);
+    let mut traffic = traffic(edges);
     traffic.resolve(snapshot);
     let request = RecommendationRequest {
         snapshot,
@@ -321,7 +312,7 @@ fn moves_satisfy_constraints_in_seeded_clusters() {
         }
         let request = RecommendationRequest {
             snapshot: &world.snapshot(),
-            traffic: &balanced(&edges),
+            traffic: &traffic(&edges),
             delays: Some(&delays(world.zones.len(), |_, _| {
                 rng.random_range(1..50_000)
             })),

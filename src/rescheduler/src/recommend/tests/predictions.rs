@@ -189,6 +189,10 @@ impl Application {
                     .iter()
                     .any(|call| call.to == index && call.client == Client::Primary)
             {
+                for pod in &mut snapshot.pods[first..] {
+                    pod.metadata.owner_references[0].kind = "StatefulSet".to_owned();
+                    pod.metadata.owner_references[0].name.clone_from(&name);
+                }
                 snapshot.pods[first]
                     .metadata
                     .labels
@@ -211,25 +215,23 @@ impl Application {
         recommend(request, &mut *placer(policy, 1), NO_DEADLINE).unwrap()
     }
 
-    /// Replaces a pod, and reopens its connections to random replicas.
-    fn apply(&mut self, step: &RecommendedMove, rng: &mut ChaCha8Rng) {
+    fn apply(&mut self, step: &RecommendedMove) {
         let (workload, replica) = step.pod.as_ref().unwrap()[1..].split_once("-h-").unwrap();
         let [workload, replica, to] =
             [workload, replica, &step.to[1..]].map(|text| text.parse::<usize>().unwrap());
         self.nodes[workload][replica] = to - 1;
-        for call in self
-            .calls
-            .iter_mut()
-            .filter(|call| matches!(call.client, Client::Pool(_)))
-        {
-            for (client, servers) in call.connections.iter_mut().enumerate() {
-                for server in servers {
-                    if [(call.from, client), (call.to, *server)].contains(&(workload, replica)) {
-                        *server = rng.random_range(0..self.nodes[call.to].len());
-                    }
-                }
+    }
+
+    /// Returns the mean response time over all replicas to which the pools may connect.
+    fn mean_response_ms(&self) -> f64 {
+        let mut spread = self.clone();
+        for call in &mut spread.calls {
+            if matches!(call.client, Client::Pool(_)) {
+                call.connections
+                    .fill((0..self.nodes[call.to].len()).collect());
             }
         }
+        spread.response_ms()
     }
 }
 
@@ -246,24 +248,21 @@ fn seeded_gains_are_within_their_range_and_never_a_loss() {
         let application = Application::generate(&mut rng);
         let policy = ["netmarks", "pga", "random"][rng.random_range(0..3)];
         let found = application.recommend(rng.random_bool(0.75), policy);
-        let before = application.response_ms();
+        let before = application.mean_response_ms();
         assert!(contains(found.cost, before), "seed {seed}");
-        for _ in 0..10 {
-            let mut moved = application.clone();
-            for (step, detail) in found.moves.iter().zip(&found.details) {
-                moved.apply(step, &mut rng);
-                assert!(
-                    contains(detail.total_gain, before - moved.response_ms()),
-                    "seed {seed}"
-                );
-            }
-            let gain = before - moved.response_ms();
-            assert!(
-                gain > -1e-5 && contains(found.gain, gain),
-                "seed {seed}: {gain}, {:?}",
-                found.gain
-            );
+
+        let mut moved = application.clone();
+        for (step, detail) in found.moves.iter().zip(&found.details) {
+            moved.apply(step);
+            let gain = before - moved.mean_response_ms();
+            assert!(contains(detail.total_gain, gain), "seed {seed}");
         }
+        let gain = before - moved.mean_response_ms();
+        assert!(
+            gain > -1e-5 && contains(found.gain, gain),
+            "seed {seed}: {gain}, {:?}",
+            found.gain
+        );
         if !found.moves.is_empty() {
             recommended += 1;
             exact += usize::from(found.gain.high - found.gain.low < 1e-5);
@@ -303,18 +302,13 @@ fn caller_stays_with_the_primary_of_its_database() {
 }
 
 #[test]
-fn replica_with_a_sticky_caller_moves_only_if_no_other_is_farther() {
-    let [near, far] = [0, 1].map(|replica| {
-        on_three_nodes(&[&[0], &[1, 2]], &[Call::pooled(0, 1, 1.0, replica)])
-            .recommend(true, "search")
-    });
-    assert!(
-        why(&near, "w1").starts_with(
-            "n1 would save 20.0 ms, but the move could also raise the cost by 20.0 ms"
-        )
-    );
-    assert_eq!(moves(&far), ["w1 n3 n1 30.0 ms"]);
-    assert_eq!(far.unit.range(far.gain), "20.0 to 40.0 ms");
+fn advice_is_the_same_whichever_replica_a_connection_uses() {
+    for replica in [0, 1] {
+        let found = on_three_nodes(&[&[0], &[1, 2]], &[Call::pooled(0, 1, 1.0, replica)])
+            .recommend(true, "search");
+        assert_eq!(moves(&found), ["w1 n3 n1 20.0 ms"]);
+        assert!(found.is_mean && found.safety().is_safe());
+    }
 }
 
 #[test]

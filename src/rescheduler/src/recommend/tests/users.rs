@@ -147,7 +147,7 @@ fn noise_is_the_disagreement_of_both_ends() {
         (50.0, 150.0, 1.0),
         (1.0, 3.0, 0.2),
     ] {
-        let noise = crate::recommend::forecast::noise_ms(forward, back);
+        let noise = crate::recommend::edge_length::noise_ms(forward, back);
         assert!(
             (noise - expected).abs() < 1e-9,
             "{forward}, {back}: {noise}"

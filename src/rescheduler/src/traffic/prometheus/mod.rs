@@ -172,7 +172,13 @@ fn samples(
         let message = credentials.redact(&answer.error.unwrap_or(answer.status));
         return Err(QueryError::Refused(short(&message, 300)));
     };
-    warnings.extend(answer.warnings.iter().map(|text| credentials.redact(text)));
+
+    // Prometheus 2 also lists its hints about a query here, although the answer is complete.
+    let problems = answer
+        .warnings
+        .iter()
+        .filter(|text| !text.starts_with("PromQL info:"));
+    warnings.extend(problems.map(|text| credentials.redact(text)));
     if answer.is_partial {
         warnings.push("the response is partial, as some of the storage did not answer".to_owned());
     }
@@ -319,5 +325,30 @@ impl PrometheusClient {
             namespace: namespace.to_owned(),
             window: DurationWithUnit(window).to_string(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn hints_about_a_query_are_not_warnings() {
+        let answer = json!({
+            "status": "success",
+            "data": {"resultType": "vector", "result": []},
+            "warnings": ["PromQL info: metric might not be a counter", "a store is down"],
+        });
+        let reply = HttpReply {
+            status: 200,
+            body: answer.to_string().into_bytes(),
+        };
+
+        let mut warnings = Vec::new();
+        samples(&reply, &Credentials::default(), &mut warnings).unwrap();
+        assert_eq!(warnings, ["a store is down"]);
     }
 }

@@ -11,8 +11,6 @@ labels:
 reporters: [source, waypoint, destination]
 # Calls from this reporter take two hops, which ztunnel reports as TCP traffic.
 relay: waypoint
-# The first reporter chooses a replica for each call.
-balanced: true
 unknown: [unknown]
 scopes:
   - destination_workload_namespace="$namespace"

@@ -36,6 +36,9 @@ struct TrackedSocket {
     unsampled: [u64; 2],
     /// The calls since the last dump.
     recent_calls: u64,
+    /// Whether the latest received and the latest sent segments were full-sized. A dump can fall
+    /// between a request and its response, and then sees segments in only one direction.
+    is_full_sized: [bool; 2],
 }
 
 impl TrackedSocket {
@@ -145,8 +148,14 @@ impl SocketTracker {
         let sent = after.bytes_out.saturating_sub(before.bytes_out);
         let calls = entry.segments_in.min(entry.segments_out) - calls_before;
         entry.recent_calls += calls;
-        let is_bulk = received >= segments_in * FULL_SEGMENT_BYTES
-            && sent >= segments_out * FULL_SEGMENT_BYTES;
+        let increments = [(received, segments_in), (sent, segments_out)];
+        for (is_full_sized, (bytes, segments)) in entry.is_full_sized.iter_mut().zip(increments) {
+            if segments > 0 {
+                *is_full_sized = bytes >= segments * FULL_SEGMENT_BYTES;
+            }
+        }
+        let is_bulk = entry.is_full_sized == [true; 2];
+
         let mut samples = CallSamples::default();
         let mut times = TimeHistogram::default();
         if let Some(time) = socket.times.round_trip {
@@ -275,6 +284,30 @@ mod tests {
         let samples = Vec::from_iter(flows.totals)[0].1.samples;
         assert_eq!(samples.response_bytes, Moments::repeated(5_000.0, 1.0));
         assert_eq!(samples.response_ms, Moments::from_iter([40.0, 3_000.0]));
+    }
+
+    #[test]
+    fn calls_are_exact_wherever_the_dumps_fall() {
+        for (request_bytes, is_exact) in [(100, true), (1_400, false)] {
+            for segments_per_dump in 1..5 {
+                let mut tracker = SocketTracker::default();
+                let mut flows = FlowTable::default();
+                for segments in (0..=120_u32).step_by(segments_per_dump) {
+                    let mut open = socket(1, 80, 0);
+                    open.counters = SocketCounters {
+                        bytes_in: u64::from(segments.div_ceil(2)) * request_bytes,
+                        bytes_out: u64::from(segments / 2) * 1_020,
+                        segments_in: segments.div_ceil(2),
+                        segments_out: segments / 2,
+                    };
+                    tracker.record_dump(&[socket(0, 80, 0), open], &mut flows);
+                }
+
+                let totals = &Vec::from_iter(flows.totals)[0].1;
+                assert_eq!(totals.calls, 60);
+                assert_eq!(totals.uncertain_calls, if is_exact { 0 } else { 60 });
+            }
+        }
     }
 
     #[test]

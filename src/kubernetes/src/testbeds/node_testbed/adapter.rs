@@ -1,0 +1,352 @@
+//! The testbed adapter for the selected nodes, once sessions with their agents are open.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::{Duration, SystemTime};
+
+use super::node_lookup::NodeLookup;
+use super::{NodeSelection, hosts};
+use crate::DELAYS_KIND;
+use crate::kubectl::{TESTBED, TestbedNode, node_name};
+use crate::node_delays::repels_agents;
+use crate::testbeds::exempt_services::vital;
+use crate::testbeds::node_delays_client::{self, NodeDelaysClient, row_specs};
+use crate::testbeds::node_timeline_store::NodeTimelineStore;
+use crate::testbeds::target_ports::{all_port_mappings, with_target_ports};
+use crate::testbeds::{
+    NODE_DELAYS_TOKEN, NewNodeTracker, NodeMap, UndelayedNode, pod_delays_objects,
+};
+use longhaul_agent::protocol::ReplayRequest;
+use longhaul_core::topology::{self, NodeName};
+use longhaul_network::intended::{Regions, RuleChange};
+use longhaul_rescheduler::cluster::Node;
+use longhaul_sessions::HostTestbed;
+use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
+use longhaul_testbed::port::{
+    AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEdit,
+    RuleEditOutcome, TestbedAdapter, TestbedIdentity, UnresolvedDelays, change_rules, mismatch,
+    wait_for_hold,
+};
+use longhaul_testbed::{Testbed, TestbedError};
+
+/// The protocol version of the first agents that read `spec.timeline`.
+const TIMELINES: u32 = 11;
+
+pub(super) struct NodeTestbedAdapter {
+    selection: NodeSelection,
+    nodes: Vec<TestbedNode>,
+    /// Services on the nodes themselves that are never impaired.
+    protected: Vec<ProtocolPorts>,
+    new_nodes: NewNodeTracker,
+    lookup: NodeLookup,
+    /// A node whose agent cannot read timelines.
+    outdated: Option<String>,
+}
+
+impl NodeTestbedAdapter {
+    pub(super) fn new(
+        selection: NodeSelection,
+        nodes: Vec<TestbedNode>,
+        hosts: &HostTestbed,
+    ) -> Self {
+        Self {
+            protected: if selection.no_protect {
+                Vec::new()
+            } else {
+                vital(&selection.kubectl)
+            },
+            outdated: (0..nodes.len())
+                .find(|node| !hosts.speaks(*node, TIMELINES) && !hosts.is_lost(*node))
+                .map(|node| nodes[node].name.clone()),
+            selection,
+            nodes,
+            new_nodes: NewNodeTracker::default(),
+            lookup: NodeLookup::new(),
+        }
+    }
+
+    fn objects(&self) -> NodeDelaysClient<'_> {
+        self.selection.objects_of(&self.nodes)
+    }
+
+    /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
+    /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
+    fn unconnected(&self, selection: &NodeSelection) -> Result<Vec<(Node, bool)>, TestbedError> {
+        let mut nodes = selection.matching()?;
+        nodes.retain(|node| {
+            self.nodes
+                .iter()
+                .all(|known| known.uid != node.metadata.uid.as_str())
+        });
+        if nodes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let agents = selection.kubectl.pods_of_set(TESTBED)?;
+        let objects = selection.kubectl.delays()?;
+        Ok(nodes
+            .into_iter()
+            .map(|node| {
+                let name = node.metadata.name.as_str();
+                let is_wanted = !selection.is_whole()
+                    || agents.iter().any(|pod| node_name(pod) == name)
+                    || objects.iter().any(|object| object.metadata.name == name);
+                let is_left_out = !is_wanted && repels_agents(&node);
+                (node, is_left_out)
+            })
+            .collect())
+    }
+
+    fn read_status(&self, selection: &NodeSelection) -> Result<AdapterStatus, TestbedError> {
+        let objects = selection.objects_of(&self.nodes).declared()?;
+        let now = SystemTime::now();
+        let mut status = AdapterStatus {
+            has_failed: objects
+                .iter()
+                .any(|object| object.is_active(now) && node_delays_client::has_failed(object)),
+            kept: node_delays_client::lines(&objects),
+            ..AdapterStatus::default()
+        };
+        status
+            .kept
+            .extend(pod_delays_objects::describe_active(&selection.kubectl)?);
+        if objects.iter().any(|object| object.is_active(now)) {
+            let new = self.nodes.iter().filter(|node| {
+                objects
+                    .iter()
+                    .all(|object| object.metadata.name != node.name)
+            });
+            status.notes.extend(new.map(|node| {
+                format!(
+                    "note: `{}` has no {DELAYS_KIND} object; add it to the matrix, or leave it out \
+                     with --selector",
+                    node.name
+                )
+            }));
+        }
+
+        for (node, is_left_out) in self.unconnected(selection)? {
+            let name = node.metadata.name.as_str();
+            if is_left_out {
+                status.notes.push(format!(
+                    "note: skipping node `{name}`, which has a taint and no agent"
+                ));
+            } else {
+                let why = format!(
+                    "no delays applied: the node has no running agent; see: kubectl --namespace \
+                     {TESTBED} get pods --output wide"
+                );
+                status.absent.push((name.parse().map_err(mismatch)?, why));
+            }
+        }
+        Ok(status)
+    }
+
+    fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
+        let mut new_nodes = std::mem::take(&mut self.new_nodes);
+        let events = new_nodes.report(is_final, || {
+            let nodes = self
+                .unconnected(&self.selection)?
+                .into_iter()
+                .filter(|(_, is_left_out)| !is_left_out);
+            Ok(nodes
+                .map(|(node, _)| UndelayedNode {
+                    id: node.metadata.uid.clone(),
+                    name: node.metadata.name.clone(),
+                    cause: "matches the selection but has no delays: it is new, or has no agent"
+                        .to_owned(),
+                })
+                .collect())
+        });
+        self.new_nodes = new_nodes;
+        events
+    }
+
+    /// Returns a message listing the services at the nodes' own addresses that `exclusions` exempts
+    /// from delays, if any.
+    fn exceptions<'a>(
+        &self,
+        exclusions: impl IntoIterator<Item = &'a PacketSelector>,
+    ) -> Option<String> {
+        let own: BTreeSet<&IpAddr> = self.nodes.iter().flat_map(|node| &node.addresses).collect();
+        let ports: BTreeSet<ProtocolPorts> = exclusions
+            .into_iter()
+            .filter(|selector| {
+                let prefix = selector.prefix;
+                prefix.prefix_len() == prefix.max_prefix_len() && own.contains(&prefix.addr())
+            })
+            .map(|selector| selector.service)
+            .collect();
+        let names: Vec<String> = ports.iter().map(ToString::to_string).collect();
+        let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
+        Some(format!("these ports of the nodes get no delay: {names}"))
+    }
+}
+
+impl TestbedAdapter for NodeTestbedAdapter {
+    fn aliases(&self, in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
+        match &self.selection.map {
+            // Treat the matrix's names as the names of the nodes, in order.
+            Some(NodeMap::Sorted) if in_file.len() == nodes.len() => in_file.to_vec(),
+            Some(NodeMap::Pairs(pairs)) => pairs.iter().map(|(own, _)| own.clone()).collect(),
+            _ => nodes,
+        }
+    }
+
+    fn advice_on_mismatch(&self) -> Option<&'static str> {
+        Some("choose nodes with --selector or --map, or use the cluster's node names in the matrix")
+    }
+
+    /// Returns, for each node, selectors for the traffic that is never impaired: essential
+    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
+    /// delayed.
+    fn protected(&self) -> Vec<Vec<PacketSelector>> {
+        self.nodes
+            .iter()
+            .map(|node| {
+                node.addresses
+                    .iter()
+                    .flat_map(|address| {
+                        let prefix = (*address).into();
+                        self.protected
+                            .iter()
+                            .map(move |&service| PacketSelector { prefix, service })
+                    })
+                    .collect()
+            })
+            .collect()
+    }
+
+    fn claim(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        holder: &DelayHolder,
+    ) -> Result<(), TestbedError> {
+        self.objects().ensure_none()?;
+        wait_for_hold(testbed, holder)
+    }
+
+    fn claim_to_detach(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        holder: &DelayHolder,
+    ) -> Result<(), TestbedError> {
+        let shared = DelayHolder {
+            token: NODE_DELAYS_TOKEN.to_owned(),
+            ..holder.clone()
+        };
+        wait_for_hold(testbed, &shared)
+    }
+
+    fn refresh_nodes(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        interval: Duration,
+    ) -> Result<(), TestbedError> {
+        let updated = self
+            .lookup
+            .update(&self.selection, interval, &mut self.nodes);
+        longhaul_sessions::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
+        updated
+    }
+
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        self.lookup.survey(&self.selection.kubectl, |kubectl| {
+            self.read_status(&self.selection.with_kubectl(kubectl))
+        })
+    }
+
+    fn notes(&self, rows: &[Row]) -> Vec<String> {
+        Vec::from_iter(self.exceptions(rows.iter().flat_map(|row| &row.exclusions)))
+    }
+
+    fn change(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        change: &RuleChange,
+        regions: &Regions,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let mappings = if change.selects_ports() {
+            all_port_mappings(&self.selection.kubectl)
+        } else {
+            Ok(Vec::new())
+        };
+        let (change, notes) = with_target_ports(change, &mappings, &self.protected);
+
+        let mut edit = RuleEdit::new(&change, regions, self.scope(testbed.nodes()));
+        let mut outcome = if self.objects().declared()?.is_empty() {
+            change_rules(testbed, identity, &edit)?
+        } else {
+            let unconnected = self
+                .unconnected(&self.selection)?
+                .into_iter()
+                .map(|(node, _)| node);
+            self.objects()
+                .include(unconnected, &self.protected, &mut edit.scope)?;
+            self.objects().change(testbed, edit)?
+        };
+        outcome.notes.extend(notes);
+        Ok(outcome)
+    }
+
+    fn replay_storage(
+        &self,
+        nodes: &[topology::Node],
+        timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        let store = NodeTimelineStore {
+            kubectl: self.selection.kubectl.clone(),
+            selector: self.objects().selector.map(str::to_owned),
+            nodes: self.nodes.clone(),
+            ends: nodes.to_vec(),
+        };
+        Ok(
+            match store.obstacle(&timelines(), self.outdated.as_deref())? {
+                Some(why) => ReplayStorage::Unavailable(why),
+                None => ReplayStorage::Objects(Box::new(store)),
+            },
+        )
+    }
+
+    fn detach(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        delays: Option<&UnresolvedDelays>,
+        stay: Duration,
+    ) -> Result<OperationReport, TestbedError> {
+        // The agents themselves keep a replay that the objects cannot store.
+        if delays.is_none() {
+            return longhaul_testbed::port::keep_for(testbed, identity, stay);
+        }
+
+        let rows = testbed.status()?.into_iter().map(|status| {
+            let backend = if status.is_backend_automatic {
+                None
+            } else {
+                status.backend
+            };
+            (status.row, node_delays_client::backend_choice(backend))
+        });
+        self.objects()
+            .keep(row_specs(testbed.nodes(), rows), SystemTime::now() + stay)
+    }
+
+    fn maintain(
+        &mut self,
+        _testbed: &mut Box<dyn Testbed>,
+    ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        self.watch(false)
+    }
+
+    fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
+        self.watch(is_final)
+    }
+
+    fn settle(
+        &mut self,
+        _testbed: &mut Box<dyn Testbed>,
+    ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        self.watch(true)
+    }
+}
