@@ -40,6 +40,8 @@ spec:
               x-kubernetes-validations: # since 1.25
                 - rule: "(has(self.expires) ? 1 : 0) + (has(self.duration) ? 1 : 0) + (has(self.permanent) && self.permanent ? 1 : 0) == 1"
                   message: "give either expires or permanent: true, or a duration"
+                - rule: "!has(self.timeline) || !(has(self.row) || has(self.paths) && size(self.paths) > 0)"
+                  message: "a timeline replaces paths and row; to change an existing object, use kubectl replace --force"
               properties:
                 expires:
                   description: End of the delays.

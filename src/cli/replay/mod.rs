@@ -64,7 +64,7 @@ Examples:
   longhaul replay --lab --measure --output trace trace.csv
   longhaul replay --hosts edge.yaml day.yaml                   # until Ctrl-C
   longhaul replay --hosts edge.yaml day.yaml --detach --for 26h
-  longhaul replay --kube --every 10m --repeat forever light.csv heavy.csv --for 6h
+  longhaul replay --kube day.yaml --for 6h
 
 Every node validates the whole timeline first, and then switches from step to step by its own clock.
 Each switch is printed once all nodes have made it. Ctrl-C stops the replay: a lab keeps the current
@@ -130,7 +130,7 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         .is_none_or(TestbedSelection::keeps_delays);
     ensure!(
         !args.detach || keeps_delays || args.stay.is_some(),
-        "--detach on hosts needs a time limit; add one, such as --for 2h"
+        "--detach outside a lab needs a time limit; add one, such as --for 2h"
     );
     ensure!(
         args.stay.is_none() || !keeps_delays,

@@ -62,6 +62,12 @@ impl MoveArgs {
                 Err(error) if file.is_some() => return Err(error),
                 traffic => traffic,
             };
+        // A new recommendation has printed these notes already.
+        if let Ok(traffic) = &traffic
+            && (self.workload.is_some() || self.recommendation.is_some())
+        {
+            traffic.notes.iter().for_each(|note| print_note(note));
+        }
         let trade_off = self.assess(kubectl, plan, &snapshot, &traffic);
 
         // Only the agents count connections. The output says so if they could not be asked.

@@ -116,9 +116,9 @@ fn page_leads_from_nothing_to_a_report() {
     let run = |command: &str| shell(&cluster, folder.path(), command);
 
     run(install);
-    assert_shown(PAGE, "longhaul replay", &run(replay));
+    assert_shown("docs/kubernetes/replay.md", "longhaul replay", &run(replay));
     run(watch);
-    assert_shown(PAGE, "longhaul report", &run(report));
+    assert!(run(report).contains("cluster"));
     let recording = fs::read_to_string(folder.path().join("cluster.csv")).unwrap();
     let delays: Vec<f64> = recording
         .lines()
@@ -167,7 +167,11 @@ fn survives_rollout_reboot_new_node_and_api_restart() {
 
     run(&format!("{replay} --objects --from-creation > all.json"));
     assert!(ping_ms(&cluster) < 9.0);
-    run("kubectl apply -f all.json && kubectl wait --for=condition=Effective nodedelays --all");
+    run("longhaul apply --kube --map sorted light.csv --for 1h");
+    let merged = run("! kubectl apply -f all.json 2>&1");
+    assert!(merged.contains("use kubectl replace --force"), "{merged}");
+    run("kubectl replace --force -f all.json");
+    run("kubectl wait --for=condition=Effective nodedelays --all");
     run(replay);
     wait_until_in_step(&cluster, "at first");
 

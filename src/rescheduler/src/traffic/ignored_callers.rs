@@ -123,8 +123,13 @@ impl TrafficGraph {
             let mut matching = callers.clone();
             matching.retain(|caller| pattern.matches(caller, &snapshot.namespace));
             if matching.is_empty() {
+                let suffix = format!("/{pattern}");
+                let hint = match callers.iter().find(|caller| caller.ends_with(&suffix)) {
+                    Some(caller) => format!("; did you mean `{caller}`?"),
+                    None => String::new(),
+                };
                 self.notes.push(format!(
-                    "no caller matches `{pattern}`, so it leaves nothing out"
+                    "no caller matches `{pattern}`, so it leaves nothing out{hint}"
                 ));
             }
             named.extend(matching);

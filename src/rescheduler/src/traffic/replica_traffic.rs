@@ -100,13 +100,13 @@ impl ReplicaTraffic {
 
         let mut spread = Vec::new();
         if self.are_targets_alike && !self.observed.is_empty() {
-            for ((caller, ()), edge) in self.grouped(|caller| caller, |_| ()) {
+            for ((caller, _), edge) in self.grouped(|caller| caller, |_| 0) {
                 let edge = edge.scaled(1.0 / self.targets.len() as f64);
                 spread.extend(self.targets.iter().map(|target| (caller, *target, edge)));
             }
             self.observed = spread;
         } else if self.are_callers_alike && !self.observed.is_empty() {
-            for (((), target), edge) in self.grouped(|_| (), |target| target) {
+            for ((_, target), edge) in self.grouped(|_| 0, |target| target) {
                 let edge = edge.scaled(1.0 / self.callers as f64);
                 spread.extend((0..self.callers).map(|caller| (caller, target, edge)));
             }
