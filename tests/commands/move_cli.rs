@@ -235,6 +235,47 @@ fn edge_gets_longer_only_if_trade_offs_are_allowed() {
     assert_eq!(cluster.requested().unwrap()["to"], "n1");
 }
 
+/// Returns a cluster in which `front` calls `redis`, and so does `caller` from the node of `redis`.
+fn with_second_caller(caller: &str) -> (Cluster, String) {
+    let cluster = Cluster::with_consent("True");
+    cluster.add_workload("front", "n1");
+    cluster.add_workload(caller, "n2");
+    cluster.write("delays.csv", &",n1,n2\nn1,0,20\nn2,20,0\n");
+    cluster.write(
+        "traffic.csv",
+        &format!(
+            "from,to,request,response,calls\nfront,redis,9000,9000,900\n{caller},redis,90,90,9\n"
+        ),
+    );
+    let options = format!("--traffic traffic.csv --matrix delays.csv --pin front,{caller}");
+    (cluster, options)
+}
+
+#[test]
+fn collectors_and_ignored_callers_keep_no_workload_in_place() {
+    for (caller, option, moves) in [
+        ("prometheus", "", 1),
+        ("prometheus", " --count-collectors", 0),
+        ("backup", "", 0),
+        ("backup", " --ignore-callers backup", 1),
+    ] {
+        let (cluster, options) = with_second_caller(caller);
+        let options = options + option;
+        let found = cluster.recommendation(&options);
+        assert_eq!(found["moves"].as_array().unwrap().len(), moves, "{found}");
+
+        // `move` judges the same move in the same way.
+        let explicit = format!("redis n2 n1 --no-trade-offs {options}");
+        let (code, expected) = if moves == 1 {
+            (0, "left out")
+        } else {
+            (1, "trade-off")
+        };
+        cluster.assert_move(&explicit, code, expected);
+        assert_eq!(cluster.requested().is_some(), moves == 1, "{explicit}");
+    }
+}
+
 /// A verdict takes over a minute, so the rescheduler tests it with a simulated clock.
 #[test]
 fn judged_move_starts_with_a_baseline() {

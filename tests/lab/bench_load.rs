@@ -14,7 +14,7 @@ fn reports_paced_throughput_and_errors() {
     let printed = user.succeed(&arguments);
     let text = std::fs::read_to_string(user.folder().join("bench.json")).unwrap();
     let result: Value = serde_json::from_str(&text).unwrap();
-    for (level, offered) in [("full", 18.0_f64), ("half", 9.0)] {
+    for (level, offered) in [("full", 18.0_f64), ("half", 9.0), ("double", 36.0)] {
         for (what, expected) in [
             ("offered", offered..=offered),
             ("carried", offered / 4.0..=offered * 2.0),
@@ -40,7 +40,7 @@ fn reports_paced_throughput_and_errors() {
 fn rejects_unused_and_tiny_loads() {
     let user = User::all().pop().unwrap();
     for (only, load, error) in [
-        ("tcp", "900mbit", "add that to --only"),
+        ("tcp", "900mbit", "add one to --only"),
         ("load", "1kbit", "the load must be between"),
     ] {
         let text = user.fail(&["bench", "lab", "--only", only, "--load", load], 2);

@@ -3,6 +3,7 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use longhaul_harness::shaping;
 use serde_json::Value;
 
 use super::traffic::{
@@ -109,6 +110,34 @@ quiet set --clear; rtt 5; longhaul status --json > 6.json"#;
             "{}",
             found[5]["links"]
         );
+    }
+}
+
+#[test]
+fn central_line_has_a_thread_for_each_cpu_and_respects_a_root_qdisc() {
+    let script = format!(
+        r#"PATH=$PWD:$PATH:/usr/sbin; on() {{ node=$1; shift; longhaul lab exec $node -- "$@"; }}
+on a sh -c 'cat $(dirname $(grep -l "^lh-line$" /proc/[0-9]*/comm))/task/*/comm'
+on a tc qdisc add dev eth0 root {}; longhaul status > /dev/null; on a {} b"#,
+        shaping::QDISC,
+        shaping::PING
+    );
+    let cpus = std::thread::available_parallelism().unwrap().get();
+    for user in User::all() {
+        user.write("net.csv", ",a,b,c\na,0,5,5\nb,5,0,5\nc,5,5,0\n");
+        let command = [
+            "lab",
+            "run",
+            "net.csv",
+            "--line=central",
+            "--",
+            "sh",
+            "-c",
+            &script,
+        ];
+        let text = user.succeed(&command);
+        assert_eq!(text.matches("longhaul-line").count(), cpus.min(3), "{text}");
+        assert!(shaping::is_shaped(&text), "{text}");
     }
 }
 

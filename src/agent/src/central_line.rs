@@ -12,6 +12,8 @@ use longhaul_tc::CentralLine;
 
 /// Name of the central line's socket in the folder of a lab.
 pub const SOCKET: &str = "line";
+/// Name of the central line's process, as `ps` shows it.
+pub const PROCESS_NAME: &str = "lh-line";
 /// Environment variable that passes the path of that socket to a lab's agents.
 pub const SOCKET_VARIABLE: &str = "LONGHAUL_CENTRAL_LINE";
 /// Environment variable that passes the lab's [`DelayLineMode`] to its agents.
@@ -77,7 +79,7 @@ impl CentralLineAccess {
 /// Runs a central line in a process that has just been forked. Returns its exit code if it fails.
 pub fn main(listener: &UnixListener) -> i32 {
     close_all_but(&[libc::STDERR_FILENO, listener.as_raw_fd()]);
-    set_name("lh-line");
+    set_name(PROCESS_NAME);
     let served =
         privilege::reduce().and_then(|()| Ok(longhaul_tc::line::central::serve(listener)?));
     if let Err(error) = served {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 
 use nix::sys::eventfd::{EfdFlags, EventFd};
@@ -10,6 +9,7 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 use crate::capture::CaptureSockets;
 use crate::counters::{LineCounters, SenderStatus, lock};
 use crate::error::LineError;
+use crate::frame_emitter::FrameEmitter;
 use crate::interface_sender::{InterfaceSender, SenderId};
 use crate::path_table::PathTable;
 use crate::shared_links::LinkUsage;
@@ -19,7 +19,11 @@ use longhaul_shaping::{Hop, Impairment, PacketSelector};
 /// A change of the line. The thread drops `ReplySender` without a value if it cannot carry it out.
 #[derive(Debug)]
 pub(crate) enum DelayLineCommand {
-    Attach(Box<InterfaceSender>, PathTable, ReplySender<()>),
+    Attach(
+        Box<(InterfaceSender, FrameEmitter)>,
+        PathTable,
+        ReplySender<()>,
+    ),
     Replace(SenderId, PathTable, ReplySender<()>),
     SetLinks(SenderId, Vec<Arc<Hop>>, ReplySender<()>),
     /// Stop capturing for a sender, and remove it once its packets have left on time.
@@ -40,7 +44,6 @@ pub(crate) struct CommandQueue {
     /// The pending commands, or the reason why the thread has ended.
     commands: Mutex<Result<VecDeque<DelayLineCommand>, String>>,
     wake: EventFd,
-    next_id: AtomicU64,
 }
 
 impl CommandQueue {
@@ -48,7 +51,6 @@ impl CommandQueue {
         Ok(Self {
             commands: Mutex::new(Ok(VecDeque::new())),
             wake: EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?,
-            next_id: AtomicU64::new(0),
         })
     }
 
@@ -64,8 +66,10 @@ impl CommandQueue {
             .is_ok_and(|commands| commands.as_ref().is_ok_and(|commands| !commands.is_empty()))
     }
 
-    pub(crate) fn next_id(&self) -> SenderId {
-        self.next_id.fetch_add(1, Ordering::Relaxed)
+    /// Makes the thread plan its next wake-up again, if it waits for a command.
+    pub(crate) fn interrupt(&self) {
+        // This only fails if the counter of the event overflows.
+        let _ = self.wake.write(1);
     }
 
     /// Passes a command to the thread, and waits until it has been carried out.
@@ -77,8 +81,7 @@ impl CommandQueue {
         let command = command(reply);
         if let Ok(commands) = &mut *lock(&self.commands) {
             commands.push_back(command);
-            // This only fails if the counter of the event overflows.
-            let _ = self.wake.write(1);
+            self.interrupt();
         } else {
             drop(command);
         }
@@ -119,7 +122,7 @@ impl CommandQueue {
 /// The control of one sender of a line. Dropping it sends the held packets at once.
 #[derive(Debug)]
 pub(crate) struct SenderHandle {
-    commands: Arc<CommandQueue>,
+    pub(crate) commands: Arc<CommandQueue>,
     id: SenderId,
     pub(crate) shared: Arc<SenderStatus>,
     capture: Arc<CaptureSockets>,
@@ -129,6 +132,7 @@ impl SenderHandle {
     pub(crate) fn attach(
         commands: &Arc<CommandQueue>,
         sender: InterfaceSender,
+        emitter: FrameEmitter,
         paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<Self, LineError> {
         let handle = Self {
@@ -138,7 +142,7 @@ impl SenderHandle {
             capture: Arc::clone(&sender.capture),
         };
         handle.ask(|reply| {
-            DelayLineCommand::Attach(Box::new(sender), PathTable::new(paths), reply)
+            DelayLineCommand::Attach(Box::new((sender, emitter)), PathTable::new(paths), reply)
         })?;
         Ok(handle)
     }

@@ -12,13 +12,16 @@ use std::thread::{self, Thread};
 
 use serde::{Deserialize, Serialize};
 
-use self::starvation::{Action, StarvationDetector};
+use self::starvation::{Action, PAUSE, StarvationDetector};
 use crate::monotonic_time::MonotonicTime;
 use longhaul_core::units::Span;
 
 const BEST_NICENESS: i32 = -20;
 /// The shortest time slice that the Linux scheduler grants.
 const SLICE: Span = Span::from_micros(100);
+/// Longest time that a pause waits for the other lines to pause too, and the interval of its checks.
+const MAX_PAUSE_DELAY: Span = Span::from_millis(2);
+const PAUSE_POLL: Span = Span::from_micros(100);
 /// The lowest real-time priority, which leaves the kernel's interrupt threads and audio ahead.
 const REAL_TIME_PRIORITY: u32 = 1;
 /// `SCHED_FLAG_RESET_ON_FORK`: threads and processes that this thread starts are ordinary ones.
@@ -45,7 +48,7 @@ impl CpuPriority {
     }
 }
 
-/// The raised priority of the current thread, which it gives up while it starves other threads.
+/// The raised priority of the current thread, with the means to keep it from starving others.
 #[derive(Debug)]
 pub struct PriorityGuard {
     pub(crate) priority: CpuPriority,
@@ -74,7 +77,7 @@ impl PriorityGuard {
         }
     }
 
-    /// Leaves the real-time class for a while if ordinary threads get no CPU time. A thread that
+    /// Makes short pauses while ordinary threads get no CPU time. A thread that
     /// may stay busy must call this between its batches of work.
     ///
     /// The kernel's own limit for real-time threads can be disabled, and leaves others only 5 %.
@@ -86,20 +89,14 @@ impl PriorityGuard {
         match self.detector.update(now, is_waiting) {
             None => {}
             Some(Action::WakeCanary) => self.canary.get_or_insert_with(Canary::start).wake(),
-            Some(Action::Demote) => {
-                set_policy(Policy::Ordinary(self.niceness.max(0)));
-            }
-            Some(Action::Promote) => {
-                raise_priority();
-                set_policy(Policy::RealTime);
-            }
+            Some(Action::Pause) => self.canary.get_or_insert_with(Canary::start).make_room(),
         }
     }
 
     /// Lets other lines that wait for this CPU run. They would otherwise wait for the end of this
     /// thread's real-time slice, which lasts 100 ms.
     pub(crate) fn yield_to_other_lines(&self) {
-        if self.priority == CpuPriority::RealTime && !self.detector.is_demoted() {
+        if self.priority == CpuPriority::RealTime {
             thread::yield_now();
         }
     }
@@ -143,6 +140,18 @@ impl Canary {
         if let Some(thread) = &self.thread {
             thread.unpark();
         }
+    }
+
+    /// Sleeps until the canary has run, and then for a pause.
+    fn make_room(&self) {
+        self.wake();
+        for _ in 0..MAX_PAUSE_DELAY.as_nanos() / PAUSE_POLL.as_nanos() {
+            thread::sleep(PAUSE_POLL.as_duration());
+            if !self.is_waiting() {
+                break;
+            }
+        }
+        thread::sleep(PAUSE.as_duration().saturating_sub(PAUSE_POLL.as_duration()));
     }
 
     /// Returns `true` if the thread has not run since it was last woken.
@@ -237,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn thread_that_starves_its_cpu_leaves_real_time_and_returns() {
+    fn thread_that_starves_its_cpu_makes_room_and_stays_real_time() {
         let test = thread::spawn(|| {
             // The canary inherits this CPU.
             let mut cpus = CpuSet::new();
@@ -247,19 +256,22 @@ mod tests {
             let is_permitted = guard.priority == CpuPriority::RealTime;
             assert_eq!(is_real_time(), is_permitted);
             assert!(!thread::spawn(is_real_time).join().unwrap());
-            let mut classes: Vec<bool> = (0..100)
+
+            // Only a real-time thread has a canary. It is woken at the second step.
+            let mut waits: Vec<bool> = (0..100)
                 .map(|step| {
                     guard.prevent_starvation(MonotonicTime::from_nanos(step * 100_000_000));
-                    is_real_time()
+                    assert_eq!(is_real_time(), is_permitted);
+                    guard.canary.as_ref().is_some_and(Canary::is_waiting)
                 })
                 .collect();
-            classes.dedup();
+            waits.dedup();
             let expected: &[bool] = if is_permitted {
-                &[true, false, true]
+                &[false, true, false]
             } else {
                 &[false]
             };
-            assert!(classes.starts_with(expected), "{classes:?}");
+            assert!(waits.starts_with(expected), "{waits:?}");
         });
         test.join().unwrap();
     }

@@ -130,8 +130,19 @@ impl FrameEmitter {
         })
     }
 
-    pub(crate) fn into_socket(self) -> OwnedFd {
-        self.socket
+    /// Adds the egress socket of another `FrameEmitter`.
+    pub(crate) fn with_egress(self, egress: OwnedFd) -> Self {
+        Self {
+            egress: Some(egress),
+            ..self
+        }
+    }
+
+    /// Returns the socket that sends to the driver, and the one that sends through the egress.
+    pub(crate) fn into_sockets(self) -> Result<[OwnedFd; 2], LineError> {
+        let egress = open_egress(self.protocols[0].sll_ifindex)
+            .map_err(|source| LineError::kernel("send packets on", &self.interface, source))?;
+        Ok([self.socket, egress])
     }
 
     pub(crate) fn framing(&self) -> Result<LinkFraming, LineError> {
@@ -173,13 +184,7 @@ impl FrameEmitter {
     /// segments are split in user space.
     fn open_egress(&mut self) -> bool {
         if self.egress.is_none() {
-            let index = self.protocols[0].sll_ifindex;
-            let option = (libc::SOL_SOCKET, libc::SO_PRIORITY);
-            self.egress = open(index, option, EMITTED_PRIORITY.cast_signed())
-                .and_then(|fd| {
-                    socket::set(fd.as_fd(), libc::SOL_SOCKET, libc::SO_MARK, EMITTED_MARK)
-                        .map(|()| fd)
-                })
+            self.egress = open_egress(self.protocols[0].sll_ifindex)
                 .or_log("cannot open the socket for the interface's egress");
         }
         self.egress.is_some()
@@ -367,6 +372,13 @@ fn open(index: c_int, (level, option): (c_int, c_int), value: c_int) -> io::Resu
         socket::set(borrowed, libc::SOL_SOCKET, libc::SO_SNDBUF, SEND_BUFFER)?;
     }
     socket::bind(borrowed, index, 0)?;
+    Ok(fd)
+}
+
+fn open_egress(index: c_int) -> io::Result<OwnedFd> {
+    let option = (libc::SOL_SOCKET, libc::SO_PRIORITY);
+    let fd = open(index, option, EMITTED_PRIORITY.cast_signed())?;
+    socket::set(fd.as_fd(), libc::SOL_SOCKET, libc::SO_MARK, EMITTED_MARK)?;
     Ok(fd)
 }
 

@@ -1,10 +1,10 @@
-//! The part of a line that serves one interface: its sockets, schedule and counters.
+//! The part of a line that serves one interface: its capture sockets, schedule and counters.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 
 use crate::capture::{CaptureSockets, ReceiveBuffers};
-use crate::counters::{SenderStatus, add};
+use crate::counters::{SenderStatus, add, lock};
 use crate::error::LineError;
 use crate::frame_emitter::FrameEmitter;
 use crate::lateness::LatenessMeter;
@@ -14,6 +14,7 @@ use crate::packet_preprocessor::PacketPreprocessor;
 use crate::packet_scheduler::PacketScheduler;
 use crate::path_table::PathTable;
 use crate::schedulable_packet;
+use crate::sender_output::Backlog;
 use crate::shared_links::{DropReason, PacketInTransit, SharedLinks};
 use crate::timestamp_conversion::{self, TimestampConverter};
 use longhaul_core::units::Span;
@@ -45,22 +46,35 @@ pub(crate) struct SharedSenderResources {
     pub(crate) needs_shrink: bool,
 }
 
-/// The packets that one iteration of the thread has sent.
+/// The packets that one iteration of a thread sends.
 #[derive(Debug, Default)]
-pub(crate) struct SentBatch {
-    pub(crate) packets: usize,
+pub(crate) struct DueBatch {
+    pub(crate) packets: Vec<(SenderId, Packet)>,
     bytes: usize,
+    /// The senders that have work in this iteration.
+    pub(crate) senders: Vec<SenderId>,
 }
 
-impl SentBatch {
+impl DueBatch {
     pub(crate) fn is_full(&self) -> bool {
-        self.packets >= BATCH_PACKETS || self.bytes >= BATCH_BYTES
+        self.packets.len() >= BATCH_PACKETS || self.bytes >= BATCH_BYTES
+    }
+
+    pub(crate) fn add_sender(&mut self, id: SenderId) {
+        if !self.senders.contains(&id) {
+            self.senders.push(id);
+        }
+    }
+
+    pub(crate) fn take_packets(&mut self) -> impl Iterator<Item = (SenderId, Packet)> {
+        self.bytes = 0;
+        self.packets.drain(..)
     }
 }
 
 /// The packets of one interface, from their capture until they are sent.
 ///
-/// A held packet is in exactly one place: in `schedule`, on the shared links, or in `emitter`. The
+/// A held packet is in exactly one place: in `schedule`, on the shared links, or in `backlog`. The
 /// links return every packet through `deliver` or `lose`, which keeps `on_links`, `before_cut` and
 /// the schedule's memory account correct. The event loop removes a retired sender once it holds no
 /// packets.
@@ -70,15 +84,14 @@ pub(crate) struct InterfaceSender {
     pub(crate) shared: Arc<SenderStatus>,
     pub(crate) capture: Arc<CaptureSockets>,
     pub(crate) schedule: PacketScheduler<Packet>,
-    emitter: FrameEmitter,
+    /// The frames that are due, but that the driver has not accepted yet.
+    pub(crate) backlog: Backlog,
     preprocessor: PacketPreprocessor,
     lateness: LatenessMeter,
     /// The time under which the thread has listed this sender.
     pub(crate) listed_at: Option<MonotonicTime>,
     /// True if the sender captures no more packets.
     pub(crate) is_retired: bool,
-    /// Time to retry packets that the driver refused.
-    retry_at: Option<MonotonicTime>,
     /// Time to check whether the capture interface still exists, while it is down.
     next_check: Option<MonotonicTime>,
     /// Number of packets on shared links.
@@ -93,7 +106,7 @@ impl InterfaceSender {
     pub(crate) fn new(
         id: SenderId,
         capture: Arc<CaptureSockets>,
-        emitter: FrameEmitter,
+        emitter: &FrameEmitter,
         schedule: PacketScheduler<Packet>,
     ) -> Self {
         let mut preprocessor = PacketPreprocessor::default();
@@ -103,12 +116,11 @@ impl InterfaceSender {
             shared: Arc::default(),
             capture,
             schedule,
-            emitter,
+            backlog: Backlog::default(),
             preprocessor,
             lateness: LatenessMeter::default(),
             listed_at: None,
             is_retired: false,
-            retry_at: None,
             next_check: None,
             on_links: 0,
             cut_at: None,
@@ -119,10 +131,10 @@ impl InterfaceSender {
     pub(crate) fn replace(
         &mut self,
         mut paths: PathTable,
-        links: &mut SharedLinks<Packet>,
+        links: &Mutex<SharedLinks<Packet>>,
         now: MonotonicTime,
     ) {
-        paths.resolve_routes(|hop| links.index(hop, self.schedule.framing, now));
+        paths.resolve_routes(|hop| lock(links).index(hop, self.schedule.framing, now));
         self.schedule.replace(paths, now);
         self.cut_at = self.schedule.has_cut_paths().then_some(now);
         self.before_cut = self.cut_at.map_or(0, |_| self.on_links);
@@ -138,7 +150,7 @@ impl InterfaceSender {
         &mut self,
         positions: impl Iterator<Item = usize>,
         started: MonotonicTime,
-        links: &SharedLinks<Packet>,
+        links: &Mutex<SharedLinks<Packet>>,
         resources: &mut SharedSenderResources,
     ) -> Result<Option<MonotonicTime>, LineError> {
         let mut unfinished = None;
@@ -159,7 +171,7 @@ impl InterfaceSender {
         &mut self,
         position: usize,
         started: MonotonicTime,
-        links: &SharedLinks<Packet>,
+        links: &Mutex<SharedLinks<Packet>>,
         resources: &mut SharedSenderResources,
     ) -> Result<Option<MonotonicTime>, LineError> {
         let link_layer = self.schedule.framing.link_layer;
@@ -197,7 +209,7 @@ impl InterfaceSender {
         Ok(Some(last))
     }
 
-    fn offer(&mut self, links: &SharedLinks<Packet>, resources: &mut SharedSenderResources) {
+    fn offer(&mut self, links: &Mutex<SharedLinks<Packet>>, resources: &mut SharedSenderResources) {
         for (stamp, packet) in resources.arrivals.drain(..) {
             self.preprocessor.offer(
                 stamp,
@@ -221,15 +233,14 @@ impl InterfaceSender {
         Ok(())
     }
 
-    /// Takes the packets that are due at `now` from the schedule, until `batch` is full. They enter
-    /// their `links`, or wait for the next [`flush`](Self::flush). The sockets have been read up to
+    /// Takes the packets that are due at `now` from the schedule. Those with a route are added to
+    /// `entering`, and the others to `batch` while that has room. The sockets have been read up to
     /// `emptied`.
     pub(crate) fn release(
         &mut self,
         [now, emptied]: [MonotonicTime; 2],
-        batch: &mut SentBatch,
-        links: &mut SharedLinks<Packet>,
-        pool: &mut BufferPool,
+        mut batch: Option<&mut DueBatch>,
+        entering: &mut Vec<(MonotonicTime, PacketInTransit<Packet>)>,
     ) {
         let is_complete = self.capture.is_single() || self.is_retired;
         let complete = if is_complete {
@@ -237,18 +248,25 @@ impl InterfaceSender {
         } else {
             emptied
         };
-        while !batch.is_full()
-            && self.emitter.len() < BATCH_PACKETS
-            && let Some(mut held) = self.schedule.pop_due(now, complete)
-        {
-            let Some(route) = held.route.take() else {
-                self.queue(held.packet, [held.due, now], batch, pool);
-                continue;
+
+        while self.backlog.frames < BATCH_PACKETS || self.backlog.retry_at.is_none() {
+            let has_room = batch.as_ref().is_some_and(|batch| !batch.is_full());
+            let Some(mut held) = self
+                .schedule
+                .pop_due_if(now, complete, |held| has_room || held.route.is_some())
+            else {
+                break;
             };
-            self.on_links += 1;
-            self.before_cut += usize::from(self.is_before_cut(held.stamp));
-            self.schedule.bytes_on_links += held.size;
-            links.enter(held.due, PacketInTransit::new(self.id, held, route));
+
+            if let Some(route) = held.route.take() {
+                self.on_links += 1;
+                self.before_cut += usize::from(self.is_before_cut(held.stamp));
+                self.schedule.bytes_on_links += held.size;
+                entering.push((held.due, PacketInTransit::new(self.id, held, route)));
+            } else if let Some(batch) = &mut batch {
+                self.lateness.record(held.due, now);
+                self.queue(held.packet, batch);
+            }
         }
     }
 
@@ -261,11 +279,11 @@ impl InterfaceSender {
         &mut self,
         in_transit: PacketInTransit<Packet>,
         [due, now]: [MonotonicTime; 2],
-        batch: &mut SentBatch,
-        pool: &mut BufferPool,
+        batch: &mut DueBatch,
     ) {
         if let Some(packet) = self.leave_links(in_transit) {
-            self.queue(packet, [due, now], batch, pool);
+            self.lateness.record(due, now);
+            self.queue(packet, batch);
         }
     }
 
@@ -293,68 +311,40 @@ impl InterfaceSender {
         packet.packet
     }
 
-    fn queue(
-        &mut self,
-        packet: Packet,
-        [due, now]: [MonotonicTime; 2],
-        batch: &mut SentBatch,
-        pool: &mut BufferPool,
-    ) {
-        self.lateness.record(due, now);
-        batch.packets += 1;
+    fn queue(&mut self, packet: Packet, batch: &mut DueBatch) {
+        self.backlog.frames += 1;
         batch.bytes += packet.size();
-        self.emitter.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
-        self.emitter.uses_qdisc = self.shared.uses_qdisc.load(Ordering::Relaxed);
-        self.emitter.push(packet, now, pool);
+        batch.packets.push((self.id, packet));
     }
 
-    /// Queues all packets of the schedule, whether they are due or not.
-    pub(crate) fn release_all(&mut self, now: MonotonicTime, pool: &mut BufferPool) {
+    /// Adds all packets of the schedule to `batch`, whether they are due or not.
+    pub(crate) fn release_all(&mut self, now: MonotonicTime, batch: &mut DueBatch) {
         self.schedule.replace(PathTable::default(), now);
         while let Some(held) = self
             .schedule
             .pop_due(MonotonicTime::END, MonotonicTime::END)
         {
-            self.emitter.push(held.packet, now, pool);
+            self.queue(held.packet, batch);
         }
     }
 
-    /// Sends the queued packets. Fails if an interface is gone.
-    pub(crate) fn flush(
-        &mut self,
-        now: MonotonicTime,
-        pool: &mut BufferPool,
-    ) -> Result<(), LineError> {
+    /// Fails if the capture interface was down, and has been removed since.
+    pub(crate) fn check_interface(&mut self, now: MonotonicTime) -> Result<(), LineError> {
         if self.next_check.is_some_and(|check| check <= now) {
             self.check_alive(nix::errno::Errno::ENODEV.into(), now)?;
         }
-        if self.emitter.is_empty() || self.retry_at.is_some_and(|retry| retry > now) {
-            return Ok(());
-        }
-        let flush = self.emitter.flush(now, pool)?;
-        add(&self.shared.numbers.emitted, flush.emitted);
-        add(&self.shared.numbers.dropped_emit, flush.dropped);
-        if let Some(failure) = flush.failure {
-            self.shared.fail(failure);
-        }
-        self.retry_at = flush.again;
         Ok(())
-    }
-
-    /// Returns the time to retry packets that the driver has refused.
-    pub(crate) fn retry(&self) -> Option<MonotonicTime> {
-        self.retry_at
     }
 
     /// Returns the next time at which this sender has work.
     pub(crate) fn next_event(&self) -> Option<MonotonicTime> {
         // Nothing can be sent before the retry time, even if packets are due.
-        let packets = self.retry_at.or_else(|| self.schedule.next_due());
+        let packets = self.backlog.retry_at.or_else(|| self.schedule.next_due());
         packets.into_iter().chain(self.next_check).min()
     }
 
     pub(crate) fn held(&self) -> usize {
-        self.schedule.len() + self.on_links + self.emitter.len()
+        self.schedule.len() + self.on_links + self.backlog.frames
     }
 
     /// Updates the shared counters with the schedule's state and the outcomes of delayed packets.

@@ -48,6 +48,7 @@ mod impairment_sampler;
 mod ingress_framing;
 mod interface_sender;
 mod lateness;
+mod line_state;
 #[doc(hidden)]
 pub mod loopback;
 mod monotonic_time;
@@ -63,6 +64,8 @@ mod path_table;
 mod queues;
 mod schedulable_packet;
 mod segmentation;
+mod sender_group;
+mod sender_output;
 mod shared_links;
 #[doc(hidden)]
 pub mod test_hooks;
@@ -72,12 +75,13 @@ mod wakeup;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::sync::atomic::Ordering;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use serde::{Deserialize, Serialize};
 
+use longhaul_core::log::OrLog;
 use longhaul_shaping::{AccessLink, Hop, Impairment, PacketSelector};
 
 use self::capture::{CaptureSockets, MAX_SOCKETS};
@@ -97,11 +101,13 @@ pub use self::ingress_framing::BARE_RETURN_ADDRESS;
 use self::interface_sender::InterfaceSender;
 #[doc(hidden)]
 pub use self::lateness::Lateness;
+use self::line_state::LineState;
 #[doc(hidden)]
 pub use self::neighbours::Neighbour;
 use self::packet_buffer::Packet;
 use self::packet_scheduler::PacketScheduler;
 use self::path_table::PathTable;
+use self::sender_output::EgressUse;
 #[doc(hidden)]
 pub use self::shared_links::{LinkLoad, LinkUsage};
 
@@ -165,6 +171,7 @@ pub struct DelayLine {
     capture: Arc<CaptureSockets>,
     config: LineConfig,
     paths: Mutex<BTreeMap<PacketSelector, Impairment>>,
+    egress: Mutex<EgressUse>,
 }
 
 #[derive(Debug)]
@@ -222,6 +229,7 @@ impl DelayLine {
             )?),
             config: config.clone(),
             paths: Mutex::default(),
+            egress: Mutex::default(),
         };
         line.move_to(central, neighbours)?;
         Ok(line)
@@ -244,6 +252,7 @@ impl DelayLine {
             neighbours,
             &lock(&self.paths),
         )?;
+        central.set_egress(*lock(&self.egress))?;
         self.central = Some(central);
         Ok(())
     }
@@ -288,17 +297,20 @@ impl DelayLine {
         schedule: PacketScheduler<Packet>,
     ) -> Result<Self, LineError> {
         let capture = Arc::new(capture);
-        let (commands, thread) = EventLoop::spawn(LineMode::Single)?;
-        let sender = InterfaceSender::new(commands.next_id(), Arc::clone(&capture), emit, schedule);
+        let line = LineState::new(NonZeroUsize::MIN)?;
+        let commands = Arc::clone(&line.groups[0].commands);
+        let thread = EventLoop::spawn(LineMode::Single, line, 0)?;
+        let sender = InterfaceSender::new(0, Arc::clone(&capture), &emit, schedule);
         Ok(Self {
             central: None,
             own: Some(DedicatedThread {
-                handle: SenderHandle::attach(&commands, sender, &BTreeMap::new())?,
+                handle: SenderHandle::attach(&commands, sender, emit, &BTreeMap::new())?,
                 _thread: JoinOnDrop(Some(thread)),
             }),
             capture,
             config: config.clone(),
             paths: Mutex::default(),
+            egress: Mutex::default(),
         })
     }
 
@@ -336,23 +348,28 @@ impl DelayLine {
     /// Enable this only if the redirecting filters let packets with [`EMITTED_PRIORITY`] pass, and
     /// only on interfaces without a queue, as all other packets bypass it.
     pub fn let_kernel_segment(&self, is_allowed: bool) {
-        if let Some(own) = &self.own {
-            own.handle
-                .shared
-                .kernel_segments
-                .store(is_allowed, Ordering::Relaxed);
-        }
+        self.change_egress(|egress| egress.kernel_segments = is_allowed)
+            .or_log("cannot let the kernel split the line's segments");
     }
 
     /// Sends all packets through the interface's qdisc. The capture must then let those with
-    /// [`EMITTED_PRIORITY`] or [`EMITTED_MARK`] pass. A central line always bypasses the qdisc.
+    /// [`EMITTED_PRIORITY`] or [`EMITTED_MARK`] pass.
     #[doc(hidden)]
-    pub fn use_qdisc(&self, is_used: bool) {
+    pub fn use_qdisc(&self, is_used: bool) -> Result<(), LineError> {
+        self.change_egress(|egress| egress.uses_qdisc = is_used)
+    }
+
+    fn change_egress(&self, change: impl FnOnce(&mut EgressUse)) -> Result<(), LineError> {
+        let mut egress = lock(&self.egress);
+        let before = *egress;
+        change(&mut egress);
+
         if let Some(own) = &self.own {
-            own.handle
-                .shared
-                .uses_qdisc
-                .store(is_used, Ordering::Relaxed);
+            egress.store(&own.handle.shared);
+        }
+        match &self.central {
+            Some(central) if *egress != before => central.set_egress(*egress),
+            _ => Ok(()),
         }
     }
 

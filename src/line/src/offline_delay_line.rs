@@ -158,8 +158,8 @@ impl OfflineCentralLine {
             }));
         }
         self.links.advance(moment(until));
-        self.links.dropped.clear();
-        while let Some((due, in_transit)) = self.links.pop_due(moment(until)) {
+        self.links.take_dropped(0);
+        while let Some((due, in_transit)) = self.links.pop_due(0, moment(until)) {
             frames.extend(in_transit.packet.map(|packet| timed_frame(due, &packet)));
         }
         frames

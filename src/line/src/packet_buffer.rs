@@ -145,6 +145,10 @@ impl BufferPool {
         }
     }
 
+    pub(crate) fn append(&mut self, other: &mut Self) {
+        self.free.append(&mut other.free);
+    }
+
     /// Unmaps the slots that were not needed since the last call.
     pub(crate) fn trim(&mut self) {
         self.free.drain(..self.spare);

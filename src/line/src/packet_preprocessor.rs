@@ -3,6 +3,8 @@
 //! Later fragments get the ports of the first, and packets to a neighbour's other addresses get its
 //! path. Large (GSO) segments are split on paths whose queues count individual packets.
 
+use std::sync::Mutex;
+
 use longhaul_shaping::{AccessLink, QueueConfig, QueueLimit};
 
 use super::fragment_cache::FragmentCache;
@@ -32,7 +34,7 @@ impl PacketPreprocessor {
         stamp: MonotonicTime,
         packet: Packet,
         schedule: &mut PacketScheduler<Packet>,
-        links: Option<&SharedLinks<Packet>>,
+        links: Option<&Mutex<SharedLinks<Packet>>>,
         pool: &mut BufferPool,
     ) {
         let arriving = self.classify(stamp, packet, schedule);

@@ -18,12 +18,13 @@ mod reorder_prevention;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 pub(crate) use self::held_packet::HeldPacket;
 use self::path_state::{PathState, PathStateIndex, QueuedPacket};
 use self::reorder_prevention::OrderingBounds;
 use super::bottleneck::{Bottleneck, DropCounts};
+use super::counters::lock;
 use super::fragment_cache::FragmentCache;
 use super::frame_parser::{Flow, LinkFraming, LinkLayer};
 use super::impairment_sampler::{ImpairmentSampler, PacketCopy, PacketTiming, RandomState};
@@ -390,9 +391,9 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
     pub(crate) fn counts_segments(
         &self,
         packet: &ArrivingPacket<T>,
-        links: Option<&SharedLinks<T>>,
+        links: Option<&Mutex<SharedLinks<T>>>,
     ) -> bool {
-        if !self.paths.has_queues() {
+        if !self.paths.has_queues() || packet.packet.frames() == 1 {
             return false;
         }
         packet.is_multicast
@@ -400,7 +401,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                 let route = self.paths.only_links(path).zip(links);
                 let length = packet.packet.length();
                 self.paths.is_behind_queue(path)
-                    && !route.is_some_and(|(hops, links)| links.keeps_whole(hops, length))
+                    && !route.is_some_and(|(hops, links)| lock(links).keeps_whole(hops, length))
             })
     }
 
@@ -442,11 +443,21 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         now: MonotonicTime,
         complete: MonotonicTime,
     ) -> Option<HeldPacket<T>> {
+        self.pop_due_if(now, complete, |_| true)
+    }
+
+    /// Like [`pop_due`](Self::pop_due), but keeps the next packet unless `accept` returns `true`.
+    pub(crate) fn pop_due_if(
+        &mut self,
+        now: MonotonicTime,
+        complete: MonotonicTime,
+        accept: impl FnOnce(&HeldPacket<T>) -> bool,
+    ) -> Option<HeldPacket<T>> {
         if self.waiting > 0 {
             self.settle(now);
         }
         let next = self.heap.peek()?;
-        if next.due > now || next.stamp > complete {
+        if next.due > now || next.stamp > complete || !accept(next) {
             return None;
         }
         let held = self.heap.pop()?;

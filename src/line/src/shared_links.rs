@@ -14,6 +14,7 @@ mod tests;
 mod usage;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use self::direction_state::LinkDirectionState;
@@ -25,6 +26,7 @@ use crate::frame_parser::LinkFraming;
 use crate::monotonic_time::MonotonicTime;
 use crate::packet_scheduler::SchedulablePacket;
 use crate::queues::QueueEntry;
+use crate::sender_group::GroupIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::Hop;
 
@@ -44,10 +46,23 @@ pub(crate) enum DropReason {
     Early,
 }
 
+/// Returns the group that serves a sender, of `groups` in all.
+pub(crate) fn group_of(sender: u64, groups: usize) -> GroupIndex {
+    usize::try_from(sender % groups as u64).unwrap_or(0)
+}
+
+/// The packets of one group of senders that have left the queues.
+#[derive(Debug)]
+struct GroupOutput<T> {
+    /// The packets that have passed their last queue.
+    deliveries: BinaryHeap<ScheduledPacket<T>>,
+    dropped: Vec<(DropReason, PacketInTransit<T>)>,
+}
+
 /// A discrete-event simulation of all shared links.
 ///
-/// Each of the `len` packets is in `arrivals`, in the bottleneck of one direction, or in
-/// `deliveries`. It leaves through `pop_due` or `dropped`. `clock` never goes back, and at equal
+/// Each packet is in `arrivals`, in the bottleneck of one direction, or in the output of its
+/// group. It leaves through `pop_due` or `take_dropped`. `clock` never goes back, and at equal
 /// times a departure precedes an arrival. Directions are never removed, so the indices in a
 /// packet's route stay valid when the network changes.
 #[derive(Debug)]
@@ -59,52 +74,50 @@ pub(crate) struct SharedLinks<T> {
     arrivals: BinaryHeap<ScheduledPacket<T>>,
     /// The next departure from each busy queue.
     departures: BTreeSet<(MonotonicTime, HopIndex)>,
-    /// The packets that have passed their last queue.
-    deliveries: BinaryHeap<ScheduledPacket<T>>,
+    outputs: Vec<GroupOutput<T>>,
     /// The time of the latest step.
     clock: MonotonicTime,
     /// The shortest delay that any link has ever had.
     shortest_delay: Delay,
     /// Number of packets for which links may take less than their delay.
     hurried: usize,
-    len: usize,
     /// Orders packets with equal times by their insertion into a heap.
     sequence: u64,
     next_seed: u64,
-    /// Receives the drops of a bottleneck. They move to `dropped` within the same step.
+    /// Receives the drops of a bottleneck. They move to `outputs` within the same step.
     drops: DropCounts<PacketInTransit<T>>,
-    /// The dropped packets, until the caller takes them.
-    pub(crate) dropped: Vec<(DropReason, PacketInTransit<T>)>,
 }
 
 impl<T: SchedulablePacket> SharedLinks<T> {
     /// Creates a network without links. `next_seed` seeds the links that have no seed of their own.
     pub(crate) fn new(next_seed: u64) -> Self {
+        Self::with_groups(next_seed, NonZeroUsize::MIN)
+    }
+
+    /// Like [`new`](Self::new), for senders in several groups.
+    pub(crate) fn with_groups(next_seed: u64, groups: NonZeroUsize) -> Self {
+        let outputs = (0..groups.get()).map(|_| GroupOutput {
+            deliveries: BinaryHeap::new(),
+            dropped: Vec::new(),
+        });
         Self {
             directions: Vec::new(),
             indices: BTreeMap::new(),
             arrivals: BinaryHeap::new(),
             departures: BTreeSet::new(),
-            deliveries: BinaryHeap::new(),
+            outputs: outputs.collect(),
             clock: MonotonicTime::START,
             shortest_delay: Delay::from_nanos(u64::MAX),
             hurried: 0,
-            len: 0,
             sequence: 0,
             next_seed,
             drops: DropCounts::default(),
-            dropped: Vec::new(),
         }
     }
 
-    /// Returns `true` if any link has been set.
-    pub(crate) fn has_links(&self) -> bool {
-        !self.directions.is_empty()
-    }
-
-    /// Returns the number of packets on the links.
-    pub(crate) fn len(&self) -> usize {
-        self.len
+    fn output(&mut self, sender: u64) -> &mut GroupOutput<T> {
+        let group = group_of(sender, self.outputs.len());
+        &mut self.outputs[group]
     }
 
     /// Returns the index of a direction, which is created if it is new.
@@ -153,7 +166,8 @@ impl<T: SchedulablePacket> SharedLinks<T> {
 
     fn empty_wire(&mut self, index: HopIndex, now: MonotonicTime) {
         let mut lost = Vec::new();
-        for heap in [&mut self.arrivals, &mut self.deliveries] {
+        let deliveries = self.outputs.iter_mut().map(|output| &mut output.deliveries);
+        for heap in std::iter::once(&mut self.arrivals).chain(deliveries) {
             let mut all = std::mem::take(heap).into_vec();
             lost.extend(all.extract_if(.., |timed| {
                 timed.time > now && timed.packet.previous_hop() == Some(index)
@@ -183,7 +197,6 @@ impl<T: SchedulablePacket> SharedLinks<T> {
 
     /// Adds a packet that reaches its first link at `time`.
     pub(crate) fn enter(&mut self, time: MonotonicTime, packet: PacketInTransit<T>) {
-        self.len += 1;
         self.hurried += usize::from(packet.is_hurried);
         if packet.next_hop().is_none() {
             return self.discard(DropReason::Lost, packet);
@@ -193,13 +206,14 @@ impl<T: SchedulablePacket> SharedLinks<T> {
 
     fn push(&mut self, time: MonotonicTime, packet: PacketInTransit<T>) {
         self.sequence += 1;
+        let sequence = self.sequence;
         let heap = match packet.next_hop() {
             Some(_) => &mut self.arrivals,
-            None => &mut self.deliveries,
+            None => &mut self.output(packet.sender).deliveries,
         };
         heap.push(ScheduledPacket {
             time,
-            sequence: self.sequence,
+            sequence,
             packet,
         });
     }
@@ -306,39 +320,70 @@ impl<T: SchedulablePacket> SharedLinks<T> {
 
     fn discard(&mut self, reason: DropReason, packet: PacketInTransit<T>) {
         self.leave(&packet);
-        self.dropped.push((reason, packet));
+        self.output(packet.sender).dropped.push((reason, packet));
     }
 
     fn leave(&mut self, packet: &PacketInTransit<T>) {
-        self.len -= 1;
         self.hurried -= usize::from(packet.is_hurried);
     }
 
-    /// Returns the time at which a packet is due, or by which the links must advance. That is well
-    /// before their packets can be due, as a very short sleep would end late.
-    pub(crate) fn next_due(&self) -> Option<MonotonicTime> {
-        let shortest = if self.hurried > 0 {
+    /// Returns `1 / divisor` of the least time from a step until its packet can be due.
+    fn lookahead(&self, divisor: u64) -> Delay {
+        if self.hurried > 0 {
             Delay::ZERO
         } else {
-            Delay::from_nanos(self.shortest_delay.as_nanos() / 2)
-        };
-        let queued = self.next_step().map(|time| time.after(shortest));
-        let delivery = self.deliveries.peek().map(|timed| timed.time);
+            Delay::from_nanos(self.shortest_delay.as_nanos() / divisor)
+        }
+    }
+
+    /// Returns the time to which the links should have advanced at `now`, if any step is due.
+    pub(crate) fn required_time(&self, now: MonotonicTime) -> Option<MonotonicTime> {
+        let is_due = self.next_step()? <= now;
+        is_due.then(|| now.before(self.lookahead(4)))
+    }
+
+    /// Returns the time at which a packet of `group` is due, or by which the links must advance,
+    /// which is `not_before` at the earliest. They advance well before their packets can be due, as
+    /// a very short sleep would end late.
+    pub(crate) fn next_due(
+        &self,
+        group: GroupIndex,
+        not_before: Option<MonotonicTime>,
+    ) -> Option<MonotonicTime> {
+        let output = &self.outputs[group];
+        if !output.dropped.is_empty() {
+            return Some(self.clock);
+        }
+
+        let queued = self.next_step().map(|time| {
+            let due = time.after(self.lookahead(2));
+            due.max(not_before.unwrap_or(due))
+        });
+        let delivery = output.deliveries.peek().map(|timed| timed.time);
         queued.into_iter().chain(delivery).min()
     }
 
-    /// Removes the next packet that has crossed its last link by `now`, with the time at which it
-    /// did.
+    /// Removes the next packet of `group` that has crossed its last link by `now`, with the time
+    /// at which it did.
     pub(crate) fn pop_due(
         &mut self,
+        group: GroupIndex,
         now: MonotonicTime,
     ) -> Option<(MonotonicTime, PacketInTransit<T>)> {
-        if self.deliveries.peek()?.time > now {
+        let deliveries = &mut self.outputs[group].deliveries;
+        if deliveries.peek()?.time > now {
             return None;
         }
-        let ScheduledPacket { time, packet, .. } = self.deliveries.pop()?;
+        let ScheduledPacket { time, packet, .. } = deliveries.pop()?;
         self.leave(&packet);
         Some((time, packet))
+    }
+
+    pub(crate) fn take_dropped(
+        &mut self,
+        group: GroupIndex,
+    ) -> std::vec::Drain<'_, (DropReason, PacketInTransit<T>)> {
+        self.outputs[group].dropped.drain(..)
     }
 
     /// Returns what each direction has carried up to `now`.

@@ -6,19 +6,23 @@
 use anyhow::ensure;
 
 use crate::results::{BaselineComparison, ResultRow, ResultUnit};
-use crate::setup::loaded_paths::{self, LoadResult, full_mesh, megabits};
-use crate::setup::{BenchContext, BenchLab, uniform};
+use crate::setup::loaded_paths::{self, Endpoint, LoadResult, full_mesh, megabits, ring};
+use crate::setup::{BenchContext, BenchLab, star, uniform};
 use crate::tcp_traffic::Load;
+use longhaul_agent::central_line::DelayLineMode;
 use longhaul_core::units::{Delay, Rate, Span};
 
 const NAME: &str = "load";
+const CENTRAL: &str = "central";
 
 const NODES: usize = 10;
 const PATHS: u64 = (NODES * (NODES - 1)) as u64;
+/// Number of nodes over which the same load is spread, with one path each.
+const MANY_NODES: usize = 100;
 /// One-way delay of every path.
 const DELAY: Delay = Delay::from_millis(20);
 
-const FULL_BUSY: f64 = 0.95;
+const FULL_BUSY: f64 = 0.9;
 const FULL_CARRIED: f64 = 0.9;
 
 /// Lowest load, on all paths together, at which every stream sends several segments a second.
@@ -37,50 +41,86 @@ pub(super) fn parse_load(text: &str) -> anyhow::Result<Rate> {
     Ok(load)
 }
 
-/// Measures at the full load and at half of it. Searches for the full load unless it is `given`.
-pub(super) fn measure(
-    context: &BenchContext<'_>,
-    given: Option<Rate>,
-) -> anyhow::Result<Vec<ResultRow>> {
+/// Measures the default line at the `full` load, at half of it and at twice as much.
+pub(super) fn measure(context: &BenchContext<'_>, full: Rate) -> anyhow::Result<Vec<ResultRow>> {
+    let bits = full.bits_per_second();
+    let mut levels = [
+        ("full", bits, 1.0),
+        ("half", bits / 2, 2.0),
+        ("double", bits * 2, 5.0),
+    ]
+    .map(|(name, bits, p99_ms)| {
+        let load = Rate::from_bits_per_second(bits);
+        Level::new(NAME, &format!("{name} load"), load, p99_ms)
+    });
+
     let mut lab = context.lab(NAME, uniform(NODES, DELAY)?)?;
     loaded_paths::prepare(&full_mesh(&lab))?;
-    let full = match given {
-        Some(load) => load,
-        None => calibrate(context, &lab)?,
-    };
-    let half = Rate::from_bits_per_second(full.bits_per_second() / 2);
-    let mut levels = [Level::new("full", full, 1.0), Level::new("half", half, 2.0)];
     for _ in context.repetitions("measure delay accuracy under load") {
         for level in &mut levels {
-            let load = context.durations.load(Some(per_path(level.load)));
-            let plain = loaded_paths::run(&full_mesh(&lab), load)?;
-            lab.apply()?;
-            let delayed = loaded_paths::run(&full_mesh(&lab), load)?;
-            lab.clear()?;
-            level.record(&delayed, &plain)?;
+            level.run(context, &mut lab, full_mesh, BenchLab::apply)?;
         }
     }
     lab.stop()?;
     Ok(levels.into_iter().flat_map(Level::into_rows).collect())
 }
 
-fn per_path(total: Rate) -> Rate {
-    Rate::from_bits_per_second(total.bits_per_second() / PATHS)
+/// Measures the central line at the `full` load: in the usual lab, over shared links, and spread
+/// over many nodes.
+pub(super) fn measure_central(
+    context: &BenchContext<'_>,
+    full: Rate,
+) -> anyhow::Result<Vec<ResultRow>> {
+    let mut direct = Level::new(CENTRAL, "central line", full, 1.0);
+    let mut shared = Level::new(CENTRAL, "shared links", full, 2.0);
+    let mut spread = Level::new(CENTRAL, &format!("{MANY_NODES} nodes"), full, 2.0);
+
+    let links = star(NODES, DELAY)?;
+    let mut lab = context.lab_with_line(CENTRAL, links.matrix().clone(), DelayLineMode::Central)?;
+    loaded_paths::prepare(&full_mesh(&lab))?;
+    for _ in context.repetitions("load the central line") {
+        direct.run(context, &mut lab, full_mesh, BenchLab::apply)?;
+        shared.run(context, &mut lab, full_mesh, |lab| {
+            lab.apply_network(&links)
+        })?;
+    }
+    lab.stop()?;
+
+    let matrix = uniform(MANY_NODES, DELAY)?;
+    let mut lab = context.lab_with_line(CENTRAL, matrix, DelayLineMode::Central)?;
+    loaded_paths::prepare(&ring(&lab))?;
+    for _ in context.repetitions("load the central line of a large lab") {
+        spread.run(context, &mut lab, ring, BenchLab::apply)?;
+    }
+    lab.stop()?;
+    Ok([direct, shared, spread]
+        .into_iter()
+        .flat_map(Level::into_rows)
+        .collect())
+}
+
+fn per_path(total: Rate, paths: u64) -> Rate {
+    Rate::from_bits_per_second(total.bits_per_second() / paths)
 }
 
 /// Finds the full load of a lab without delays.
-fn calibrate(context: &BenchContext<'_>, lab: &BenchLab) -> anyhow::Result<Rate> {
+pub(super) fn calibrate(context: &BenchContext<'_>) -> anyhow::Result<Rate> {
+    let lab = context.lab(NAME, uniform(NODES, DELAY)?)?;
+    loaded_paths::prepare(&full_mesh(&lab))?;
+
     let quick = context.durations.quick;
-    lowest_full_load(if quick { 2 } else { 4 }, |total| {
+    let full = lowest_full_load(if quick { 2 } else { 4 }, |total| {
         context.set_step(&format!("find the load that fills the CPUs: {total}"));
         let load = Load {
-            rate: Some(per_path(total)),
+            rate: Some(per_path(total, PATHS)),
             settle: Span::from_millis(500),
             length: Span::from_millis(if quick { 500 } else { 1_000 }),
         };
-        let result = loaded_paths::run(&full_mesh(lab), load)?;
+        let result = loaded_paths::run(&full_mesh(&lab), load)?;
         Ok(result.busy >= FULL_BUSY || megabits(result.carried) < FULL_CARRIED * megabits(total))
-    })
+    })?;
+    lab.stop()?;
+    Ok(full)
 }
 
 /// Doubles the load until it is full, and then bisects the last step.
@@ -126,18 +166,42 @@ struct Level {
 }
 
 impl Level {
-    fn new(name: &str, load: Rate, p99_target_ms: f64) -> Self {
+    fn new(measurement: &'static str, name: &str, load: Rate, p99_target_ms: f64) -> Self {
+        let row = |what: &str, unit| {
+            ResultRow::new(measurement, format!("{name}: {what}"), unit)
+                .with_label(format!("  {what}"))
+        };
+        let difference = |what, unit| row(what, unit).beside(BaselineComparison::Difference, []);
         Self {
             load,
-            offered: row(name, "offered", ResultUnit::Megabits).with_label(format!(
-                "{name} load: TCP offered on {PATHS} paths of {DELAY}"
-            )),
-            carried: row(name, "carried", ResultUnit::Megabits).relation_at_least(0.9),
-            p50: difference_row(name, "RTT |error| p50", ResultUnit::Millis),
-            p99: difference_row(name, "RTT |error| p99", ResultUnit::Millis).at_most(p99_target_ms),
-            lost: difference_row(name, "probes lost", ResultUnit::Percent),
-            busy: difference_row(name, "CPUs busy", ResultUnit::Percent),
+            offered: row("offered", ResultUnit::Megabits)
+                .with_label(format!("{name}: TCP offered on paths of {DELAY}")),
+            carried: row("carried", ResultUnit::Megabits).relation_at_least(0.9),
+            p50: difference("RTT |error| p50", ResultUnit::Millis),
+            p99: difference("RTT |error| p99", ResultUnit::Millis).at_most(p99_target_ms),
+            lost: difference("probes lost", ResultUnit::Percent),
+            busy: difference("CPUs busy", ResultUnit::Percent),
         }
+    }
+
+    /// Loads the paths of `endpoints` without delays, and then with those of `apply`.
+    fn run(
+        &mut self,
+        context: &BenchContext<'_>,
+        lab: &mut BenchLab,
+        endpoints: fn(&BenchLab) -> Vec<Endpoint<'_>>,
+        apply: impl FnOnce(&mut BenchLab) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let paths: usize = endpoints(lab).iter().map(|end| end.peers.len()).sum();
+        let load = context
+            .durations
+            .load(Some(per_path(self.load, paths as u64)));
+
+        let plain = loaded_paths::run(&endpoints(lab), load)?;
+        apply(lab)?;
+        let delayed = loaded_paths::run(&endpoints(lab), load)?;
+        lab.clear()?;
+        self.record(&delayed, &plain)
     }
 
     fn record(&mut self, delayed: &LoadResult, plain: &LoadResult) -> anyhow::Result<()> {
@@ -165,14 +229,6 @@ impl Level {
             self.busy,
         ]
     }
-}
-
-fn row(level: &str, what: &str, unit: ResultUnit) -> ResultRow {
-    ResultRow::new(NAME, format!("{level} load: {what}"), unit).with_label(format!("  {what}"))
-}
-
-fn difference_row(level: &str, what: &str, unit: ResultUnit) -> ResultRow {
-    row(level, what, unit).beside(BaselineComparison::Difference, [])
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 mod delay_accuracy;
 mod idle_agents;
+mod line_capacity;
 mod loaded_mesh;
 mod mesh_measurement;
 mod packet_rate;
@@ -32,7 +33,7 @@ use longhaul_core::units::Rate;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  longhaul bench lab            # everything; about a quarter of an hour
+  longhaul bench lab            # everything; about twenty minutes
   longhaul bench lab --quick    # shorter, once each; about two minutes
   longhaul bench lab --only accuracy mesh --json bench.json
   longhaul bench lab --only load --load 900mbit
@@ -49,8 +50,8 @@ pub(super) struct LabBenchArgs {
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1.., value_delimiter = ',')]
     only: Vec<LabBenchmark>,
-    /// Full load of the measurement `load`, on all paths together [default: the lowest that keeps
-    /// the CPUs 95 % busy without delays]
+    /// Full load of the measurements `load` and `central`, on all paths together [default: the
+    /// lowest that keeps the CPUs 90 % busy without delays]
     #[arg(long, value_name = "RATE", value_parser = loaded_mesh::parse_load)]
     load: Option<Rate>,
     #[command(flatten)]
@@ -59,8 +60,12 @@ pub(super) struct LabBenchArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum LabBenchmark {
-    /// Delay error and throughput with TCP on all paths of 10 nodes, at full and half load
+    /// Delay error and throughput with TCP on all paths of 10 nodes, at full, half and double load
     Load,
+    /// The same for the central line, also over shared links and with 100 nodes
+    Central,
+    /// Small packets per second that the central line carries on one CPU, and on all
+    Capacity,
     /// Delay error on all paths of an idle lab of 9 nodes, with every available backend
     Accuracy,
     /// Time to start and stop a lab of 50 nodes
@@ -86,16 +91,28 @@ enum LabBenchmark {
 }
 
 pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let has_load = [LabBenchmark::Load, LabBenchmark::Central]
+        .iter()
+        .any(|measurement| args.only.contains(measurement));
     ensure!(
-        args.load.is_none() || args.only.is_empty() || args.only.contains(&LabBenchmark::Load),
-        "--load applies only to the measurement `load`; add that to --only"
+        args.load.is_none() || args.only.is_empty() || has_load,
+        "--load applies only to the measurements `load` and `central`; add one to --only"
     );
     let mut run = BenchRun::start(&args.options, 3)?;
     let progress = Progress::new();
     let context = BenchContext::survey(run.durations, args.backend.choice(), &progress)?;
+    let mut known_load = args.load;
+    let mut full_load = || match known_load {
+        Some(load) => anyhow::Ok(load),
+        None => Ok(*known_load.insert(loaded_mesh::calibrate(&context)?)),
+    };
     for (name, measurement) in selected(&args.only) {
         let rows = match measurement {
-            LabBenchmark::Load => loaded_mesh::measure(&context, args.load),
+            LabBenchmark::Load => full_load().and_then(|load| loaded_mesh::measure(&context, load)),
+            LabBenchmark::Central => {
+                full_load().and_then(|load| loaded_mesh::measure_central(&context, load))
+            }
+            LabBenchmark::Capacity => line_capacity::measure(&context),
             LabBenchmark::Accuracy => delay_accuracy::measure(&context),
             LabBenchmark::Life => startup::measure(&context),
             LabBenchmark::Mesh => mesh_measurement::measure(&context),

@@ -84,6 +84,18 @@ pub(crate) fn full_mesh(lab: &BenchLab) -> Vec<Endpoint<'_>> {
         .collect()
 }
 
+/// Returns endpoints that load the path from each node of `lab` to the next.
+pub(crate) fn ring(lab: &BenchLab) -> Vec<Endpoint<'_>> {
+    let nodes = lab.matrix.len();
+    (0..nodes)
+        .map(|node| Endpoint {
+            network: lab,
+            node,
+            peers: vec![lab.address((node + 1) % nodes)],
+        })
+        .collect()
+}
+
 /// Sets the kernel parameters that [`run`] needs in the nodes.
 pub(crate) fn prepare(endpoints: &[Endpoint<'_>]) -> anyhow::Result<()> {
     for endpoint in endpoints {

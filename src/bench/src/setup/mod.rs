@@ -10,19 +10,22 @@ pub(super) mod process_stats;
 pub(super) mod timer_lateness;
 
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 
 use crate::tcp_traffic::Load;
+use longhaul_agent::central_line::DelayLineMode;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_console::progress::Progress;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rate, Span};
+use longhaul_formats::ReadOptions;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{ProbeSample, percentile};
-use longhaul_netns::Lab;
+use longhaul_netns::{Lab, LabOptions};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, choose};
 use longhaul_testbed::{MeasureOptions, Testbed};
@@ -107,7 +110,7 @@ impl<'a> BenchContext<'a> {
     ) -> anyhow::Result<Self> {
         progress.set_step("check kernel features");
         let matrix = uniform(2, Delay::ZERO)?;
-        let mut lab = start("survey", &matrix)?;
+        let mut lab = start("survey", &matrix, DelayLineMode::Auto)?;
         let testbed: &mut dyn Testbed = &mut lab;
         let abilities = testbed.abilities()?;
         lab.stop()?;
@@ -157,7 +160,16 @@ impl<'a> BenchContext<'a> {
 
     /// Starts a lab for `matrix` without applying its delays.
     pub(super) fn lab(&self, label: &str, matrix: DelayMatrix) -> anyhow::Result<BenchLab> {
-        let lab = start(label, &matrix)?;
+        self.lab_with_line(label, matrix, DelayLineMode::Auto)
+    }
+
+    pub(super) fn lab_with_line(
+        &self,
+        label: &str,
+        matrix: DelayMatrix,
+        line: DelayLineMode,
+    ) -> anyhow::Result<BenchLab> {
+        let lab = start(label, &matrix, line)?;
         Ok(BenchLab {
             lab,
             matrix,
@@ -166,15 +178,38 @@ impl<'a> BenchContext<'a> {
     }
 }
 
-fn start(label: &str, matrix: &DelayMatrix) -> anyhow::Result<Lab> {
+fn start(label: &str, matrix: &DelayMatrix, line: DelayLineMode) -> anyhow::Result<Lab> {
     let name = format!("bench-{}-{label}", std::process::id());
-    Lab::start(
+    Lab::start_with_options(
         &name,
         matrix.names(),
         "longhaul bench",
         longhaul_agent::entry_points::lab_environment(matrix.len()),
+        LabOptions {
+            line,
+            ..LabOptions::default()
+        },
     )
     .with_context(|| format!("cannot start the lab `{name}`"))
+}
+
+/// Returns a network whose nodes each have one fast link to a router, and `delay` between them.
+pub(super) fn star(nodes: usize, delay: Delay) -> anyhow::Result<IntendedNetwork> {
+    let half = Delay::from_nanos(delay.as_nanos() / 2);
+    let links: Vec<String> = (1..=nodes)
+        .map(|node| format!("  l{node}: {{between: [n{node}, hub], delay: {half}, rate: 10gbit}}"))
+        .collect();
+    let text = format!(
+        "apiVersion: longhaul/v1\nrouters: [hub]\nlinks:\n{}\n",
+        links.join("\n")
+    );
+
+    let read = |_: &Path| Ok(text.clone().into());
+    Ok(IntendedNetwork::load(
+        Path::new("star.yaml"),
+        ReadOptions::default(),
+        read,
+    )?)
 }
 
 /// A set of connected network nodes in which programs can be run.

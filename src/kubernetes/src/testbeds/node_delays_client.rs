@@ -255,7 +255,10 @@ pub(super) fn lines(all: &[UnvalidatedNodeDelays]) -> Vec<String> {
     if all.is_empty() {
         return Vec::new();
     }
-    if all.iter().all(|object| condition(object, "Applied") == Some(("False", "Expired"))) {
+    if all
+        .iter()
+        .all(|object| condition(object, "Applied") == Some(("False", "Expired")))
+    {
         return vec!["the delays that the cluster kept have expired".to_owned()];
     }
 

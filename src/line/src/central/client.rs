@@ -14,6 +14,7 @@ use super::{Request, Response, to_row};
 use crate::capture::CaptureSockets;
 use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
+use crate::sender_output::EgressUse;
 use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour};
 use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
@@ -27,9 +28,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Client {
     /// The stream, or the reason why it is out of step.
     stream: Mutex<Result<BufReader<UnixStream>, String>>,
-    /// The socket that emits. The node keeps it open, so that the nodes close their sockets in
+    /// The sockets that emit. The node keeps them open, so that the nodes close their sockets in
     /// parallel when the lab ends.
-    emit: Option<std::os::fd::OwnedFd>,
+    emit: Option<[std::os::fd::OwnedFd; 2]>,
 }
 
 fn stopped(cause: impl std::fmt::Display) -> LineError {
@@ -68,8 +69,8 @@ impl Client {
         neighbours: &[Neighbour],
         paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
-        let emit = emit.into_socket();
-        let sockets = [&emit].into_iter().chain(&capture.sockets);
+        let emit = emit.into_sockets()?;
+        let sockets = emit.iter().chain(&capture.sockets);
         self.greet(&sockets.map(AsRawFd::as_raw_fd).collect::<Vec<_>>())?;
         self.ask(&Request::Attach {
             config: config.clone(),
@@ -89,6 +90,10 @@ impl Client {
 
     pub(crate) fn set_links(&self, hops: Vec<Arc<Hop>>) -> Result<(), LineError> {
         self.ask(&Request::SetLinks(hops)).map(drop)
+    }
+
+    pub(crate) fn set_egress(&self, egress: EgressUse) -> Result<(), LineError> {
+        self.ask(&Request::SetEgress(egress)).map(drop)
     }
 
     pub(crate) fn counters(&self) -> Result<LineCounters, LineError> {

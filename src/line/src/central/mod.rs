@@ -6,6 +6,7 @@
 
 mod client;
 mod server;
+mod threads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::client::{Client, read_links, record_links};
 pub use self::server::serve;
+use crate::sender_output::EgressUse;
 use crate::{LineConfig, LineCounters, LinkUsage, Neighbour};
 use longhaul_core::units::Span;
 use longhaul_shaping::{Hop, Impairment, PacketSelector, Row, RowPath};
@@ -21,7 +23,7 @@ use longhaul_shaping::{Hop, Impairment, PacketSelector, Row, RowPath};
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Request {
-    /// Serve the sockets that came with the first byte of the connection: the one that emits, then
+    /// Serve the sockets that came with the first byte of the connection: the two that emit, then
     /// those that capture.
     Attach {
         config: LineConfig,
@@ -30,6 +32,7 @@ enum Request {
     },
     SetPaths(Row),
     SetLinks(Vec<Arc<Hop>>),
+    SetEgress(EgressUse),
     Counters,
     /// Send the held packets at once, and close the sockets.
     Detach,

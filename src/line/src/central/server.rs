@@ -1,21 +1,22 @@
 //! Serves the nodes of a central line. Each connection has a thread, which parses its requests so
-//! that the thread that handles packets only has to install them.
+//! that the threads that handle packets only have to install them.
 #![allow(unsafe_code)] // Received descriptors arrive as plain numbers.
 
 use std::io::{self, BufRead, BufReader, IoSliceMut, Write};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use longhaul_core::log::OrLog;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
+use super::threads::LineThreads;
 use super::{Request, Response, from_row};
 use crate::capture::{CaptureSockets, MAX_SOCKETS};
-use crate::command_queue::{CommandQueue, DelayLineCommand, SenderHandle};
-use crate::event_loop::{EventLoop, LineMode};
+use crate::command_queue::{DelayLineCommand, SenderHandle};
+use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::interface_sender::InterfaceSender;
 use crate::{LineError, schedule};
@@ -26,8 +27,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs a central line for the nodes that connect to `listener`. Returns only if it fails.
 pub fn serve(listener: &UnixListener) -> Result<(), LineError> {
-    // Most labs never connect, and then need no thread.
-    let mut inbox = None;
+    let threads = Arc::new(Mutex::new(LineThreads::default()));
     for stream in listener.incoming() {
         let stream = match stream {
             Ok(stream) => stream,
@@ -43,14 +43,11 @@ pub fn serve(listener: &UnixListener) -> Result<(), LineError> {
                 ));
             }
         };
-        let commands = match &inbox {
-            Some(inbox) => Arc::clone(inbox),
-            None => Arc::clone(inbox.insert(EventLoop::spawn(LineMode::Central)?.0)),
-        };
+        let threads = Arc::clone(&threads);
         // If there is no thread, or the connection fails, the node sees it close.
         let builder = thread::Builder::new().stack_size(STACK_SIZE);
         builder
-            .spawn(move || serve_connection(&stream, commands))
+            .spawn(move || serve_connection(&stream, threads))
             .or_log("cannot start a thread for a node");
     }
     Ok(())
@@ -65,9 +62,9 @@ fn is_transient(error: &io::Error) -> bool {
     )
 }
 
-fn serve_connection(mut stream: &UnixStream, commands: Arc<CommandQueue>) -> io::Result<()> {
+fn serve_connection(mut stream: &UnixStream, threads: Arc<Mutex<LineThreads>>) -> io::Result<()> {
     let mut connection = Connection {
-        commands,
+        threads,
         sockets: receive_sockets(stream)?,
         handle: None,
     };
@@ -92,7 +89,7 @@ fn serve_connection(mut stream: &UnixStream, commands: Arc<CommandQueue>) -> io:
 fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     let mut byte = [0];
     let mut parts = [IoSliceMut::new(&mut byte)];
-    let mut space = nix::cmsg_space!([RawFd; MAX_SOCKETS + 1]);
+    let mut space = nix::cmsg_space!([RawFd; MAX_SOCKETS + 2]);
     let flags = MsgFlags::MSG_CMSG_CLOEXEC;
     let message = recvmsg::<()>(stream.as_raw_fd(), &mut parts, Some(&mut space), flags)?;
     let mut sockets = Vec::new();
@@ -111,7 +108,7 @@ fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
 }
 
 struct Connection {
-    commands: Arc<CommandQueue>,
+    threads: Arc<Mutex<LineThreads>>,
     /// The node's sockets, until it attaches them.
     sockets: Vec<OwnedFd>,
     handle: Option<SenderHandle>,
@@ -126,41 +123,46 @@ impl Connection {
                 paths,
             } => {
                 let mut sockets = std::mem::take(&mut self.sockets);
-                if sockets.len() < 2 {
+                if sockets.len() < 3 {
                     let reason =
                         "the central delay line has too many open files; raise `ulimit -Hn`";
                     return Ok(Response::Failed(reason.to_owned()));
                 }
-                let emit = FrameEmitter::from_socket(sockets.remove(0), &config.emit)?;
+                let emit = FrameEmitter::from_socket(sockets.remove(0), &config.emit)?
+                    .with_egress(sockets.remove(0));
                 let schedule = schedule(&config, emit.framing()?, &neighbours);
                 let interface = config.capture;
                 let capture = Arc::new(CaptureSockets { interface, sockets });
-                let sender = InterfaceSender::new(self.commands.next_id(), capture, emit, schedule);
+                let (id, commands) = lock(&self.threads).add_sender()?;
+                let sender = InterfaceSender::new(id, capture, &emit, schedule);
                 self.handle = Some(SenderHandle::attach(
-                    &self.commands,
+                    &commands,
                     sender,
+                    emit,
                     &from_row(paths),
                 )?);
             }
             Request::SetPaths(paths) => self.handle()?.set_paths(&from_row(paths))?,
             Request::SetLinks(hops) => self.handle()?.set_links(hops)?,
+            Request::SetEgress(egress) => egress.store(&self.handle()?.shared),
             Request::Counters => {
                 let handle = self.handle()?;
                 // The counters of a thread that has ended would look like those of an idle one.
-                self.commands.check()?;
+                handle.commands.check()?;
                 return Ok(Response::Counters(Box::new(handle.counters())));
             }
             Request::Detach => self.handle = None,
             Request::ReadLinks { with_history } => {
-                let links = self.commands.ask(|reply| DelayLineCommand::ReadLinks {
+                let commands = lock(&self.threads).start(0)?;
+                let links = commands.ask(|reply| DelayLineCommand::ReadLinks {
                     with_history,
                     reply,
                 })?;
                 return Ok(Response::Links(links));
             }
             Request::RecordLinks { step } => {
-                self.commands
-                    .ask(|reply| DelayLineCommand::RecordLinks(step, reply))?;
+                let commands = lock(&self.threads).start(0)?;
+                commands.ask(|reply| DelayLineCommand::RecordLinks(step, reply))?;
             }
         }
         Ok(Response::Done)

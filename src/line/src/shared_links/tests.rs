@@ -91,8 +91,8 @@ fn enter(links: &mut SharedLinks<Frame>, sender: u64, time: MonotonicTime, route
 /// Appends the time that each packet due by `now` has taken to the list of its sender.
 fn deliver(links: &mut SharedLinks<Frame>, now: MonotonicTime, taken: &mut [Vec<f64>]) {
     links.advance(now);
-    links.dropped.clear();
-    while let Some((due, packet)) = links.pop_due(now) {
+    links.take_dropped(0);
+    while let Some((due, packet)) = links.pop_due(0, now) {
         taken[usize::try_from(packet.sender).unwrap()]
             .push(due.since(packet.stamp).as_millis_f64());
     }
@@ -120,6 +120,40 @@ fn run(seconds: f64, streams: &[(f64, &[&Arc<Hop>])]) -> Vec<Vec<f64>> {
         deliver(&mut links, now, &mut taken);
     }
     taken
+}
+
+#[test]
+fn groups_get_their_own_packets_at_the_same_times() {
+    let link = hop("link", "a", limited(10, "20ms"));
+    let outcomes = |groups: usize| {
+        let mut links = SharedLinks::with_groups(1, groups.try_into().unwrap());
+        for number in 0..200 {
+            enter(&mut links, number % 5, at(number / 4), &[&link]);
+        }
+        links.advance(at(1_000));
+
+        let mut outcomes = Vec::new();
+        for group in 0..groups {
+            let dropped = links.take_dropped(group).map(|(_, packet)| (None, packet));
+            let mut packets: Vec<_> = dropped.collect();
+            while let Some((due, packet)) = links.pop_due(group, at(1_000)) {
+                packets.push((Some(due), packet));
+            }
+            assert_eq!(links.next_due(group, None), None);
+
+            for (due, packet) in packets {
+                assert_eq!(group_of(packet.sender, groups), group);
+                outcomes.push((packet.sender, packet.stamp, due));
+            }
+        }
+        outcomes.sort();
+        outcomes
+    };
+
+    let expected = outcomes(1);
+    assert_eq!(expected.len(), 200);
+    assert!(expected.iter().any(|(.., due)| due.is_none()));
+    assert_eq!(outcomes(3), expected);
 }
 
 #[test]
@@ -257,7 +291,7 @@ fn failure_drops_the_wire_and_arrivals_until_routes_change() {
         1_000
     );
     assert_eq!(links.usage(at(4_000), false)[0].total.failure_drops, 510);
-    assert_eq!(links.len(), 0);
+    assert_eq!(links.next_due(0, None), None);
 }
 
 #[test]

@@ -42,8 +42,7 @@ impl KernelTc {
             capture.has_pass_filter = true;
         }
 
-        running.line.use_qdisc(snapshot.has_configured_qdisc);
-        Ok(())
+        Ok(running.line.use_qdisc(snapshot.has_configured_qdisc)?)
     }
 }
 
