@@ -32,7 +32,7 @@ impl ReplayArgs {
         match testbed.replay_storage(timeline)? {
             ReplayStorage::Objects(store) => return Ok(Some(store)),
             ReplayStorage::Agents => {
-                anyhow::ensure!(!self.objects.objects, "--objects needs --kube")
+                anyhow::ensure!(!self.objects.objects, "--objects needs --kube");
             }
             ReplayStorage::Unavailable(why) => {
                 anyhow::ensure!(!self.objects.objects, "cannot store the timeline, as {why}");

@@ -19,7 +19,7 @@ use longhaul_core::units::Span;
 const BEST_NICENESS: i32 = -20;
 /// The shortest time slice that the Linux scheduler grants.
 const SLICE: Span = Span::from_micros(100);
-/// Longest time that a pause waits for the other lines to pause too, and the interval of its checks.
+/// Longest time that a pause waits for other lines to pause too, and the interval of its checks.
 const MAX_PAUSE_DELAY: Span = Span::from_millis(2);
 const PAUSE_POLL: Span = Span::from_micros(100);
 /// The lowest real-time priority, which leaves the kernel's interrupt threads and audio ahead.

@@ -103,8 +103,19 @@ fn per_path(total: Rate, paths: u64) -> Rate {
     Rate::from_bits_per_second(total.bits_per_second() / paths)
 }
 
+/// Returns the full load, and searches for it unless it is `known`.
+pub(super) fn full_load(
+    context: &BenchContext<'_>,
+    known: &mut Option<Rate>,
+) -> anyhow::Result<Rate> {
+    match *known {
+        Some(load) => Ok(load),
+        None => Ok(*known.insert(calibrate(context)?)),
+    }
+}
+
 /// Finds the full load of a lab without delays.
-pub(super) fn calibrate(context: &BenchContext<'_>) -> anyhow::Result<Rate> {
+fn calibrate(context: &BenchContext<'_>) -> anyhow::Result<Rate> {
     let lab = context.lab(NAME, uniform(NODES, DELAY)?)?;
     loaded_paths::prepare(&full_mesh(&lab))?;
 
@@ -167,20 +178,26 @@ struct Level {
 
 impl Level {
     fn new(measurement: &'static str, name: &str, load: Rate, p99_target_ms: f64) -> Self {
-        let row = |what: &str, unit| {
-            ResultRow::new(measurement, format!("{name}: {what}"), unit)
-                .with_label(format!("  {what}"))
-        };
-        let difference = |what, unit| row(what, unit).beside(BaselineComparison::Difference, []);
+        let [offered, carried] =
+            ["offered", "carried"].map(|what| row(measurement, name, what, ResultUnit::Megabits));
+        let [p50, p99, lost, busy] = [
+            ("RTT |error| p50", ResultUnit::Millis),
+            ("RTT |error| p99", ResultUnit::Millis),
+            ("probes lost", ResultUnit::Percent),
+            ("CPUs busy", ResultUnit::Percent),
+        ]
+        .map(|(what, unit)| {
+            row(measurement, name, what, unit).beside(BaselineComparison::Difference, [])
+        });
+
         Self {
             load,
-            offered: row("offered", ResultUnit::Megabits)
-                .with_label(format!("{name}: TCP offered on paths of {DELAY}")),
-            carried: row("carried", ResultUnit::Megabits).relation_at_least(0.9),
-            p50: difference("RTT |error| p50", ResultUnit::Millis),
-            p99: difference("RTT |error| p99", ResultUnit::Millis).at_most(p99_target_ms),
-            lost: difference("probes lost", ResultUnit::Percent),
-            busy: difference("CPUs busy", ResultUnit::Percent),
+            offered: offered.with_label(format!("{name}: TCP offered on paths of {DELAY}")),
+            carried: carried.relation_at_least(0.9),
+            p50,
+            p99: p99.at_most(p99_target_ms),
+            lost,
+            busy,
         }
     }
 
@@ -229,6 +246,10 @@ impl Level {
             self.busy,
         ]
     }
+}
+
+fn row(measurement: &'static str, level: &str, what: &str, unit: ResultUnit) -> ResultRow {
+    ResultRow::new(measurement, format!("{level}: {what}"), unit).with_label(format!("  {what}"))
 }
 
 #[cfg(test)]

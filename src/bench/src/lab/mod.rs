@@ -102,16 +102,12 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
     let progress = Progress::new();
     let context = BenchContext::survey(run.durations, args.backend.choice(), &progress)?;
     let mut known_load = args.load;
-    let mut full_load = || match known_load {
-        Some(load) => anyhow::Ok(load),
-        None => Ok(*known_load.insert(loaded_mesh::calibrate(&context)?)),
-    };
     for (name, measurement) in selected(&args.only) {
         let rows = match measurement {
-            LabBenchmark::Load => full_load().and_then(|load| loaded_mesh::measure(&context, load)),
-            LabBenchmark::Central => {
-                full_load().and_then(|load| loaded_mesh::measure_central(&context, load))
-            }
+            LabBenchmark::Load => loaded_mesh::full_load(&context, &mut known_load)
+                .and_then(|load| loaded_mesh::measure(&context, load)),
+            LabBenchmark::Central => loaded_mesh::full_load(&context, &mut known_load)
+                .and_then(|load| loaded_mesh::measure_central(&context, load)),
             LabBenchmark::Capacity => line_capacity::measure(&context),
             LabBenchmark::Accuracy => delay_accuracy::measure(&context),
             LabBenchmark::Life => startup::measure(&context),

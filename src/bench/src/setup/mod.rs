@@ -204,11 +204,10 @@ pub(super) fn star(nodes: usize, delay: Delay) -> anyhow::Result<IntendedNetwork
         links.join("\n")
     );
 
-    let read = |_: &Path| Ok(text.clone().into());
     Ok(IntendedNetwork::load(
         Path::new("star.yaml"),
         ReadOptions::default(),
-        read,
+        |_| Ok(text.clone().into()),
     )?)
 }
 

@@ -59,7 +59,7 @@ struct AppliedDelays {
 #[derive(PartialEq, Eq)]
 enum DelayPlan {
     Fixed(Row, BackendChoice),
-    Timeline(ReplayResumption),
+    Timeline(Box<ReplayResumption>),
 }
 
 impl AppliedDelays {
@@ -154,7 +154,7 @@ impl DelaySession {
             self.applied = None;
         }
 
-        let plan = DelayPlan::Timeline(replay.clone());
+        let plan = DelayPlan::Timeline(Box::new(replay.clone()));
         if let Some(applied) = &mut self.applied
             && applied.plan == plan
         {

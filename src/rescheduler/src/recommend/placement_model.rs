@@ -30,7 +30,7 @@ pub(super) struct MovableReplica {
 pub(super) enum MovablePods<'a> {
     /// The most promising replica of each workload, unless it has one of these blockers.
     Unblocked(PodMoveBlockers),
-    /// Like `Unblocked`, but prefers the replica that gains most without getting further from a peer.
+    /// Like `Unblocked`, but prefers the replica that gains most and gets no further from a peer.
     Approaching(PodMoveBlockers),
     /// These pods, by their index in the snapshot, to any node.
     Given(&'a [usize]),

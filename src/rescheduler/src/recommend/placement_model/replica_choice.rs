@@ -85,15 +85,12 @@ impl ModelBuilder<'_> {
         host: NodeIndex,
         target: NodeIndex,
     ) -> bool {
-        let delays = |node, peer| {
-            [
-                self.distances.delay_ms(node, peer),
-                self.distances.delay_ms(peer, node),
-            ]
-        };
+        let distances = &self.distances;
         peers.keys().all(|peer| {
-            let [forward, back] = delays(host, *peer);
-            delays(target, *peer).iter().sum::<f64>() <= forward + back + noise_ms(forward, back)
+            let forward = distances.delay_ms(host, *peer);
+            let back = distances.delay_ms(*peer, host);
+            let round_trip = distances.delay_ms(target, *peer) + distances.delay_ms(*peer, target);
+            round_trip <= forward + back + noise_ms(forward, back)
         })
     }
 
