@@ -208,8 +208,11 @@ fn survives_rollout_reboot_new_node_and_api_restart() {
 
 /// Checks a replay under the definition of 0.6.0, which has no field `timeline`.
 fn old_definition_falls_back(cluster: &Cluster, folder: &Path, replay: &str) {
-    let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/timeline";
-    let patch = json!([{"op": "remove", "path": field}]);
+    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+    let patch = json!([
+        {"op": "remove", "path": format!("{spec}/properties/timeline")},
+        {"op": "remove", "path": format!("{spec}/x-kubernetes-validations/1")},
+    ]);
     cluster.kubectl(&format!(
         "patch crd nodedelays.longhaul.dev --type=json --patch={patch}"
     ));
