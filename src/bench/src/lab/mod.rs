@@ -33,7 +33,7 @@ use longhaul_core::units::Rate;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  longhaul bench lab            # everything; about twenty minutes
+  longhaul bench lab            # everything; about half an hour
   longhaul bench lab --quick    # shorter, once each; about two minutes
   longhaul bench lab --only accuracy mesh --json bench.json
   longhaul bench lab --only load --load 900mbit
