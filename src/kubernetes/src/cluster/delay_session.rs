@@ -58,7 +58,7 @@ struct AppliedDelays {
 
 #[derive(PartialEq, Eq)]
 enum DelayPlan {
-    Fixed(Row, BackendChoice),
+    Fixed(Box<Row>, BackendChoice),
     Timeline(Box<ReplayResumption>),
 }
 
@@ -70,7 +70,7 @@ impl AppliedDelays {
             DelayPlan::Fixed(row, _) => {
                 status.backend.is_some()
                     && status.replay.is_none()
-                    && (status.row == *row || differs_by_expiry(row, &status.row))
+                    && (status.row == **row || differs_by_expiry(row, &status.row))
             }
             DelayPlan::Timeline(replay) => status.replay.as_ref().is_some_and(|progress| {
                 progress.name == replay.order.name && progress.phase != ReplayPhase::Stopped
@@ -130,7 +130,7 @@ impl DelaySession {
             self.applied = None;
         }
 
-        let plan = DelayPlan::Fixed(row.clone(), choice);
+        let plan = DelayPlan::Fixed(Box::new(row.clone()), choice);
         if let Some(applied) = &self.applied
             && applied.plan == plan
         {
@@ -290,7 +290,7 @@ impl DelaySession {
         };
         match (applied.status(), &applied.plan) {
             (Some(status), _) => status.row,
-            (None, DelayPlan::Fixed(row, _)) => row.clone(),
+            (None, DelayPlan::Fixed(row, _)) => Row::clone(row),
             (None, DelayPlan::Timeline(replay)) => {
                 row_at(replay, SystemTime::now()).unwrap_or_default()
             }
