@@ -11,8 +11,7 @@ use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_testbed::port::DelayExpiry;
 
-/// Size in bytes at which an object no longer fits into the annotation where `kubectl apply` stores
-/// it.
+/// Size limit in bytes of the annotation in which `kubectl apply` stores an object.
 const MAX_ANNOTATION: usize = 262_144;
 
 #[derive(Debug, Args)]

@@ -34,7 +34,7 @@ pub struct NodeTimeline {
     length: Option<Span>,
     #[serde(default, with = "serde_units")]
     repeat: RepeatCount,
-    /// The time from the start after which the step no longer changes.
+    /// The time from the start at which the timeline stops at its step.
     #[serde(
         default,
         with = "serde_units::optional",

@@ -1,7 +1,7 @@
 //! Decides whether moves lengthen an edge, from the locations of its replicas. Performs no I/O.
 //!
-//! An edge is no longer if no replica of the caller gets further from any replica that it may
-//! reach. For each choice of replicas, every call of a request is then as fast as before.
+//! Moves lengthen an edge if a replica of the caller gets further from a replica that it may reach.
+//! Otherwise they slow down no call of a request, whichever replicas it uses.
 //!
 //! If the callee's replicas are interchangeable and call nothing themselves, they may also swap
 //! their distances from a caller. No other swap is safe: a caller whose slow calls go to different
