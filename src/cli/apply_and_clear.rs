@@ -111,6 +111,9 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         delays.table.matrix().names(),
         &delays.place,
     )?;
+    let missed = selection.missed_traffic(&delays.table);
+    output::eprint(missed.into_iter().map(Message::warning));
+
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects.objects {
             note_ignored(&delays.table, None, false);

@@ -78,7 +78,7 @@ pub(super) fn bring_up(
             outside,
             mtu: args.mtu.or(intended.mtu()),
             keep_awake,
-            line: args.line.choice(),
+            line: args.line.choice_for(intended),
             is_for_test,
             watches_sockets,
             ..LabOptions::from_intended(intended)

@@ -22,7 +22,7 @@ pub(super) struct ObjectArgs {
     pub(super) objects: bool,
     /// With --objects, count times from when the objects are created in the cluster, instead of
     /// from now
-    #[arg(long, requires = "objects", conflicts_with_all = ["dry_run", "json"])]
+    #[arg(long, requires = "objects")]
     from_creation: bool,
 }
 

@@ -128,6 +128,17 @@ impl DelayLineArgs {
         }
     }
 
+    /// Like [`Self::choice`], with a warning if a lab with this network cannot follow it.
+    pub(super) fn choice_for(self, intended: &IntendedNetwork) -> DelayLineMode {
+        if self.choice() == DelayLineMode::PerNode && intended.shares_links() {
+            super::unused_inputs::warn(
+                "--line has no effect, as paths that share links need the central line; add \
+                 --unshared for a line per node",
+            );
+        }
+        self.choice()
+    }
+
     /// Fails if the option is given although the command starts no lab.
     pub(super) fn check(self, starts_lab: bool) -> anyhow::Result<()> {
         anyhow::ensure!(

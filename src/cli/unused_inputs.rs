@@ -57,7 +57,7 @@ const DEPENDENCIES: &[Dependency] = &[
         needs: &["pods"],
     },
     Dependency {
-        commands: &["apply"],
+        commands: &["apply", "replay"],
         options: &["from-creation"],
         needs: &["objects"],
     },

@@ -19,6 +19,11 @@ rules:
   - apiGroups: [longhaul.dev]
     resources: [nodedelays, poddelays]
     verbs: [list]
+  # The agents' tolerations tell which new nodes should have delays.
+  - apiGroups: [apps]
+    resources: [daemonsets]
+    resourceNames: [longhaul-testbed]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

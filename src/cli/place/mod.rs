@@ -174,7 +174,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
                 .as_deref()
                 .map(|file| args.split.load(file))
                 .transpose()?,
-            delays_file: args.delays.as_deref(),
+            delays_file: args.delays.as_deref().zip(Some(&args.split)),
             placer: solve::placer(&args.policy, &args.set, args.seed)?,
             max_moves: args.max_moves,
             within: args.within,

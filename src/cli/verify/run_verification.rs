@@ -299,7 +299,7 @@ fn bring_up(
         &args.matrix.source_name(),
         lab_environment(matrix.len()),
         LabOptions {
-            line: args.line.choice(),
+            line: args.line.choice_for(intended),
             ..LabOptions::from_intended(intended)
         },
     )?))

@@ -289,7 +289,7 @@ impl MoveArgs {
             goal: &self.goal,
             traffic: self.traffic.as_deref(),
             delays: plan.matrix.clone(),
-            delays_file: self.delays.as_deref(),
+            delays_file: self.delays.as_deref().zip(Some(&self.split)),
             policy: &self.policy,
             placer: place::placer(&self.policy, &self.set, self.seed)?,
             max_moves: self.max_moves,

@@ -19,7 +19,7 @@ use longhaul_rescheduler::workload_locations::WorkloadLocations;
 use super::recommendation_output::print_warning;
 use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::json_option::JsonOutputArgs;
-use crate::cli::matrix::print_note;
+use crate::cli::matrix::{SplitRtt, print_note};
 use crate::cli::{output_formatting, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::shown_path;
@@ -70,8 +70,8 @@ pub(in crate::cli) struct Options<'a> {
     pub(in crate::cli) goal: &'a ObjectiveArgs,
     pub(in crate::cli) traffic: Option<&'a Path>,
     pub(in crate::cli) delays: Option<DelayMatrix>,
-    /// The file from which `delays` were read.
-    pub(in crate::cli) delays_file: Option<&'a Path>,
+    /// The file from which `delays` were read, and the options for reading it.
+    pub(in crate::cli) delays_file: Option<(&'a Path, &'a SplitRtt)>,
     pub(in crate::cli) policy: &'a str,
     pub(in crate::cli) placer: Box<dyn Placer>,
     pub(in crate::cli) max_moves: Option<usize>,
@@ -89,7 +89,7 @@ impl Options<'_> {
             .iter()
             .map(ToString::to_string)
             .collect();
-        let [traffic, matrix] = [self.traffic, self.delays_file]
+        let [traffic, matrix] = [self.traffic, self.delays_file.map(|(file, _)| file)]
             .map(|file| file.map_or_else(String::new, |file| file.display().to_string()));
         let values = [
             ("traffic", traffic),
@@ -101,6 +101,9 @@ impl Options<'_> {
         let mut flags = vec![String::new()];
         for (name, value) in values.iter().filter(|(_, value)| !value.is_empty()) {
             flags.push(format!("--{name} {}", quoted(value)));
+        }
+        if let Some((_, reading)) = self.delays_file {
+            flags.extend(reading.as_flags().strip_prefix(' ').map(str::to_owned));
         }
         if goal.count_collectors {
             flags.push("--count-collectors".to_owned());

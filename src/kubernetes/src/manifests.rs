@@ -415,7 +415,9 @@ mod tests {
         }
         let [old, new] =
             ["1.24", "1.25"].map(|release| manifests(ManifestSet::Testbed, &options(release)));
-        assert_eq!(new.lines().count() - old.lines().count(), 3);
+        // The field, and two lines for each rule.
+        let rule_lines = 1 + 2 * new.matches("- rule:").count();
+        assert_eq!(new.lines().count() - old.lines().count(), rule_lines);
         assert!(new.contains("rule:") && !old.contains("rule:") && old.contains("permanent"));
         assert_eq!(
             "1.19".parse::<KubernetesVersion>().unwrap_err(),

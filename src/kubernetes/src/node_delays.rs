@@ -12,7 +12,7 @@ use super::node_timeline::{NodeTimeline, row_at};
 use super::serde_units;
 use super::spec_parsing::{MAX_PATHS, SpecError, parse_spec};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
-use longhaul_rescheduler::cluster::Node;
+use longhaul_rescheduler::cluster::{Node, Toleration};
 use longhaul_shaping::{
     BackendChoice, CorrelatedProbability, Impairment, ImpairmentError, LossModel, PacketSelector,
     RowPath,
@@ -167,12 +167,14 @@ impl UnvalidatedNodeDelays {
     }
 }
 
-/// Returns `true` if the agent cannot run on a node, because of a custom taint or because it runs
-/// Windows.
-pub(crate) fn repels_agents(node: &Node) -> bool {
+/// Returns `true` if an agent with these `tolerations` cannot run on a node, because of a custom
+/// taint or because it runs Windows.
+pub(crate) fn repels_agents(node: &Node, tolerations: &[Toleration]) -> bool {
     node.metadata.label("kubernetes.io/os") == Some("windows")
         || node.taints().iter().any(|taint| {
-            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
+            taint.effect != "PreferNoSchedule"
+                && !taint.key.starts_with("node.kubernetes.io/")
+                && !tolerations.iter().any(|known| known.tolerates(taint))
         })
 }
 

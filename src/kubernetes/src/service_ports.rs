@@ -110,6 +110,28 @@ pub(crate) fn add_target_ports(
     notes
 }
 
+/// Returns a warning for each Service whose port is among the `named` ones without its target port.
+pub(crate) fn missing_target_ports(
+    named: &[ProtocolPorts],
+    mappings: &[PortMapping],
+) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::new();
+    for mapping in mappings {
+        if let Some(port) = mapping.selector(mapping.port)
+            && let Some(target) = mapping.selector(mapping.target)
+            && covers(named, port)
+            && !covers(named, target)
+        {
+            warnings.insert(format!(
+                "the rule for {port} misses requests to the Service {}, which maps it to \
+                 {target}; add a rule for that port",
+                mapping.service
+            ));
+        }
+    }
+    warnings
+}
+
 fn covers(list: &[ProtocolPorts], port: ProtocolPorts) -> bool {
     list.iter().any(|wider| wider.covers(&port))
 }
@@ -209,6 +231,19 @@ mod tests {
             let notes = add_target_ports(&mut change, &mappings(), &protected);
             assert_eq!(change, only(expected));
             assert_eq!(notes.len(), expected.len() - given.len());
+        }
+    }
+
+    #[test]
+    fn rule_without_the_target_port_gets_a_warning() {
+        for (named, expected) in [
+            (&["tcp:80"][..], 2),
+            (&["tcp:80", "tcp:8080"], 1),
+            (&["tcp"], 0),
+            (&["udp:80"], 0),
+        ] {
+            let named: Vec<_> = named.iter().map(|port| port.parse().unwrap()).collect();
+            assert_eq!(missing_target_ports(&named, &mappings()).len(), expected);
         }
     }
 

@@ -6,11 +6,12 @@ use serde_json::Value;
 
 use super::pod_adapter::PodTestbedAdapter;
 use super::pod_selection::{PodSelection, region, undelayable};
+use super::target_ports::missed_services;
 use super::{host, identity, inventory};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
-use longhaul_network::intended::LookupNode;
+use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_sessions::inventory::{Host, Inventory};
 use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_testbed::port::{
@@ -54,6 +55,10 @@ impl PodSelection {
 }
 
 impl TestbedSelection for PodSelection {
+    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
+        missed_services(table, || self.port_mappings())
+    }
+
     fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         // Rules must name regions, because an object cannot keep rules for single pods.
         Ok(Some(Vec::new()))

@@ -31,4 +31,5 @@ pub(crate) use pod_assignment::PodAssignment;
 pub use pod_drain::DrainBlocker;
 pub(crate) use pod_drain::DrainPlan;
 pub use scheduling_obstacle::SchedulingObstacle;
+pub use selector::Toleration;
 pub use snapshot::ClusterSnapshot;

@@ -104,7 +104,7 @@ pub struct Taint {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Toleration {
+pub struct Toleration {
     key: String,
     operator: String,
     value: String,
@@ -112,7 +112,7 @@ pub(crate) struct Toleration {
 }
 
 impl Toleration {
-    pub(crate) fn tolerates(&self, taint: &Taint) -> bool {
+    pub fn tolerates(&self, taint: &Taint) -> bool {
         (self.effect.is_empty() || self.effect == taint.effect)
             && (self.key.is_empty() || self.key == taint.key)
             && match self.operator.as_str() {

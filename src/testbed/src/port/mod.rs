@@ -110,6 +110,11 @@ pub trait TestbedSelection {
         Ok(Vec::new())
     }
 
+    /// Returns a warning for each rule of `table` that would miss its traffic on this testbed.
+    fn missed_traffic(&self, _table: &IntendedNetwork) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Declares delays for the duration `stay` without connecting to the nodes. Returns `None` if
     /// this kind of testbed needs a connection for that.
     fn declare(

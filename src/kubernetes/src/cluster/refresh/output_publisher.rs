@@ -273,8 +273,7 @@ impl OutputPublisher {
             .map_or(Ok(None), |settings| settings.value("pairs"));
         let text = if settings.is_some() {
             let stored = self.objects(&ApiResource::erase::<NodeDelays>(&())).await;
-            let nodes = Api::all(self.client.clone());
-            let undelayed = undelayed_nodes(&nodes, &stored, SystemTime::now()).await?;
+            let undelayed = undelayed_nodes(&self.client, &stored, SystemTime::now()).await?;
             let delays: Result<Vec<_>, _> = stored
                 .into_iter()
                 .map(UnvalidatedNodeDelays::read)

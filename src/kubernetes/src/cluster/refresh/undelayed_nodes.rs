@@ -4,16 +4,20 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
-use kube::{Api, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use longhaul_rescheduler::cluster::Toleration;
+
+use crate::kubectl::TESTBED;
 use crate::node_delays::{SELECTOR_ANNOTATION, UnvalidatedNodeDelays, repels_agents};
 
 /// Returns the nodes without an object that the selector of an active one of `objects` matches.
 pub(super) async fn undelayed_nodes(
-    nodes: &Api<Node>,
+    client: &Client,
     objects: &[Value],
     now: SystemTime,
 ) -> anyhow::Result<BTreeSet<String>> {
@@ -27,6 +31,7 @@ pub(super) async fn undelayed_nodes(
         }
     }
 
+    let nodes: Api<Node> = Api::all(client.clone());
     let mut selected = BTreeSet::new();
     for selector in selectors {
         let matching = nodes
@@ -38,15 +43,41 @@ pub(super) async fn undelayed_nodes(
         selected.remove(object["metadata"]["name"].as_str().unwrap_or_default());
     }
 
+    if selected.is_empty() {
+        return Ok(selected);
+    }
+
     // Whole nodes are large, so only these few are read for their taints.
+    let tolerations = agent_tolerations(client).await?;
     let mut undelayed = BTreeSet::new();
     for name in selected {
         let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
         for node in nodes.list(&by_name).await? {
-            if !repels_agents(&longhaul_core::json::from_value(json!(node))?) {
+            if !repels_agents(&longhaul_core::json::from_value(json!(node))?, &tolerations) {
                 undelayed.insert(node.name_any());
             }
         }
     }
     Ok(undelayed)
+}
+
+/// Returns the tolerations of the testbed's agents, in whichever namespace they are installed.
+async fn agent_tolerations(client: &Client) -> anyhow::Result<Vec<Toleration>> {
+    let by_name = ListParams::default().fields(&format!("metadata.name={TESTBED}"));
+    let sets = match Api::<DaemonSet>::all(client.clone()).list(&by_name).await {
+        Err(kube::Error::Api(status)) if status.code == 403 => {
+            tracing::warn!(
+                "tainted nodes raise no alert; install the manifest set `metrics` again"
+            );
+            return Ok(Vec::new());
+        }
+        sets => sets?,
+    };
+
+    let tolerations: Vec<_> = sets
+        .into_iter()
+        .filter_map(|set| set.spec?.template.spec?.tolerations)
+        .flatten()
+        .collect();
+    Ok(longhaul_core::json::from_value(json!(tolerations))?)
 }

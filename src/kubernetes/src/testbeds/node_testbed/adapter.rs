@@ -90,7 +90,7 @@ impl NodeTestbedAdapter {
                 let is_wanted = !selection.is_whole()
                     || agents.iter().any(|pod| node_name(pod) == name)
                     || objects.iter().any(|object| object.metadata.name == name);
-                let is_left_out = !is_wanted && repels_agents(&node);
+                let is_left_out = !is_wanted && repels_agents(&node, &[]);
                 (node, is_left_out)
             })
             .collect())

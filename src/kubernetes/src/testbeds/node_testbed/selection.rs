@@ -1,10 +1,12 @@
 //! Connects to the selected nodes of a cluster, and declares or clears their delays.
 
 use super::super::node_delays_client::row_specs;
+use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
 use crate::DELAYS_KIND;
 use longhaul_core::topology::NodeName;
+use longhaul_network::intended::IntendedNetwork;
 use longhaul_rescheduler::moves;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
@@ -14,6 +16,10 @@ use longhaul_testbed::port::{
 use serde_json::Value;
 
 impl TestbedSelection for NodeSelection {
+    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
+        missed_services(table, || all_port_mappings(&self.kubectl))
+    }
+
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         self.connect_nodes(self.nodes(purpose)?)
     }

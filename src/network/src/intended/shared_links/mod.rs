@@ -90,6 +90,12 @@ impl IntendedNetwork {
         self.own_or_imported_links().is_some()
     }
 
+    /// Returns `true` if paths share the rates of their links.
+    #[doc(hidden)]
+    pub fn shares_links(&self) -> bool {
+        self.topology.as_deref().is_some_and(Topology::is_shared)
+    }
+
     /// Replaces the links. The caller ensures that the paths agree with them.
     #[doc(hidden)]
     #[must_use]
