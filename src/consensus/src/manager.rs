@@ -149,6 +149,9 @@ pub struct DomainManager {
     transfer_attempts: usize,
     round_trips: Vec<RoundTripSamples>,
     next_probe: Moment,
+    /// The time of each manager's last packet, or of this manager's start.
+    last_heard: Vec<Moment>,
+    avoids_silent_domains: bool,
     /// For the designated first leader, the time of its next campaign and the time at which it
     /// stops trying.
     first_campaign: Option<(Moment, Moment)>,
@@ -220,6 +223,8 @@ impl DomainManager {
             transfer_attempts: 0,
             round_trips: vec![RoundTripSamples::default(); domains],
             next_probe: now,
+            last_heard: vec![now; domains],
+            avoids_silent_domains: true,
             first_campaign: (is_new && is_first)
                 .then_some((now + FIRST_ATTEMPT_DELAY, now + HEAD_START)),
             leader: None,
@@ -356,6 +361,9 @@ impl DomainManager {
         } else {
             Err(DatagramError::Malformed)
         };
+        if packet.is_ok() {
+            self.last_heard[from] = now;
+        }
         match packet {
             // Ignore everything but gossip until the sender's address is known.
             Ok(packet)

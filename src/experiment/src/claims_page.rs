@@ -231,10 +231,13 @@ impl ClaimRow<'_> {
             Some(text) => format!("; in this experiment: {}", cell(text)),
             None => String::new(),
         };
-        let place = match self.place {
+        let mut place = match self.place {
             "" => String::new(),
             place => format!(" ({})", cell(place)),
         };
+        if let Some(reported) = &self.judged.reported {
+            place = format!("{place}; paper: {}", cell(reported));
+        }
         let name = cell(&self.run.name);
         let experiment = match &self.run.file {
             _ if !self.is_tested() => "–".to_owned(),

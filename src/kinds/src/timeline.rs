@@ -8,7 +8,7 @@ use longhaul_experiment::link_change_event::{
 };
 use longhaul_experiment::plan::{
     LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, TimelineEntryDocument, both,
-    check_all, failure_of, out_of_range,
+    check_all, failure_of, label, out_of_range,
 };
 
 /// Maximum number of times that one timeline entry may repeat.
@@ -32,7 +32,7 @@ pub(crate) fn timeline<E, C: PlanEvent>(
         .collect();
     let mut errors = Vec::new();
     for entry in entries {
-        match expand(entry, end, events.len(), &mut change) {
+        match expand(input, entry, end, events.len(), &mut change) {
             Ok(own) => events.extend(own),
             Err(error) => errors.push(Some(error)),
         }
@@ -62,6 +62,7 @@ pub(crate) fn timeline<E, C: PlanEvent>(
 /// Expands a timeline entry into one event per occurrence, plus the events that end temporary
 /// changes. `number` is the count of earlier events.
 fn expand<E, C: PlanEvent>(
+    input: &ScenarioInput,
     entry: &Located<TimelineEntryDocument<E>>,
     end: Span,
     number: usize,
@@ -69,6 +70,8 @@ fn expand<E, C: PlanEvent>(
 ) -> Result<Vec<(Span, YamlLocation, C)>, PlanBuildError> {
     let Located { value, spot } = &entry.value.event;
     let (times, first) = both(moments(entry, end), change(value, *spot))?;
+    let label = entry.value.label.as_ref().map(label).transpose()?;
+
     let mut first = Some(first);
     let mut events = Vec::new();
     for at in times {
@@ -82,7 +85,14 @@ fn expand<E, C: PlanEvent>(
         };
         events.push((at, *spot, current));
         let last = last.map(|(lasts, change)| (at + lasts, *spot, change));
-        events.extend(last.filter(|(at, ..)| *at <= end));
+        let last = last.filter(|(at, ..)| *at <= end);
+        if let Some(label) = &label {
+            input.label_event(Moment::START + at, label.clone());
+            if let Some((at, ..)) = last {
+                input.label_event(Moment::START + at, format!("end of {label}"));
+            }
+        }
+        events.extend(last);
     }
     Ok(events)
 }

@@ -8,7 +8,11 @@ use crate::migration_ledger::LedgerEntry;
 use crate::simulated_voting::LeaderRotation;
 use crate::voting_rules::{agrees, propose};
 use crate::{DomainIndex, Migration};
-use longhaul_core::units::Moment;
+use longhaul_core::units::{Moment, Span};
+
+/// Time without a packet after which a manager counts as down. Managers probe each other every
+/// second, and gossip takes twice as long to report a failure.
+const MAX_SILENCE: Span = Span::from_millis(2_500);
 
 /// The votes collected for a proposal.
 ///
@@ -40,6 +44,16 @@ impl DomainManager {
     #[doc(hidden)]
     pub fn set_limits(&mut self, limits: crate::DomainLimits) {
         self.limits = limits;
+    }
+
+    /// Lets this manager propose moves into domains whose managers are down, as up to 0.6.0.
+    #[doc(hidden)]
+    pub fn allow_silent_domains(&mut self) {
+        self.avoids_silent_domains = false;
+    }
+
+    fn is_down(&self, now: Moment, domain: DomainIndex) -> bool {
+        self.avoids_silent_domains && now.since(self.last_heard[domain]) > MAX_SILENCE
     }
 
     pub(super) fn advance_task(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
@@ -100,6 +114,7 @@ impl DomainManager {
             &|migration| {
                 self.vetoed.contains(&migration)
                     || self.is_barred(now, migration)
+                    || self.is_down(now, migration.to)
                     || !admits(migration)
             },
         );

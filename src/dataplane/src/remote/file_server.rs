@@ -5,12 +5,13 @@ use std::fs;
 use std::io::{self, BufRead, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::hosted_programs::HostedPrograms;
 use super::{chunked_transfer, confined_folder};
 use crate::proxy::{ask_instances, ask_traffic};
 use longhaul_core::host_info::monotonic_ns;
@@ -52,17 +53,28 @@ enum FileRequest {
     Clock,
     /// Reads the TCP settings that the trial's programs get by default.
     Tcp,
+    /// Starts a longhaul program, which runs until it is ended or the connection closes.
+    Host {
+        id: usize,
+        args: Vec<String>,
+    },
+    /// Lists the states of those programs.
+    Hosted,
+    EndHosted(usize),
 }
 
 /// Serves file requests from standard input until it closes.
-pub(super) fn serve(folder: &Path) -> anyhow::Result<ExitCode> {
+pub(super) fn serve(
+    folder: &Path,
+    program: &dyn Fn(&[String]) -> Command,
+) -> anyhow::Result<ExitCode> {
     empty(folder)?;
     // Keeping the folder open prevents its inode number from being reused.
     let own = fs::File::open(folder)?;
     let inode = own.metadata()?.ino();
     let mut input = io::stdin().lock();
     let mut output = io::stdout().lock();
-    let served = serve_all(folder, &mut input, &mut output);
+    let served = serve_all(folder, program, &mut input, &mut output);
     // A later trial may have created a new folder at the same path.
     if fs::metadata(folder).is_ok_and(|found| found.ino() == inode) {
         storage::discard_all(folder);
@@ -84,9 +96,11 @@ fn empty(folder: &Path) -> anyhow::Result<()> {
 
 fn serve_all(
     folder: &Path,
+    program: &dyn Fn(&[String]) -> Command,
     input: &mut impl BufRead,
     output: &mut impl Write,
 ) -> anyhow::Result<()> {
+    let mut hosted = HostedPrograms::new(folder, program);
     let mut line = String::new();
     while input.read_line(&mut line)? > 0 {
         let request = longhaul_core::json::from_str(&line).map_err(anyhow::Error::from);
@@ -95,7 +109,10 @@ fn serve_all(
                 put(folder, &name, executable, input, output)?;
             }
             Ok(FileRequest::Get { name, from }) => get(folder, &name, from, output)?,
-            request => respond(output, request.and_then(|request| answer(folder, request)))?,
+            request => respond(
+                output,
+                request.and_then(|request| answer(folder, &mut hosted, request)),
+            )?,
         }
         line.clear();
     }
@@ -149,7 +166,11 @@ fn get(folder: &Path, name: &str, from: u64, output: &mut impl Write) -> anyhow:
     Ok(())
 }
 
-fn answer(folder: &Path, request: FileRequest) -> anyhow::Result<Value> {
+fn answer(
+    folder: &Path,
+    hosted: &mut HostedPrograms,
+    request: FileRequest,
+) -> anyhow::Result<Value> {
     Ok(match request {
         FileRequest::Clock => json!(monotonic_ns()?),
         FileRequest::Tcp => tcp_settings()?,
@@ -171,6 +192,15 @@ fn answer(folder: &Path, request: FileRequest) -> anyhow::Result<Value> {
         FileRequest::List(name) => json!(confined_folder::list(folder, &name)?),
         FileRequest::Instances(name) => ask_instances(&top_level_path(folder, &name)?)?,
         FileRequest::Traffic(name) => ask_traffic(&top_level_path(folder, &name)?)?,
+        FileRequest::Host { id, args } => {
+            hosted.start(id, &args).context("cannot start a program")?;
+            Value::Null
+        }
+        FileRequest::Hosted => json!(hosted.states()?),
+        FileRequest::EndHosted(id) => {
+            hosted.end(id);
+            Value::Null
+        }
         // `serve_all` handles these, as they involve chunks.
         FileRequest::Put { .. } | FileRequest::Get { .. } => Value::Null,
     })
@@ -223,7 +253,8 @@ mod tests {
             "\n",
         );
         let mut output = Vec::new();
-        serve_all(top.path(), &mut input.as_bytes(), &mut output).unwrap();
+        let program = |_: &[String]| Command::new("true");
+        serve_all(top.path(), &program, &mut input.as_bytes(), &mut output).unwrap();
         let output = String::from_utf8(output).unwrap();
         let expected = [
             r#"{"ok":null}"#,

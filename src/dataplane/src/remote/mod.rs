@@ -3,6 +3,10 @@
 pub mod chunked_transfer;
 pub mod confined_folder;
 mod file_server;
+mod hosted_programs;
+
+#[doc(hidden)]
+pub use hosted_programs::HostedState;
 
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
@@ -105,7 +109,7 @@ pub fn run(
         RemoteCommand::Play(args) => {
             run_program(&args.files.folder()?, (entry_points.program)(&args.words))
         }
-        RemoteCommand::Files(args) => file_server::serve(&args.folder()?),
+        RemoteCommand::Files(args) => file_server::serve(&args.folder()?, &entry_points.program),
         RemoteCommand::Programs(args) => {
             let code = (entry_points.steward)(&args.folder()?);
             Ok(ExitCode::from(u8::try_from(code).unwrap_or(2)))

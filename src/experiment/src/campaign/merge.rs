@@ -172,11 +172,13 @@ fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
     let [first, second] = draws.map(DrawDefault::from_draws);
     let orders = draws.map(|draws| draws.is_some_and(NodeDraws::vary_order));
     let victims = draws.map(|draws| draws.and_then(|draws| draws.victims));
+    let moves = draws.map(|draws| draws.is_some_and(|draws| draws.revised_moves));
     let has_packets = !TestbedKind::named(&one.testbed).is_some_and(TestbedKind::is_simulated);
     let has_matrix_events = one.points.iter().any(|point| !point.later.is_empty());
     // The digests already cover the draws of nodes.
     orders[0] != orders[1]
         || victims[0] != victims[1]
+        || moves[0] != moves[1]
         || (has_packets && first.is_per_packet() != second.is_per_packet())
         || (has_matrix_events && first.scales_events() != second.scales_events())
 }

@@ -107,6 +107,7 @@ pub fn figures(report: &dyn engine::KindReportSections, given: &Given) -> Vec<Bl
         matrix,
         over,
         results: None,
+        event_labels: &[],
     })
 }
 

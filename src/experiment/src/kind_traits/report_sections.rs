@@ -1,6 +1,7 @@
 //! The part that a kind of experiment has in a report: [`KindReportSections`], and the
 //! [`FigureInput`] from which it draws its figures.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -14,8 +15,9 @@ use crate::metric_validity::MetricValidity;
 use crate::plural::counted;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::PerRequestMetrics;
+use longhaul_core::units::Moment;
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::page::{Block, SectionFigure};
+use longhaul_report::page::{Block, DiagramFigure};
 use longhaul_report::plot::{Line, LinePoint};
 use longhaul_report::statistics::TrialValues;
 
@@ -30,6 +32,7 @@ pub struct FigureInput<'a> {
     pub over: &'a str,
     /// The run, which knows the invalid means.
     pub(crate) results: Option<&'a dyn FlawLookup>,
+    pub(crate) event_labels: &'a [(Moment, String)],
 }
 
 /// Finds the invalid means of the plan as written, so that figures mark what tables mark.
@@ -79,6 +82,19 @@ impl<'a> FigureInput<'a> {
             .collect()
     }
 
+    /// Returns the marks of `events` on a time axis. The plan's labels replace the descriptions of
+    /// the events at their times.
+    pub fn event_marks(self, events: &[(Moment, String)]) -> Vec<(f64, String)> {
+        let labelled: BTreeSet<Moment> = self.event_labels.iter().map(|(at, _)| *at).collect();
+        let others = events.iter().filter(|(at, _)| !labelled.contains(at));
+        let mut marks: Vec<_> = others.chain(self.event_labels).collect();
+        marks.sort_by_key(|(at, _)| *at);
+        marks
+            .into_iter()
+            .map(|(at, text)| (at.as_secs_f64(), text.clone()))
+            .collect()
+    }
+
     /// Returns a metric's values in all trials of a strategy.
     pub fn cells(self, strategy: usize, metric: &str) -> TrialValues {
         cells(self.trials_for(strategy).map(|trial| &trial.record), metric)
@@ -115,7 +131,7 @@ pub trait KindReportSections: Debug + Send + Sync {
     fn figures(&self, input: &FigureInput) -> Vec<Block>;
 
     /// Returns a picture of the plan as written that is not a chart.
-    fn diagram(&self, _point: &PointDescription, _trials: &[TrialTables]) -> Option<SectionFigure> {
+    fn diagram(&self, _point: &PointDescription, _trials: &[TrialTables]) -> Option<DiagramFigure> {
         None
     }
 

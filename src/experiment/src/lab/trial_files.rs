@@ -20,8 +20,8 @@ use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
-use longhaul_dataplane::remote::chunked_transfer;
 use longhaul_dataplane::remote::confined_folder::{self, AtomicFile, FileEntry};
+use longhaul_dataplane::remote::{HostedState, chunked_transfer};
 use longhaul_sessions::Login;
 use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
 
@@ -69,7 +69,8 @@ impl TrialFiles {
     }
 
     /// Returns `true` if the nodes share this machine's file system.
-    pub(crate) fn are_local(&self) -> bool {
+    #[doc(hidden)]
+    pub fn are_local(&self) -> bool {
         matches!(self, Self::Local(_))
     }
 
@@ -202,6 +203,26 @@ impl TrialFiles {
                     .to_owned())
             }
         }
+    }
+
+    /// Starts longhaul with `args` as a child of a remote node's file server, which needs no login.
+    #[doc(hidden)]
+    pub fn host(&self, node: NodeIndex, id: usize, args: &[String]) -> anyhow::Result<()> {
+        self.ask(node, &json!({"host": {"id": id, "args": args}}))
+            .map(drop)
+    }
+
+    /// Returns the states of a node's hosted programs. Fails for a local node, and for one with an
+    /// earlier longhaul.
+    #[doc(hidden)]
+    pub fn hosted(&self, node: NodeIndex) -> anyhow::Result<Vec<(usize, HostedState)>> {
+        let states = self.ask(node, &json!("hosted"))?;
+        Ok(longhaul_core::json::from_value(states)?)
+    }
+
+    #[doc(hidden)]
+    pub fn end_hosted(&self, node: NodeIndex, id: usize) -> anyhow::Result<()> {
+        self.ask(node, &json!({ "end_hosted": id })).map(drop)
     }
 
     /// Queries the instances that a node's proxy knows.

@@ -43,6 +43,7 @@ pub(crate) fn claim(
         id,
         source,
         says: document.says.clone(),
+        reported: reported(document)?,
         deviation: document.deviation.clone(),
         request: request(document, &expected, all)?,
         expectation: expected,
@@ -59,6 +60,16 @@ pub(crate) fn claim(
         better_side::check(&claim, document, metrics)?;
     }
     Ok(claim)
+}
+
+fn reported(claim: &ClaimDocument) -> Result<Option<String>, LocatedPlanError> {
+    match (&claim.reported, &claim.source) {
+        (Some(at), None) => {
+            let text = "`reported` quotes a publication; name it with `source`".to_owned();
+            Err((at.spot, PlanErrorKind::Form(text)))
+        }
+        (reported, _) => Ok(reported.as_ref().map(|at| at.value.clone())),
+    }
 }
 
 /// Reads `invariant`, and rejects it beside fields that have no meaning for single trials.
@@ -272,7 +283,8 @@ fn source(document: &ClaimSourceDocument) -> Result<ClaimSource, LocatedPlanErro
 }
 
 /// Validates a short label for tables.
-fn label(at: &Located<String>) -> Result<String, LocatedPlanError> {
+#[doc(hidden)]
+pub fn label(at: &Located<String>) -> Result<String, LocatedPlanError> {
     let text = &at.value;
     if text.trim().is_empty() || text.chars().count() > 100 || text.chars().any(char::is_control) {
         return Err((at.spot, PlanErrorKind::Label(text.clone())));

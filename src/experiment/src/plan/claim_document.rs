@@ -21,6 +21,8 @@ pub(crate) struct ClaimDocument {
     pub(super) source: Option<ClaimSourceDocument>,
     /// The claim in words.
     pub(super) says: String,
+    /// Result that the publication reports, such as `95 to 100 % of the clients`.
+    pub(super) reported: Option<Located<String>>,
     /// Differences between this experiment and the published one.
     pub(super) deviation: Option<String>,
     /// Metric that the claim is about.

@@ -326,6 +326,8 @@ pub struct TimelineEntryDocument<E> {
     /// Time after which a link change or a fault ends.
     #[serde(rename = "for")]
     pub lasts: Option<Located<FromStrValue<Span>>>,
+    /// Name of the event in figures, such as `heavy delays`.
+    pub label: Option<Located<String>>,
     /// Action of the event.
     #[serde(rename = "do")]
     pub event: Located<E>,

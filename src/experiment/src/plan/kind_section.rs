@@ -1,6 +1,6 @@
 //! [`ScenarioInput`]: the view of a plan from which an experiment kind builds its scenario.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use super::node_draws::{DrawDefault, NodeDraw};
 use super::topology::{Simulator, Topology};
 use crate::folder_listing;
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::PathRule;
@@ -39,6 +39,8 @@ pub struct ScenarioInput<'a> {
     pub(crate) draw_default: DrawDefault,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
+    pub(crate) has_revised_moves: &'a Cell<bool>,
+    pub(crate) event_labels: &'a RefCell<Vec<(Moment, String)>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulator: Option<Simulator>,
 }
@@ -70,6 +72,22 @@ impl ScenarioInput<'_> {
             self.draws(NodeDraw::Victims);
         }
         may_draw
+    }
+
+    /// Declares that trials move services. Returns `false` for a stored run that must keep the
+    /// rules of 0.6.0: labs ignore `startTime`, calls without sizes are no traffic, and managers
+    /// move services into domains that are down.
+    #[doc(hidden)]
+    pub fn has_revised_moves(&self) -> bool {
+        self.has_revised_moves
+            .set(self.draw_default == DrawDefault::EachRepetition);
+        self.has_revised_moves.get()
+    }
+
+    /// Names the events at this time in the report.
+    #[doc(hidden)]
+    pub fn label_event(&self, at: Moment, label: String) {
+        self.event_labels.borrow_mut().push((at, label));
     }
 
     /// Warns of a field that does not have the effect that it suggests.

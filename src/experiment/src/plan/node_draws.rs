@@ -2,7 +2,8 @@
 //!
 //! Versions up to 0.4.0 drew them once per topology, so that the seed alone could change a verdict.
 //! Their runs keep those draws when they are resumed or repeated. Runs up to 0.5.0 likewise keep
-//! drawing loss for whole segments, and the listed order of services and nodes.
+//! drawing loss for whole segments, and the listed order of services and nodes. Runs up to 0.6.0 keep
+//! their rules for moves.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +14,8 @@ use serde::{Deserialize, Serialize};
 pub enum DrawDefault {
     #[default]
     EachRepetition,
+    /// Like [`Self::EachRepetition`], with the rules for moves of 0.6.0.
+    EarlierMoves,
     /// Nodes for each repetition, but schedulers get services and nodes in the listed order, and
     /// faults may hit programs that are down.
     ListedOrder,
@@ -27,9 +30,10 @@ impl DrawDefault {
     pub(crate) fn from_draws(draws: Option<&NodeDraws>) -> Self {
         match draws {
             None => Self::Once,
-            Some(draws) if draws.order || draws.victims == Some(VictimDraw::Running) => {
+            Some(draws) if draws.revised_moves || draws.victims == Some(VictimDraw::Running) => {
                 Self::EachRepetition
             }
+            Some(draws) if draws.order => Self::EarlierMoves,
             Some(draws) if draws.per_packet => Self::ListedOrder,
             Some(_) => Self::WholeSegments,
         }
@@ -41,11 +45,11 @@ impl DrawDefault {
     }
 
     pub(crate) fn is_per_packet(self) -> bool {
-        matches!(self, Self::EachRepetition | Self::ListedOrder)
+        !matches!(self, Self::Once | Self::WholeSegments)
     }
 
     pub(crate) fn includes_order(self) -> bool {
-        self == Self::EachRepetition
+        matches!(self, Self::EachRepetition | Self::EarlierMoves)
     }
 }
 
@@ -74,6 +78,7 @@ pub(crate) enum VictimDraw {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools)] // Independent fields of stored runs.
 pub struct NodeDraws {
     pub(crate) drawn: BTreeSet<NodeDraw>,
     /// True if each repetition has its own draws.
@@ -91,6 +96,13 @@ pub struct NodeDraws {
     /// `None` without random faults, and for runs up to 0.5.0, which draw among all programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) victims: Option<VictimDraw>,
+    /// True if trials move services, by the rules since 0.7.0.
+    #[serde(
+        default,
+        rename = "revisedMoves",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub(crate) revised_moves: bool,
 }
 
 impl NodeDraws {

@@ -83,6 +83,9 @@ pub(super) fn section(
         let claim = others.remove(index);
         blocks.push(Block::Heading(headline(claim)));
         blocks.push(Block::Text(expectation(claim)));
+        if let Some(reported) = &claim.reported {
+            blocks.push(Block::Text(format!("Paper: {reported}")));
+        }
         blocks.extend(observed(claim));
         blocks.extend(values.map(Block::Text));
     } else if let Some(values) = values {
@@ -241,10 +244,13 @@ pub(super) fn closing_lines(
     if !others.is_empty() {
         parts.push(format!("other claims: {}", verdict_counts(&others)));
     }
-    vec![
-        format!("main claim: {}", OneLine(&claim.expected)),
-        format!("{label}: {}", parts.join("; ")),
-    ]
+
+    let mut lines = vec![format!("main claim: {}", OneLine(&claim.expected))];
+    if let Some(reported) = &claim.reported {
+        lines.push(format!("paper: {}", OneLine(reported)));
+    }
+    lines.push(format!("{label}: {}", parts.join("; ")));
+    lines
 }
 
 /// Returns lines that set the main claim beside its result, if it is from a publication. They also
@@ -254,7 +260,7 @@ pub(super) fn beside_source(judged: &[JudgedClaim]) -> Option<String> {
     let claim = others.remove(main_claim(judged)?);
     let mut lines = vec![
         format!(
-            "paper:       {} ({})",
+            "claim:       {} ({})",
             OneLine(claim.says.trim()),
             OneLine(claim.source.as_ref()?)
         ),
@@ -265,6 +271,9 @@ pub(super) fn beside_source(judged: &[JudgedClaim]) -> Option<String> {
             OneLine(&claim.seen)
         ),
     ];
+    if let Some(reported) = &claim.reported {
+        lines.insert(1, format!("paper:       {}", OneLine(reported)));
+    }
     if !others.is_empty() {
         lines.push(format!("the others:  {}", verdict_counts(&others)));
     }

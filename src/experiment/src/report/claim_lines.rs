@@ -13,6 +13,7 @@ use longhaul_core::sanitize::OneLine;
 pub(super) fn full(claim: &JudgedClaim) -> String {
     let mut lines = vec![headline(claim)];
     lines.extend(claim.source.iter().map(|text| field("source:", text)));
+    lines.extend(claim.reported.iter().map(|text| field("paper:", text)));
     lines.extend(evidence(claim));
     for assumption in &claim.assumes {
         let text = format!("{}: {}", assumption.name(), assumption.meaning());

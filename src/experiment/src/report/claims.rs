@@ -67,12 +67,11 @@ fn row(claim: &JudgedClaim) -> [Cell; 4] {
         Some(deviation) => verdict.with_note(format!("deviation from the source: {deviation}")),
         None => verdict,
     };
-    [
-        says,
-        verdict,
-        Cell::plain(&claim.expected),
-        Cell::plain(claim.evidence()),
-    ]
+    let observed = match &claim.reported {
+        Some(reported) => Cell::plain(claim.evidence()).with_note(format!("paper: {reported}")),
+        None => Cell::plain(claim.evidence()),
+    };
+    [says, verdict, Cell::plain(&claim.expected), observed]
 }
 
 /// Builds a compact table of the claims, for inclusion in a paper.

@@ -15,8 +15,8 @@ use crate::plural::counted;
 use crate::result_table::{ResultTable, TableRow};
 use crate::run::RunDirectory;
 use longhaul_core::sanitize::OneLine;
-use longhaul_report::page::{Block, Cell, CellStyle, Section, SectionFigure};
-use longhaul_report::plot::{BarKind, LaneBar, SwimlaneChart, lanes};
+use longhaul_report::page::{Block, Cell, CellStyle, DiagramFigure, Section};
+use longhaul_report::plot::{BarKind, Diagram, LaneBar, SwimlaneChart, lanes};
 
 const TITLE: &str = "Failures";
 /// Maximum number of reasons per strategy in the terminal, and of pictures.
@@ -325,7 +325,7 @@ impl FailureSummary {
         &self,
         directory: &RunDirectory,
         nodes: impl Fn(TrialId) -> Vec<String>,
-    ) -> Vec<SectionFigure> {
+    ) -> Vec<DiagramFigure> {
         let pictures = self.groups().filter_map(|(strategy, group)| {
             let id = group.first;
             let names = nodes(id);
@@ -341,11 +341,11 @@ impl FailureSummary {
                 names,
                 bars,
             };
-            (!picture.bars.is_empty()).then(|| SectionFigure {
+            (!picture.bars.is_empty()).then(|| DiagramFigure {
                 section: TITLE,
                 name: format!("failure-{id}"),
                 caption: format!("The faults and operations on each node in trial {id}."),
-                svg: lanes(&picture),
+                diagram: Diagram::Lanes(picture),
             })
         });
         pictures.take(MAX_PICTURES).collect()

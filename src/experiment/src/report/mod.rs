@@ -85,9 +85,9 @@ use longhaul_core::formats::{VERDICTS, WithFormat};
 use longhaul_core::storage::output_directory;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
-use longhaul_report::page::{Page, PageTable, SectionFigure, html_with};
+use longhaul_report::page::{DiagramFigure, Page, PageTable, html_with};
 use longhaul_report::plot::{
-    LineChart, LinkMap, PageFormat, PlotError, converted, link_map, panels,
+    Diagram, LineChart, LinkMap, PageFormat, PlotError, converted, panels,
 };
 
 /// Pixels per unit in PNGs, enough for print.
@@ -118,7 +118,7 @@ pub struct Report {
     /// Pictures of the links' use, with their file names.
     maps: Vec<NamedLinkMap>,
     /// Pictures of failed trials, and the kind's diagram.
-    figures: Vec<SectionFigure>,
+    figures: Vec<DiagramFigure>,
     main_figure: Option<MainFigure>,
 }
 
@@ -306,11 +306,14 @@ impl Report {
         let pictures = figures
             .iter()
             .map(|figure| (&figure.name, figure.picture.svg(format)));
-        let maps = self.maps.iter().map(|(name, map)| (name, link_map(map)));
+        let maps = self
+            .maps
+            .iter()
+            .map(|(name, map)| (name, Diagram::Links(map.clone()).svg(format)));
         let attachments = self
             .figures
             .iter()
-            .map(|picture| (&picture.name, picture.svg.clone()));
+            .map(|picture| (&picture.name, picture.diagram.svg(format)));
         for (name, svg) in pictures.chain(maps).chain(attachments).chain(
             self.panels
                 .iter()
@@ -336,7 +339,7 @@ impl Report {
             let file = output.join(format!("tables/{name}.tex"));
             write_atomic(&file, latex(table).as_bytes())?;
         }
-        let mut drawn = self.figures.clone();
+        let mut drawn: Vec<_> = self.figures.iter().map(DiagramFigure::draw).collect();
         drawn.extend(self.main_figure.as_ref().map(MainFigure::draw));
         let page = html_with(&self.page, &drawn);
         write_atomic(&output.join("report.html"), page.as_bytes())?;
@@ -398,7 +401,7 @@ fn document(
     results: &RunResults,
     judged: &[JudgedClaim],
     record: Option<&serde_json::Value>,
-) -> Result<(Page, Vec<NamedLinkMap>, Option<SectionFigure>), ReportError> {
+) -> Result<(Page, Vec<NamedLinkMap>, Option<DiagramFigure>), ReportError> {
     let mut trials = Vec::new();
     let mut health = Vec::new();
     for record in &results.records {

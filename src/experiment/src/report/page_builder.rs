@@ -212,6 +212,7 @@ fn details(input: &PageInput, plotted: &PlottedResults) -> Vec<Block> {
         matrix: &first.intended,
         over: &input.results.interval_words(),
         results: Some(plotted.results),
+        event_labels: &plotted.results.metadata.metadata.event_labels,
     })
 }
 
@@ -220,6 +221,12 @@ fn setting(input: &PageInput, point: &PointDescription) -> Section {
     let description = results.description;
     let mut rows: Vec<(String, String)> = point.setting.clone();
     rows.truncate(MAX_SETTINGS);
+    for (at, label) in &results.metadata.metadata.event_labels {
+        let time = format!("at {at}");
+        if let Some((name, _)) = rows.iter_mut().find(|(name, _)| *name == time) {
+            *name = format!("{time}: {label}");
+        }
+    }
     if point.setting.len() > MAX_SETTINGS {
         let more = point.setting.len() - MAX_SETTINGS;
         rows.push(("…".to_owned(), format!("{more} more, in plan.json")));

@@ -33,6 +33,9 @@ pub struct JudgedClaim {
     /// The publication and the location in it, as text.
     pub source: Option<String>,
     pub says: String,
+    /// The result that the source reports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported: Option<String>,
     /// How this experiment differs from the published one.
     pub deviation: Option<String>,
     pub expected: String,
@@ -171,6 +174,7 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
         id: claim.id.clone(),
         source: claim.source.as_ref().map(source_in_words),
         says: claim.says.clone(),
+        reported: claim.reported.clone(),
         deviation: claim.deviation.clone(),
         expected,
         seen,

@@ -3,7 +3,7 @@
 
 mod referenceable_names;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::plan::{
 };
 use crate::time_scale::TimeScale;
 use longhaul_core::file_kind::FileKind;
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, Moment};
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
@@ -43,6 +43,8 @@ struct ParsedPlan<'a> {
     document: PlanDocument,
     drawn: RefCell<BTreeSet<NodeDraw>>,
     warnings: RefCell<BTreeSet<String>>,
+    has_revised_moves: Cell<bool>,
+    event_labels: RefCell<Vec<(Moment, String)>>,
 }
 
 /// Builds and validates a plan. The error lists every problem found.
@@ -107,6 +109,7 @@ pub(super) fn plan(
             drawn,
             redraw,
             per_packet: document.draws.is_per_packet(),
+            revised_moves: text.has_revised_moves.get(),
         }),
         point_texts,
         has_faults: text.fields.value(FAULTS).is_some(),
@@ -121,6 +124,7 @@ pub(super) fn plan(
         text: String::from_utf8_lossy(bytes).into_owned(),
         settings: Vec::new(),
         warnings: text.warnings.take(),
+        event_labels: text.event_labels.take(),
     };
     let trials: u64 = plan
         .points
@@ -185,6 +189,8 @@ impl<'a> ParsedPlan<'a> {
             document,
             drawn: RefCell::default(),
             warnings: RefCell::default(),
+            has_revised_moves: Cell::default(),
+            event_labels: RefCell::default(),
         })
     }
 
@@ -381,6 +387,8 @@ impl<'a> ParsedPlan<'a> {
             draw_default: self.document.draws,
             drawn: &self.drawn,
             warnings: &self.warnings,
+            has_revised_moves: &self.has_revised_moves,
+            event_labels: &self.event_labels,
             simulator: self.simulator(),
         });
         let location = self.fields.value(kind.name()).unwrap_or_default();

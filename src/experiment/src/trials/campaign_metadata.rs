@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::resolved_plan::Plan;
-use crate::plan::document::{PlanDocument, SweepAxisDocument};
+use crate::plan::document::{PlanDocument, SweepAxisDocument, TIMELINE};
 use crate::plan::field_path::{EVERY_ENTRY, in_impairment_file};
 use crate::plan::kind_section::parse;
 use crate::plan::value_override::applied;
@@ -20,6 +20,7 @@ use crate::plan::{
     plain_text, sweep,
 };
 use longhaul_core::random::fnv1a;
+use longhaul_core::units::Moment;
 
 /// The fields of a plan that do not change what a trial does.
 const IRRELEVANT: [&str; 8] = [
@@ -51,6 +52,8 @@ pub(crate) struct CampaignMetadata {
     pub(crate) figures: Vec<CustomFigure>,
     #[serde(rename = "mainFigure", skip_serializing_if = "Option::is_none")]
     pub(crate) main_figure: Option<String>,
+    #[serde(rename = "eventLabels", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) event_labels: Vec<(Moment, String)>,
     /// The notes on the plan's networks, which are caveats of the report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) notes: Vec<String>,
@@ -105,6 +108,13 @@ impl CampaignMetadata {
             fields.retain(|(name, _)| !IRRELEVANT.contains(&name.as_str()));
             fields.sort_by(|(a, _), (b, _)| a.cmp(b));
         }
+        if let Some(DocumentTree::List(entries)) = tree.part_mut(TIMELINE) {
+            for entry in entries {
+                if let DocumentTree::Fields(fields) = entry {
+                    fields.retain(|(name, _)| name != "label");
+                }
+            }
+        }
         let varied = if document.sweep.is_empty() {
             Vec::new()
         } else {
@@ -136,6 +146,7 @@ impl CampaignMetadata {
                 .collect(),
             figures: plan.figures.clone(),
             main_figure: document.main_figure.clone(),
+            event_labels: plan.event_labels.clone(),
             notes: plan.notes(),
             look: 0,
             former: Vec::new(),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use crate::kind_traits::SweepPoint;
 use crate::plan::{Claim, CrossCheckBound, CustomFigure, NodeDraws, TestbedKind, TestbedOptions};
 use crate::time_scale::TimeScale;
+use longhaul_core::units::Moment;
 
 /// A validated plan, from which all trials follow.
 ///
@@ -51,6 +52,8 @@ pub struct Plan {
     /// Plan values that this run overrides, as `(path, value)` pairs.
     pub settings: Vec<(String, String)>,
     pub(crate) warnings: BTreeSet<String>,
+    /// The labels of the events in the plan as written.
+    pub(crate) event_labels: Vec<(Moment, String)>,
 }
 
 impl Plan {

@@ -115,9 +115,7 @@ fn rolling(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     );
     let title = "Requests answered in time during the run";
     let mut picture = picture(title, subtitle, (x, y), strategies);
-    for (at, what) in &facts.events {
-        picture.events.push((at.as_secs_f64(), what.clone()));
-    }
+    picture.events = input.event_marks(&facts.events);
     picture.bounds.push(qos_bound(facts));
     let caption = format!(
         "The share of requests answered within {}, over a rolling window of {}, by strategy.",

@@ -40,8 +40,6 @@ pub(super) fn satisfied_clients(
         (x, y),
         strategies,
     );
-    for (at, what) in &facts.events {
-        picture.events.push((at.as_secs_f64(), what.clone()));
-    }
+    picture.events = input.event_marks(&facts.events);
     Some(figure("satisfied-clients", caption, picture))
 }

@@ -41,6 +41,7 @@ impl ToEngine for Managing {
             disk: own.disk,
             events: own.events,
             limits: Vec::new(),
+            has_revised_moves: false,
         }
     }
 }

@@ -69,6 +69,7 @@ impl ToEngine for Rescheduling {
             layout: ServiceLayout::default(),
             load_test: engine::LoadTest::default(),
             draws_order: false,
+            has_revised_moves: false,
         }
     }
 }

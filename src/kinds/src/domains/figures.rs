@@ -11,7 +11,7 @@ use longhaul_experiment::kind_traits::{
 };
 use longhaul_experiment::metric_validity::MetricValidity;
 use longhaul_experiment::report::{figure, picture, table, tops};
-use longhaul_report::page::{Block, Cell, SectionFigure};
+use longhaul_report::page::{Block, Cell, DiagramFigure};
 use longhaul_report::plot::Axis;
 
 const POINTS: u32 = 240;
@@ -33,7 +33,7 @@ impl KindReportSections for DomainsReportParameters {
         blocks
     }
 
-    fn diagram(&self, point: &PointDescription, trials: &[TrialTables]) -> Option<SectionFigure> {
+    fn diagram(&self, point: &PointDescription, trials: &[TrialTables]) -> Option<DiagramFigure> {
         placement_figure::figure(point, trials)
     }
 
@@ -77,9 +77,7 @@ fn cut_over_time(facts: &DomainsReportParameters, input: &FigureInput) -> Block 
     let y = Axis::from_zero(what, tops(&strategies), false);
     let title = "Affinity between domains, over time";
     let mut picture = picture(title, curves.subtitle().to_vec(), (x, y), strategies);
-    for (at, what) in &facts.events {
-        picture.events.push((at.as_secs_f64(), what.clone()));
-    }
+    picture.events = input.event_marks(&facts.events);
     let caption = "Affinity between services of different domains. Migrations should lower it.";
     figure("cut", caption.to_owned(), picture)
 }

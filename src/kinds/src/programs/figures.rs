@@ -82,11 +82,7 @@ fn over_time(
             let y = Axis::from_zero(&axis, tops(&lines), false);
             let title = format!("{}, over time", capital(&axis));
             let mut picture = picture(&title, curves.subtitle().to_vec(), (x, y), lines);
-            picture.events = facts
-                .events
-                .iter()
-                .map(|(at, what)| (at.as_secs_f64(), what.clone()))
-                .collect();
+            picture.events = input.event_marks(&facts.events);
             figure(&format!("{name}-{metric}"), caption.to_owned(), picture)
         })
         .collect()

@@ -149,6 +149,7 @@ fn without_events(
         layout: ServiceLayout::default(),
         load_test: LoadTest::default(),
         draws_order: input.draws_order(),
+        has_revised_moves: input.has_revised_moves(),
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),

@@ -99,7 +99,7 @@ fn rolling(
 
 /// Returns the time and label of each change of the network.
 fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f64, String)> {
-    facts
+    let described: Vec<_> = facts
         .changes
         .iter()
         .map(|at| {
@@ -107,9 +107,10 @@ fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f6
             let entry = input.point.setting.iter().find(|(what, _)| *what == name);
             let label =
                 entry.map_or_else(|| "delays change".to_owned(), |(_, label)| label.clone());
-            (at.as_secs_f64(), label)
+            (*at, label)
         })
-        .collect()
+        .collect();
+    input.event_marks(&described)
 }
 
 fn over_time(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {

@@ -12,6 +12,7 @@ mod lab;
 mod load_test;
 mod metrics;
 mod migration;
+mod placement_table;
 mod plan_schema;
 mod request_generator;
 mod rescheduler;
@@ -37,6 +38,9 @@ use longhaul_matrix::{DelayMatrix, MAX_DELAY};
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
 
+/// Approximate size of the headers of an HTTP request or response.
+const HTTP_HEADER_BYTES: u64 = 150;
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReschedulingScenario {
     /// Length of the period in which requests are sent.
@@ -58,8 +62,7 @@ pub struct ReschedulingScenario {
     pub timeout: Span,
     /// The round trip between services on the same node.
     pub local_rtt: Rtt,
-    /// Simulated startup time of a new instance. On a testbed, instances take however long they
-    /// really need.
+    /// Time until a new instance answers. On a testbed, an instance may need longer.
     pub start_time: Span,
     /// The conditions that trigger a new placement.
     pub trigger: TriggerSettings,
@@ -68,6 +71,9 @@ pub struct ReschedulingScenario {
     pub(crate) load_test: LoadTest,
     /// False for a stored run that keeps the listed order of services and nodes.
     pub(crate) draws_order: bool,
+    /// False for a stored run whose labs ignore `start_time`, and whose policies do not see calls
+    /// without sizes.
+    pub(crate) has_revised_moves: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -14,7 +14,9 @@ use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
 use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
 use super::service_layout::Replica;
-use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
+use super::{
+    HTTP_HEADER_BYTES, NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings,
+};
 use crate::drawn_order::TrialOrder;
 use crate::node_capacities::resources;
 use longhaul_experiment::kind_traits::Trial;
@@ -29,9 +31,6 @@ pub(super) struct ServiceTraffic {
     pub request: u64,
     pub response: u64,
 }
-
-/// A function that selects one counter of a [`ServiceTraffic`].
-type TrafficCounterSelector = fn(&ServiceTraffic) -> u64;
 
 /// Request and traffic counters, accumulated since the start of the load.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -164,6 +163,8 @@ pub(super) struct PlacementDecision {
 pub(super) struct Rescheduler {
     trigger_settings: TriggerSettings,
     trigger: Trigger,
+    /// The size with which a message counts if the calls between two services have no sizes.
+    pub(super) header_bytes: u64,
     /// Counter snapshots within the sliding window, oldest first.
     counters: VecDeque<LoadCounters>,
 }
@@ -173,6 +174,7 @@ impl Rescheduler {
         Self {
             trigger_settings,
             trigger: Trigger::new(trigger_settings.rule),
+            header_bytes: HTTP_HEADER_BYTES,
             counters: VecDeque::from([LoadCounters::default()]),
         }
     }
@@ -251,34 +253,32 @@ impl Rescheduler {
 
     /// Returns the mean traffic between services per monitoring interval, over the sliding window.
     pub(super) fn traffic(&self) -> StressGraph {
-        // Count each call as one kilobyte in each direction.
-        let each_call: TrafficCounterSelector = |flow| flow.calls * KILOBYTE;
-        let (received, sent): (TrafficCounterSelector, TrafficCounterSelector) =
-            match self.trigger_settings.traffic {
-                TrafficUnit::Bytes => (|flow| flow.request, |flow| flow.response),
-                TrafficUnit::Calls => (each_call, each_call),
-            };
         let mut counters = Vec::new();
-        for pair in self
-            .counters
-            .back()
-            .iter()
-            .flat_map(|last| last.traffic.keys())
-        {
-            let samples = |selector: TrafficCounterSelector| {
-                self.counters
-                    .iter()
-                    .map(|counters| counters.traffic.get(pair))
-                    .map(|flow| flow.map_or(0, selector))
-                    .collect()
+        for (pair, total) in self.counters.back().iter().flat_map(|last| &last.traffic) {
+            let message_bytes = match self.trigger_settings.traffic {
+                TrafficUnit::Calls => Some(KILOBYTE),
+                TrafficUnit::Bytes if total.request + total.response == 0 => {
+                    Some(self.header_bytes)
+                }
+                TrafficUnit::Bytes => None,
             };
+            let (received, sent) = self
+                .counters
+                .iter()
+                .map(|counters| counters.traffic.get(pair).copied().unwrap_or_default())
+                .map(|flow| match message_bytes {
+                    Some(bytes) => (flow.calls * bytes, flow.calls * bytes),
+                    None => (flow.request, flow.response),
+                })
+                .unzip();
             counters.push(Counters {
                 from: pair.0,
                 to: pair.1,
-                received: samples(received),
-                sent: samples(sent),
+                received,
+                sent,
             });
         }
+
         let mut graph = StressGraph::default();
         graph.update(Some(&counters));
         graph

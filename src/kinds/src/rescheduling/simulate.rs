@@ -19,17 +19,18 @@ use longhaul_sim::{
 
 use self::event::{PacketDirection, SimulationEvent};
 use self::load_test_clients::LoadTestClients;
-use self::network::{HTTP_HEADER_BYTES, LossyPaths, network};
+use self::network::{LossyPaths, network};
 use self::slab::Slab;
-use super::ReschedulingScenario;
 use super::initial_placement::{begin, overload_caveat};
 use super::load_test::add_results;
 use super::metrics::{FinishedRequest, RequestStats};
 use super::migration::{InstanceCommand, InstanceEvent, ServiceInstanceId};
+use super::placement_table;
 use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
+use super::{HTTP_HEADER_BYTES, ReschedulingScenario};
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 
@@ -94,6 +95,9 @@ pub(super) fn simulate(
         &world.load_test.finished,
     );
     outcome.tables.push(world.service_times.table());
+    outcome
+        .evidence
+        .push(placement_table::after_moves(plan, trial, &history)?);
     outcome.caveats.extend(overload_caveat(plan, trial)?);
     outcome.caveats.extend(world.loss.caveat());
     Ok(SimulationResult {

@@ -96,17 +96,23 @@ impl<'a> PlacementDecider<'a> {
         ))
     }
 
-    /// Performs the handshake with an external program and wraps it as a decider. Since it places
-    /// running services, its placements must not exceed node capacities by more than the current
-    /// placement does.
+    /// Builds the decider for an external program.
     pub(super) fn program(
         connection: &'a mut dyn PolicyConnection,
         trial: &Trial,
     ) -> Result<Self, ReplyError> {
-        let parameters = parameters(&trial.strategy.free);
-        let placer = ProgramPlacer::start(connection, &parameters, program_seed(trial), true)?;
-        Ok(Self::Program(Box::new(placer)))
+        Ok(Self::Program(Box::new(program_placer(connection, trial)?)))
     }
+}
+
+/// Performs the handshake with an external program. Since it places running services, its
+/// placements must not exceed node capacities by more than the current placement does.
+pub(super) fn program_placer<'a>(
+    connection: &'a mut dyn PolicyConnection,
+    trial: &Trial,
+) -> Result<ProgramPlacer<'a>, ReplyError> {
+    let parameters = parameters(&trial.strategy.free);
+    ProgramPlacer::start(connection, &parameters, program_seed(trial), true)
 }
 
 /// The timeline, periodic checks and migrations of one trial.
@@ -140,11 +146,16 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         placement: Placement,
         clock: TrialClock<'a>,
     ) -> Self {
+        let mut rescheduler = Rescheduler::new(plan.trigger);
+        if !plan.has_revised_moves {
+            rescheduler.header_bytes = 0;
+        }
+
         Self {
             plan,
             topology: trial.id.topology,
             services_and_nodes: ServicesAndNodes::new(plan, trial),
-            rescheduler: Rescheduler::new(plan.trigger),
+            rescheduler,
             decider,
             scheduled_moves: None,
             clock,

@@ -46,7 +46,9 @@ pub(super) fn missed_services(
     }
 
     match mappings() {
-        Ok(mappings) => Vec::from_iter(missing_target_ports(&named, &mappings)),
+        Ok(mappings) => missing_target_ports(&named, &mappings)
+            .into_iter()
+            .collect(),
         Err(error) => vec![unknown_mappings(&error)],
     }
 }

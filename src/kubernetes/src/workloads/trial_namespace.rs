@@ -366,6 +366,19 @@ impl<'a> TrialNamespace<'a> {
         address.ok_or_else(|| TrialError::NoEntry(service.to_owned()))
     }
 
+    /// Returns the nodes of each workload's pods.
+    pub fn placement(&self) -> Result<BTreeMap<String, Vec<String>>, TrialError> {
+        let snapshot = ClusterSnapshot::read(self.kubectl, TRIAL_NAMESPACE)?;
+        let mut workloads = snapshot.workloads();
+        // The others are callers from other namespaces.
+        workloads.retain(|name, _| !name.contains('/'));
+        let placement = workloads.into_iter().map(|(name, replicas)| {
+            let nodes = replicas.iter().filter_map(|pod| snapshot.pods[*pod].node());
+            (name, nodes.map(str::to_owned).collect())
+        });
+        Ok(placement.collect())
+    }
+
     pub fn start_rescheduler(&self, spec: &Value) -> Result<(), TrialError> {
         let object = json!({
             "apiVersion": "longhaul.dev/v1alpha1",
@@ -378,10 +391,24 @@ impl<'a> TrialNamespace<'a> {
         Ok(())
     }
 
-    /// Deletes the `Rescheduler` with its moves, which undoes a move that is still running.
+    /// Deletes the `Rescheduler` and all moves, which undoes a move that is still running.
     pub fn stop_rescheduler(&self) -> Result<(), TrialError> {
         let object = RESCHEDULERS.named(Some(TRIAL_NAMESPACE), "longhaul");
-        Ok(self.kubectl.delete(&object.path())?)
+        self.kubectl.delete(&object.path())?;
+
+        // Those of an external policy have no owner.
+        let moves: Vec<PodMove> = list(self.kubectl, &POD_MOVES.path(Some(TRIAL_NAMESPACE)))?;
+        for open in moves.iter().filter(|step| !step.status.phase.is_final()) {
+            match self.kubectl.delete(
+                &POD_MOVES
+                    .named(Some(TRIAL_NAMESPACE), &open.metadata.name)
+                    .path(),
+            ) {
+                Ok(()) | Err(ApiError::NotFound(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
     pub fn summary(&self) -> Result<ReschedulerActivity, TrialError> {

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write};
 
 use super::{Attachment, Block, Cell, CellStyle, Page, PageTable, Section};
-use crate::plot::{EscapedXml, PageFormat};
+use crate::plot::{Diagram, EscapedXml, PageFormat};
 
 /// The style sheet, with light, dark and print variants.
 const STYLE: &str = include_str!("style.css");
@@ -26,6 +26,29 @@ pub struct SectionFigure {
     pub name: String,
     pub caption: String,
     pub svg: String,
+}
+
+/// A diagram that ends a section of a page.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DiagramFigure {
+    /// The title of the section.
+    pub section: &'static str,
+    /// The file name, without directory or extension.
+    pub name: String,
+    pub caption: String,
+    pub diagram: Diagram,
+}
+
+impl DiagramFigure {
+    /// Draws the diagram for the page.
+    pub fn draw(&self) -> SectionFigure {
+        SectionFigure {
+            section: self.section,
+            name: self.name.clone(),
+            caption: self.caption.clone(),
+            svg: self.diagram.svg(PageFormat::default()),
+        }
+    }
 }
 
 /// Renders `page` as HTML, with further pictures.

@@ -1,6 +1,6 @@
 //! Draws placements of services as SVG, with a row for each placement and a column for each domain.
 
-use super::PAGE_WIDTH;
+use super::PageFormat;
 use super::heading::{Heading, MARGIN};
 use super::svg::{AXIS, AXIS_SIZE, Point, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{cut, width};
@@ -23,16 +23,16 @@ pub struct DomainMap {
 }
 
 impl DomainMap {
-    pub fn svg(&self) -> String {
-        let column = self.column_width();
+    pub(super) fn draw(&self, format: PageFormat) -> String {
+        let column = self.column_width(format);
         let inner_width = column * self.domains.len() as f64;
         let page_width = inner_width + 2.0 * MARGIN;
-        let heading = Heading::new(&self.title, &self.subtitle, page_width);
+        let heading = Heading::on(format.with_width(page_width), &self.title, &self.subtitle);
         let mut top = heading.bottom() + TITLE_HEIGHT;
         let heights = self
             .placements
             .iter()
-            .map(|(_, homes)| TITLE_HEIGHT + self.frame_height(homes));
+            .map(|(_, homes)| TITLE_HEIGHT + self.frame_height(homes, column));
         let mut svg = SvgWriter::new(page_width, top + heights.sum::<f64>() + MARGIN);
         heading.draw(&mut svg);
         for (domain, name) in self.domains.iter().enumerate() {
@@ -50,14 +50,14 @@ impl DomainMap {
                 AXIS,
                 &cut(title, AXIS_SIZE, inner_width),
             );
-            let height = self.frame_height(homes);
+            let height = self.frame_height(homes, column);
             for domain in 0..self.domains.len() {
                 let left = MARGIN + domain as f64 * column;
                 svg.frame((left, top), (column - GAP, height), "none");
             }
-            for ((name, origin), (x, y)) in self.services.iter().zip(self.corners(homes)) {
+            for ((name, origin), (x, y)) in self.services.iter().zip(self.corners(homes, column)) {
                 let colour = category(*origin);
-                let size = (self.service_width(name), SERVICE_HEIGHT);
+                let size = (service_width(name, column), SERVICE_HEIGHT);
                 svg.rect((x, top + y), size, format_args!("fill=\"{colour}\""));
                 let middle = (x + size.0 / 2.0, top + y + size.1 / 2.0);
                 let style = TICK.middle().colour(colour.text_colour());
@@ -68,22 +68,17 @@ impl DomainMap {
         svg.finish(&self.title)
     }
 
-    fn column_width(&self) -> f64 {
-        ((PAGE_WIDTH - 2.0 * MARGIN) / self.domains.len().max(1) as f64).max(MIN_COLUMN_WIDTH)
-    }
-
-    fn service_width(&self, name: &str) -> f64 {
-        (width(name, TICK_SIZE) + 2.0 * GAP).min(self.column_width() - 3.0 * GAP)
+    fn column_width(&self, format: PageFormat) -> f64 {
+        ((format.width - 2.0 * MARGIN) / self.domains.len().max(1) as f64).max(MIN_COLUMN_WIDTH)
     }
 
     /// Returns each service's top left corner, with y relative to the top of its row. Services wrap
     /// within their domain like words in a paragraph.
-    fn corners(&self, homes: &[usize]) -> Vec<Point> {
-        let column = self.column_width();
+    fn corners(&self, homes: &[usize], column: f64) -> Vec<Point> {
         let mut cursors: Vec<Point> = vec![(GAP, GAP); self.domains.len()];
         let mut corners = Vec::new();
         for ((name, _), home) in self.services.iter().zip(homes) {
-            let advance = self.service_width(name) + GAP;
+            let advance = service_width(name, column) + GAP;
             let cursor = &mut cursors[*home];
             if cursor.0 > GAP && cursor.0 + advance > column - GAP {
                 *cursor = (GAP, cursor.1 + SERVICE_HEIGHT + GAP);
@@ -94,10 +89,14 @@ impl DomainMap {
         corners
     }
 
-    fn frame_height(&self, homes: &[usize]) -> f64 {
-        let tops = self.corners(homes).into_iter().map(|(_, y)| y);
+    fn frame_height(&self, homes: &[usize], column: f64) -> f64 {
+        let tops = self.corners(homes, column).into_iter().map(|(_, y)| y);
         tops.fold(GAP, f64::max) + SERVICE_HEIGHT + GAP
     }
+}
+
+fn service_width(name: &str, column: f64) -> f64 {
+    (width(name, TICK_SIZE) + 2.0 * GAP).min(column - 3.0 * GAP)
 }
 
 #[cfg(test)]
@@ -114,11 +113,13 @@ mod tests {
             services: vec![("cart".to_owned(), 0); 20],
             placements: vec![("After".to_owned(), homes.clone())],
         };
-        let left = MARGIN + map.column_width();
-        for (x, _) in map.corners(&homes) {
-            assert!(x > left && x + map.service_width("cart") < left + map.column_width());
+        let format = PageFormat::default();
+        let column = map.column_width(format);
+        let left = MARGIN + column;
+        for (x, _) in map.corners(&homes, column) {
+            assert!(x > left && x + service_width("cart", column) < left + column);
         }
-        assert!(map.frame_height(&homes) > 3.0 * SERVICE_HEIGHT);
-        assert_eq!(map.svg().matches(">cart<").count(), 20);
+        assert!(map.frame_height(&homes, column) > 3.0 * SERVICE_HEIGHT);
+        assert_eq!(map.draw(format).matches(">cart<").count(), 20);
     }
 }

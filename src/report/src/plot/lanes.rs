@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use super::PAGE_WIDTH;
 use super::axes::Axis;
 use super::heading::{Heading, MARGIN};
 use super::svg::{AXIS, EscapedXml, FAINT, GREY, INK, SvgWriter, TICK, TextStyle};
 use super::text_layout::{cut, width};
+use super::{PAGE_WIDTH, PageFormat};
 use crate::Rgb;
 use crate::palette::category;
 
@@ -202,6 +202,10 @@ fn draw_key(svg: &mut SvgWriter, picture: &SwimlaneChart, y: f64) {
 }
 
 pub fn lanes(picture: &SwimlaneChart) -> String {
+    draw(picture, true)
+}
+
+pub(super) fn draw(picture: &SwimlaneChart, has_heading: bool) -> String {
     let ends = picture.bars.iter().map(|bar| bar.seconds.end);
     let axis = Axis::over(
         "time since the start of the load (s)",
@@ -211,7 +215,11 @@ pub fn lanes(picture: &SwimlaneChart) -> String {
     let step = plain.clone().count().div_ceil(MAX_OPERATIONS).max(1);
     let mut subtitle = picture.subtitle.clone();
     subtitle.extend((step > 1).then(|| format!("only 1 in {step} client operations is shown")));
-    let heading = Heading::new(&picture.title, &subtitle, PAGE_WIDTH);
+    let format = PageFormat {
+        width: PAGE_WIDTH,
+        has_heading,
+    };
+    let heading = Heading::on(format, &picture.title, &subtitle);
 
     let mut lanes: Vec<Vec<PositionedBar>> = picture.names.iter().map(|_| Vec::new()).collect();
     let labelled = picture.bars.iter().filter(|bar| bar.kind.has_label());

@@ -1,5 +1,7 @@
 //! Line charts as SVG, with bands or error bars, event markers and threshold lines.
 
+use std::collections::BTreeMap;
+
 use super::axes::{Axis, PlotArea};
 use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, dash, draw_marker};
@@ -16,6 +18,10 @@ const EVENT_ROW: f64 = 15.0;
 const MAX_EVENT_ROWS: usize = 8;
 /// Maximum number of events drawn; more would hide the data.
 const MAX_EVENTS: usize = 100;
+/// Distance below which markers hide each other.
+const MARKER_SIZE: f64 = 6.0;
+/// Maximum width over which the lines of a chart are moved apart.
+const MAX_SPREAD: f64 = 24.0;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct LineChart {
@@ -148,29 +154,70 @@ impl LineChart {
             );
         }
         draw_events(&mut svg, &area, events, &names);
+
+        let offsets = if self.signs {
+            offsets(&plain, &area)
+        } else {
+            BTreeMap::new()
+        };
+        let area_of = |line: &Line| {
+            let offset = offsets.get(&line.category).copied().unwrap_or(0.0);
+            PlotArea {
+                left: area.left + offset,
+                right: area.right + offset,
+                ..area
+            }
+        };
         for line in &self.lines_in(MarkStyle::Trials) {
-            draw_trials(&mut svg, &area, line);
+            draw_trials(&mut svg, &area_of(line), line);
         }
         for line in invalid.iter().chain(&plain) {
             if self.signs {
-                draw_error_bars(&mut svg, &area, line);
+                draw_error_bars(&mut svg, &area_of(line), line);
             } else {
                 draw_band(&mut svg, &area, line);
             }
         }
         for line in &invalid {
-            draw_invalid_line(&mut svg, &area, line);
+            draw_invalid_line(&mut svg, &area_of(line), line);
         }
         for (index, line) in plain.iter().enumerate() {
             let is_covered =
                 self.signs && plain[index + 1..].iter().any(|later| covers(later, line));
             let thickness = if is_covered { 5 } else { 2 };
-            draw_line(&mut svg, &area, line, self.signs, thickness);
+            draw_line(&mut svg, &area_of(line), line, self.signs, thickness);
         }
         area.draw_ticks(&mut svg);
         area.draw_x_labels(&mut svg);
         svg.finish(&self.title.replace('\n', ", "))
     }
+}
+
+/// Returns the horizontal offset of each category's line, if markers would otherwise hide each
+/// other.
+fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
+    let is_near = |a: &LinePoint, b: &LinePoint| {
+        (area.x(a.at.0) - area.x(b.at.0)).hypot(area.y(a.at.1) - area.y(b.at.1)) < MARKER_SIZE
+    };
+    let overlap = |a: &Line, b: &Line| {
+        a.category != b.category && a.points.iter().zip(&b.points).any(|(a, b)| is_near(a, b))
+    };
+    let has_overlap = (0..lines.len()).any(|index| {
+        lines[..index]
+            .iter()
+            .any(|other| overlap(&lines[index], other))
+    });
+    if !has_overlap {
+        return BTreeMap::new();
+    }
+
+    let gaps = (lines.len() - 1) as f64;
+    let step = MARKER_SIZE.min(MAX_SPREAD / gaps);
+    lines
+        .iter()
+        .enumerate()
+        .map(|(rank, line)| (line.category, (rank as f64 - gaps / 2.0) * step))
+        .collect()
 }
 
 /// An event label's left edge, its row counted up from the plot, and its text.
@@ -212,11 +259,10 @@ fn draw_events(
     }
     // Draw the labels last, so that other events' lines pass behind them.
     for (start, row, name) in names.iter().flatten() {
-        svg.text_with_halo(
-            (*start, event_baseline(area, *row)),
-            TICK.colour(GREY),
-            name,
-        );
+        let baseline = event_baseline(area, *row);
+        let size = (width(name, TICK_SIZE), TICK_SIZE + 2.0);
+        svg.rect((*start, baseline - TICK_SIZE), size, "fill=\"#ffffff\"");
+        svg.text((*start, baseline), TICK.colour(GREY), name);
     }
 }
 
@@ -300,5 +346,33 @@ fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool, thi
         for at in points.filter(|_| signs) {
             draw_marker(svg, line.category, at);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_moved_apart_only_if_their_markers_overlap() {
+        let axis = Axis::over("value", [0.0, 100.0]);
+        let area = PlotArea {
+            left: 0.0,
+            right: 100.0,
+            top: 0.0,
+            bottom: 100.0,
+            x: &axis,
+            y: &axis,
+        };
+        let offsets_at = |heights: [f64; 2]| {
+            let lines = [0, 1].map(|category| Line {
+                name: String::new(),
+                category,
+                points: vec![LinePoint::upright(50.0, heights[category], (0.0, 0.0))],
+            });
+            offsets(&lines, &area).into_values().collect::<Vec<_>>()
+        };
+        assert_eq!(offsets_at([40.0, 41.0]), [-3.0, 3.0]);
+        assert!(offsets_at([40.0, 60.0]).is_empty());
     }
 }

@@ -13,7 +13,9 @@ use crate::palette::{category, sequential};
 /// Maximum number of links and of ends that get labels. Tooltips describe all of them.
 const MAX_LABELLED_LINKS: usize = 30;
 const MAX_LABELLED_ENDS: usize = 80;
-const HEAD: f64 = 110.0;
+/// Heights of the title with its subtitle, and of the key below them.
+const HEADING_HEIGHT: f64 = 44.0;
+const KEY_HEIGHT: f64 = 66.0;
 const MARGIN: f64 = 70.0;
 const MAX_HEIGHT: f64 = 760.0;
 /// Distance between links that have the same ends.
@@ -50,6 +52,10 @@ struct LinkGeometry<'a> {
 }
 
 pub fn link_map(map: &LinkMap) -> String {
+    draw(map, true)
+}
+
+pub(super) fn draw(map: &LinkMap, has_heading: bool) -> String {
     let mut ends: Vec<&str> = Vec::new();
     let mut indices: BTreeMap<&str, usize> = BTreeMap::new();
     let mut links: BTreeMap<&str, LinkGeometry> = BTreeMap::new();
@@ -71,9 +77,14 @@ pub fn link_map(map: &LinkMap) -> String {
             .push(direction);
     }
     let edges: Vec<[usize; 2]> = links.values().map(|link| link.ends).collect();
-    let (positions, bottom) = fitted(&layout::positions(ends.len(), &edges));
+    let top = if has_heading { HEADING_HEIGHT } else { 0.0 };
+    let (positions, bottom) = fitted(&layout::positions(ends.len(), &edges), top + KEY_HEIGHT);
     let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + MARGIN);
-    draw_heading(&mut svg, map);
+    if has_heading {
+        draw_line_of_text(&mut svg, 28.0, TextStyle::new(16.0, INK), &map.title);
+        draw_line_of_text(&mut svg, 48.0, TextStyle::new(12.0, GREY), &map.subtitle);
+    }
+    draw_key(&mut svg, map, top);
     let middles = middles(&edges, &positions);
     for (link, middle) in links.values().zip(&middles) {
         for direction in &link.directions {
@@ -107,14 +118,14 @@ pub fn link_map(map: &LinkMap) -> String {
     svg.finish(&map.title)
 }
 
-/// Scales `positions` to the page. Returns them with the lower edge.
-fn fitted(positions: &[Point]) -> (Vec<Point>, f64) {
+/// Scales `positions` to the page below `head`. Returns them with the lower edge.
+fn fitted(positions: &[Point], head: f64) -> (Vec<Point>, f64) {
     let (left, wide) = extent(positions.iter().map(|point| point.0));
     let (top, high) = extent(positions.iter().map(|point| point.1));
     let room = PAGE_WIDTH - 2.0 * MARGIN;
     let scale = (room / wide.max(1.0)).min(MAX_HEIGHT / high.max(1.0));
     let x = MARGIN + (room - wide * scale) / 2.0;
-    let y = HEAD + PARALLEL_GAP / 2.0;
+    let y = head + PARALLEL_GAP / 2.0;
     let scaled = positions
         .iter()
         .map(|point| (x + (point.0 - left) * scale, y + (point.1 - top) * scale));
@@ -157,26 +168,21 @@ fn shade(share: f64) -> Rgb {
     sequential(0.2 + 0.75 * share.clamp(0.0, 1.0))
 }
 
-fn draw_heading(svg: &mut SvgWriter, map: &LinkMap) {
+fn draw_line_of_text(svg: &mut SvgWriter, y: f64, style: TextStyle, text: &str) {
+    svg.text((20.0, y), style, &cut(text, style.size, PAGE_WIDTH - 40.0));
+}
+
+fn draw_key(svg: &mut SvgWriter, map: &LinkMap, top: f64) {
     let key = "each half of a link shows traffic from the node at its end; dashed: link down or check failed";
-    for (text, y, size, colour) in [
-        (map.title.as_str(), 28.0, 16.0, INK),
-        (&map.subtitle, 48.0, 12.0, GREY),
-        (key, 64.0, 10.0, GREY),
-    ] {
-        svg.text(
-            (20.0, y),
-            TextStyle::new(size, colour),
-            &cut(text, size, PAGE_WIDTH - 40.0),
-        );
-    }
     let style = SMALL.colour(GREY);
+    draw_line_of_text(svg, top + 20.0, style, key);
+
     let quantity = format!("{}: 0 %", map.quantity);
     let x = 26.0 + width(&quantity, 10.0);
     svg.gradient("use", false, shade);
-    svg.text((20.0, 80.0), style, &quantity);
-    svg.rect((x, 72.0), (80.0, 9.0), "fill=\"url(#use)\"");
-    svg.text((x + 86.0, 80.0), style, "100 %; grey: unknown");
+    svg.text((20.0, top + 36.0), style, &quantity);
+    svg.rect((x, top + 28.0), (80.0, 9.0), "fill=\"url(#use)\"");
+    svg.text((x + 86.0, top + 36.0), style, "100 %; grey: unknown");
 }
 
 fn draw_direction(svg: &mut SvgWriter, direction: &LinkDirection, from: Point, middle: Point) {

@@ -14,6 +14,7 @@ mod boxes;
 mod category_labels;
 mod cdf;
 mod chart_frame;
+mod diagram;
 mod domain_map;
 mod export;
 mod font;
@@ -44,6 +45,8 @@ pub use axes::{Axis, AxisScale};
 pub use bars::{Bar, BarChart, BarGroup, bars};
 pub use boxes::{BoxPlot, BoxSeries, boxes};
 pub use cdf::{ErrorCdf, error_cdf};
+#[doc(hidden)]
+pub use diagram::Diagram;
 #[doc(hidden)]
 pub use domain_map::DomainMap;
 pub use export::{ENDINGS, PlotError, converted, png};

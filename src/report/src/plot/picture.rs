@@ -25,16 +25,17 @@ impl Picture {
             Self::Lines(picture) => picture.draw(format),
             Self::Stacks(picture) => picture.draw(format),
         };
-        if format == PageFormat::default() {
-            svg
-        } else {
-            fitted(svg, format.width)
-        }
+        fitted(svg, format)
     }
 }
 
-/// Scales `svg` down to `width` if it is wider.
-fn fitted(svg: String, width: f64) -> String {
+/// Scales `svg` down to the width of `format` if it is wider, unless that is the default page.
+pub(super) fn fitted(svg: String, format: PageFormat) -> String {
+    if format == PageFormat::default() {
+        return svg;
+    }
+
+    let width = format.width;
     let Some((head, body)) = svg.split_once('>') else {
         return svg;
     };

@@ -28,7 +28,7 @@ pub(super) struct SvgWriter {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TextStyle {
-    size: f64,
+    pub(super) size: f64,
     colour: Rgb,
     /// Attribute that aligns the text relative to its point.
     anchor: &'static str,

@@ -2,6 +2,8 @@
 
 use serde::Deserialize;
 
+use longhaul_core::units::Span;
+
 use super::custom_resource::Status;
 
 /// A `Rescheduler` object, of which only the status is read.
@@ -24,6 +26,11 @@ impl ReschedulerOverview {
             Some(ready) => Some(&ready.message),
             None => Some("the rescheduler has not checked the namespace yet"),
         }
+    }
+
+    /// Returns the mean response time in the last window, if any request was answered.
+    pub fn response_time(&self) -> Option<Span> {
+        self.status.response_time.as_ref()?.parse().ok()
     }
 
     /// Returns the number of rollbacks whose moves are still barred.

@@ -77,6 +77,11 @@ impl PlacementModel<'_> {
             == wanted
     }
 
+    /// Returns the moves towards `wanted` that the cluster accepts, in order.
+    pub(super) fn feasible_moves(&self, wanted: &Placement) -> Vec<(ServiceIndex, NodeIndex)> {
+        self.replay(wanted, &start(&self.problem)).moves
+    }
+
     /// Plans all moves towards a reachable placement. Dropping one could lengthen an edge.
     pub(super) fn plan_all(&self, wanted: &Placement) -> Recommendation {
         self.describe(self.replay(wanted, &start(&self.problem)))

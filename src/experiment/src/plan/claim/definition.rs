@@ -17,6 +17,9 @@ pub struct Claim {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<ClaimSource>,
     pub says: String,
+    /// The result that the source reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported: Option<String>,
     /// How this experiment differs from the published one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,

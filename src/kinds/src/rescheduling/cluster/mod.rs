@@ -1,6 +1,7 @@
 //! Rescheduling experiments in which the real controller moves a user's application in a Kubernetes
 //! cluster.
 
+mod external_policy;
 mod run_trial;
 #[cfg(test)]
 mod tests;
@@ -288,6 +289,7 @@ impl ClusterScenario {
             layout: ServiceLayout::default(),
             load_test: LoadTest::default(),
             draws_order: initial == InitialPlacement::Spread && input.draws_order(),
+            has_revised_moves: true,
             duration,
             warm_up,
             file: names.join(", "),
@@ -403,7 +405,11 @@ impl ClusterScenario {
             },
             "budget": {"perRound": 100, "perHour": 1_000, "samePodAfter": "0s"},
         });
-        if trigger.rule.errors < 1.0 {
+        if strategy.program.is_some() {
+            // The controller then only measures.
+            spec["mode"] = json!("Recommend");
+            spec["policy"] = json!("stay");
+        } else if trigger.rule.errors < 1.0 {
             spec["rollback"]["errors"] = json!(format!("{:.3}%", 100.0 * trigger.rule.errors));
         }
         spec
@@ -452,15 +458,6 @@ impl Scenario for ClusterScenario {
 
     fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
         (TestbedKind::from(testbed) != TestbedKind::Kubernetes).then_some(ONLY_IN_CLUSTERS)
-    }
-
-    fn check(&self, strategy: &Strategy) -> Result<(), PlanErrorKind> {
-        match strategy.program {
-            Some(_) => Err(PlanErrorKind::Unplayable(
-                "the controller in a cluster runs built-in policies only",
-            )),
-            None => Ok(()),
-        }
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {

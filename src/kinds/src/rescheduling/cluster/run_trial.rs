@@ -4,25 +4,27 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, ensure};
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
+use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::{
     ApplicationObjects, ReschedulerActivity, TrialError, TrialNamespace,
 };
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use longhaul_rescheduler::time::Timestamp;
 
+use super::external_policy::ExternalPolicy;
 use super::{ClusterScenario, workload};
-use crate::rescheduling::TimelineEvent;
 use crate::rescheduling::lab::trial_outcome::outcome_with_load_test;
 use crate::rescheduling::request_generator::RequestGenerator;
 use crate::rescheduling::rescheduler::ServiceMove;
 use crate::rescheduling::trial_driver::{HistoryEntry, HistoryEvent};
+use crate::rescheduling::{TimelineEvent, placement_table};
 use longhaul_experiment::kind_traits::{RealProcessScenario, Trial};
 use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::lab::lab_trial::LabTrial;
@@ -32,6 +34,9 @@ use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 
 const TICK: Duration = Duration::from_millis(100);
+
+const IGNORED_ERRORS: &str = "`trigger.errors` does not apply to an external policy in a cluster: \
+    only response times trigger it, and its moves are not rolled back.";
 
 impl RealProcessScenario for ClusterScenario {
     fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
@@ -93,6 +98,7 @@ impl ClusterScenario {
             &is_stopped,
         )?;
         namespace.deploy(objects, &nodes, &start_names)?;
+        let first_placement = namespace.placement()?;
         let address = namespace.address(&self.entry, self.port)?;
         let named = trial
             .topology
@@ -109,12 +115,13 @@ impl ClusterScenario {
         programs.start_load(&mut lab)?;
         let begun =
             Timestamp(SystemTime::now() + lab.start.saturating_duration_since(Instant::now()));
-        let mut history = self.play_timeline(trial, &mut lab, &mut programs)?;
+        let mut history = self.play_with_policy(trial, &kubectl, &mut lab, &mut programs)?;
         let summary = namespace.summary()?;
+        let placement = placement_table::table(&first_placement, &namespace.placement()?);
         if let Some(last) = self.steps.last() {
             // The controller would blame the overload on its last round, and roll that back.
             namespace.stop_rescheduler()?;
-            wait_until(last.end(), &mut lab, &mut programs)?;
+            wait_until(last.end(), &mut lab, &mut programs, &|| false)?;
         }
         programs.wait_for_loads(&lab, self.plan.timeout, |_| {})?;
         let requests = programs.records(&lab)?;
@@ -140,7 +147,11 @@ impl ClusterScenario {
         );
         history.sort_by_key(|event| event.at);
         let mut outcome = outcome_with_load_test(&plan, trial, &requests, &history, &self.steps);
+        outcome.evidence.push(placement);
         add_summary(&mut outcome, &summary);
+        if trial.strategy.program.is_some() && plan.trigger.rule.errors < 1.0 {
+            outcome.caveats.push(IGNORED_ERRORS.to_owned());
+        }
         let departures: Vec<_> = requests
             .iter()
             .map(|(_, record)| record.departure())
@@ -185,15 +196,52 @@ impl ClusterScenario {
         Ok(programs)
     }
 
+    /// Plays the timeline. An external policy runs beside it, so that it cannot delay the events.
+    fn play_with_policy(
+        &self,
+        trial: &Trial,
+        kubectl: &Kubectl,
+        lab: &mut LabTrial,
+        programs: &mut TrialPrograms,
+    ) -> anyhow::Result<Vec<HistoryEntry>> {
+        let Some(command) = &trial.strategy.program else {
+            return self.play_timeline(trial, lab, programs, &|| false);
+        };
+
+        let is_over = AtomicBool::new(false);
+        let folder = lab.plan_folder.clone();
+        let policy = ExternalPolicy {
+            scenario: self,
+            kubectl,
+            start: lab.start,
+            is_over: &|| is_over.load(Ordering::Relaxed),
+        };
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(|| policy.run(trial, command, &folder));
+            let events = self.play_timeline(trial, lab, programs, &|| thread.is_finished());
+            is_over.store(true, Ordering::Relaxed);
+            let decisions = thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            Ok([events?, decisions?].concat())
+        })
+    }
+
+    /// Applies the events at their times, until `duration` ends or `has_failed` returns `true`.
     fn play_timeline(
         &self,
         trial: &Trial,
         lab: &mut LabTrial,
         programs: &mut TrialPrograms,
+        has_failed: &dyn Fn() -> bool,
     ) -> anyhow::Result<Vec<HistoryEntry>> {
         let mut history = Vec::new();
         for (at, change) in &self.plan.changes {
-            wait_until(*at, lab, programs)?;
+            wait_until(*at, lab, programs, has_failed)?;
+            if has_failed() {
+                break;
+            }
+
             let begun = lab.now();
             let (description, what) = match change {
                 TimelineEvent::Delays(new) => {
@@ -209,7 +257,12 @@ impl ClusterScenario {
             lab.note(description, *at, begun);
             history.push(HistoryEntry { at: *at, what });
         }
-        wait_until(Moment::START + self.plan.duration, lab, programs)?;
+        wait_until(
+            Moment::START + self.plan.duration,
+            lab,
+            programs,
+            has_failed,
+        )?;
         Ok(history)
     }
 }
@@ -218,8 +271,11 @@ fn wait_until(
     moment: Moment,
     lab: &mut LabTrial,
     programs: &mut TrialPrograms,
+    has_failed: &dyn Fn() -> bool,
 ) -> anyhow::Result<()> {
-    while let Some(left) = lab.instant(moment).checked_duration_since(Instant::now()) {
+    while let Some(left) = lab.instant(moment).checked_duration_since(Instant::now())
+        && !has_failed()
+    {
         lab.check_stop()?;
         programs.check()?;
         std::thread::sleep(left.min(TICK));

@@ -1,6 +1,7 @@
 //! Rescheduling with real processes: services, a proxy per node and load generators. Services move
 //! under load.
 
+mod instance_processes;
 mod process_config;
 mod running_application;
 pub(super) mod trial_outcome;
@@ -11,6 +12,7 @@ use std::time::Instant;
 use anyhow::Context;
 use serde_json::Value;
 
+use self::instance_processes::StartingInstance;
 use self::process_config::{
     APPLICATION, instance_name, instances, load_generator, loads, proxy, service,
 };
@@ -19,7 +21,7 @@ use super::initial_placement::{begin, overload_caveat};
 use super::migration::{InstanceEvent, ServiceInstanceId};
 use super::request_generator::RequestGenerator;
 use super::trial_driver::{HistoryEntry, PlacementDecider, RunningApplication, TrialDriver};
-use super::{ReschedulingScenario, TimelineEvent};
+use super::{ReschedulingScenario, TimelineEvent, placement_table};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::execute::{reading, with_program};
@@ -55,6 +57,10 @@ impl RealProcessScenario for ReschedulingScenario {
         let nodes = lab.nodes().len();
         let mut lab = LabApplication {
             plan: self,
+            can_host: (0..nodes)
+                .map(|node| lab.files.hosted(node).is_ok())
+                .collect(),
+            hosted: BTreeSet::new(),
             lab,
             programs: TrialPrograms::default(),
             instances: Vec::new(),
@@ -62,6 +68,7 @@ impl RealProcessScenario for ReschedulingScenario {
             to_fail: BTreeSet::new(),
             open: BTreeSet::new(),
             pending: Vec::new(),
+            next_check: Instant::now(),
             traffic: vec![Value::Array(Vec::new()); nodes],
         };
         lab.assemble(trial)?;
@@ -72,9 +79,14 @@ impl RealProcessScenario for ReschedulingScenario {
             .wait_for_loads(&lab.lab, self.timeout, |_| {})?;
         let calls = lab.count()?;
         let requests = requests(self, lab.programs.records(&lab.lab)?)?;
+        let logins = lab.login_caveat();
         let conduct = lab.lab.conduct()?;
         let mut outcome = outcome(self, trial, &requests, &history, &calls);
+        outcome
+            .evidence
+            .push(placement_table::after_moves(self, trial, &history)?);
         outcome.caveats.extend(overload_caveat(self, trial)?);
+        outcome.caveats.extend(logins);
         // A request that the load test's limit rejects is no sign of an overloaded machine.
         let departures: Vec<_> = requests
             .iter()
@@ -124,13 +136,18 @@ struct LabApplication<'a> {
     programs: TrialPrograms,
     /// All instances, including those that have ended.
     instances: Vec<ServiceInstance>,
-    /// Instances that are starting, with their readiness deadlines.
-    starting: BTreeMap<ServiceInstanceId, Instant>,
+    /// For each node, true if it is remote and can start instances without another login.
+    can_host: Vec<bool>,
+    /// The running instances that were started in that way. The others are in `programs`.
+    hosted: BTreeSet<ServiceInstanceId>,
+    starting: BTreeMap<ServiceInstanceId, StartingInstance>,
     /// Services whose next new instance is made to fail.
     to_fail: BTreeSet<usize>,
     /// Instances that requests are routed to.
     open: BTreeSet<ServiceInstanceId>,
     pending: Vec<PendingInstanceChange<InstanceEvent>>,
+    /// The time of the next health check.
+    next_check: Instant,
     /// Each proxy's latest traffic report.
     traffic: Vec<Value>,
 }
@@ -194,17 +211,21 @@ impl LabApplication<'_> {
         Ok(())
     }
 
-    fn service(&self, number: ServiceInstanceId) -> anyhow::Result<TrialProcess> {
+    fn service_args(&self, number: ServiceInstanceId) -> Vec<String> {
         let instance = self.instances[number];
-        let args = service(
+        service(
             self.plan,
             self.lab.scale,
             self.lab.nodes(),
             number,
             instance,
-        );
-        self.lab
-            .program(&format!("service-{}", number + 1), &args, instance.node)
+        )
+    }
+
+    fn service(&self, number: ServiceInstanceId) -> anyhow::Result<TrialProcess> {
+        let name = format!("service-{}", number + 1);
+        let node = self.instances[number].node;
+        self.lab.program(&name, &self.service_args(number), node)
     }
 
     fn write_instances(&mut self) -> anyhow::Result<()> {

@@ -13,7 +13,6 @@ use crate::rescheduling::trial_driver::RunningApplication;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Moment};
 use longhaul_experiment::lab::instance_changes::{PendingInstanceChange, followed};
-use longhaul_experiment::lab::trial_process::start_timeout;
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_matrix::DelayMatrix;
 
@@ -50,42 +49,6 @@ impl LabApplication<'_> {
         self.lab.note(what, planned, begun);
     }
 
-    /// Polls for the next instance event.
-    fn poll_event(&mut self) -> anyhow::Result<Option<InstanceEvent>> {
-        for (number, service) in &mut self.programs.services {
-            let error = match service.ended() {
-                Ok(None) => continue,
-                Ok(Some(_)) => service.error_with_stderr("has ended"),
-                Err(error) => error,
-            };
-            let number = *number;
-            self.programs.services.remove(&number);
-            self.starting.remove(&number);
-            self.pending
-                .retain(|pending| pending.then != InstanceEvent::Known(number));
-            return Ok(Some(InstanceEvent::Failed(number, error.to_string())));
-        }
-        for (number, deadline) in &self.starting {
-            let Some(service) = self.programs.services.get_mut(number) else {
-                continue;
-            };
-            let number = *number;
-            let is_late = Instant::now() > *deadline;
-            if service.is_ready()? || is_late {
-                self.starting.remove(&number);
-                return Ok(Some(if is_late {
-                    InstanceEvent::Failed(
-                        number,
-                        "the new instance was not ready in time".to_owned(),
-                    )
-                } else {
-                    InstanceEvent::Ready(number)
-                }));
-            }
-        }
-        Ok(followed(&mut self.pending, &self.lab.files))
-    }
-
     /// Returns the cumulative counters of all proxies.
     pub(super) fn count(&mut self) -> anyhow::Result<LoadCounters> {
         for (node, traffic) in self.traffic.iter_mut().enumerate() {
@@ -103,20 +66,21 @@ impl RunningApplication for LabApplication<'_> {
 
     fn advance(&mut self, until: Moment) -> anyhow::Result<Option<(Moment, InstanceEvent)>> {
         let due = self.lab.instant(until);
-        let mut next_check = Instant::now() + HEALTH_CHECK_INTERVAL;
         loop {
             self.lab.check_stop()?;
-            if let Some(event) = self.poll_event()? {
+            let is_check_due = Instant::now() > self.next_check;
+            let event = self.poll_instances(is_check_due)?;
+            if let Some(event) = event.or_else(|| followed(&mut self.pending, &self.lab.files)) {
                 return Ok(Some((self.lab.now(), event)));
             }
             let left = due.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(None);
             }
-            if Instant::now() > next_check {
+            if is_check_due {
                 self.lab.check_nodes()?;
                 self.programs.check()?;
-                next_check = Instant::now() + HEALTH_CHECK_INTERVAL;
+                self.next_check = Instant::now() + HEALTH_CHECK_INTERVAL;
             }
             let is_moving = !self.starting.is_empty() || !self.pending.is_empty();
             std::thread::sleep(left.min(if is_moving { MOVING_TICK } else { TICK }));
@@ -130,15 +94,7 @@ impl RunningApplication for LabApplication<'_> {
 
     fn execute(&mut self, command: InstanceCommand) -> anyhow::Result<()> {
         match command {
-            InstanceCommand::Start(number) => {
-                let mut service = self.service(number)?;
-                if self.to_fail.remove(&self.instances[number].service) {
-                    service.kill();
-                }
-                self.programs.services.insert(number, service);
-                let timeout = start_timeout(self.starting.len() + 1);
-                self.starting.insert(number, Instant::now() + timeout);
-            }
+            InstanceCommand::Start(number) => self.start_instance(number)?,
             InstanceCommand::Announce(number) => {
                 self.open.insert(number);
                 self.pending
@@ -152,11 +108,7 @@ impl RunningApplication for LabApplication<'_> {
                 let name = instance_name(self.plan, number, self.instances[number]);
                 self.wait_for_proxies(InstanceEvent::Idle(number), name);
             }
-            InstanceCommand::End(number) => {
-                // The instance has drained or failed, so it can be killed.
-                self.starting.remove(&number);
-                self.programs.services.remove(&number);
-            }
+            InstanceCommand::End(number) => self.end_instance(number)?,
         }
         Ok(())
     }

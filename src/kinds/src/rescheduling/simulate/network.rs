@@ -45,9 +45,6 @@ impl LossyPaths {
     }
 }
 
-/// The size of the HTTP header of a call or its response.
-pub(super) const HTTP_HEADER_BYTES: u64 = 150;
-
 pub(super) fn network(
     plan: &ReschedulingScenario,
     trial: &Trial,

@@ -73,10 +73,28 @@ claims: [{says: under 1 s, source: {paper: P}, metric: p50, of: only, atMost: 1s
         &terminal,
         &[
             "lan 42.0 wan 142.0 mean",
-            "paper: under 1 s (P)",
+            "claim: under 1 s (P)",
             "main figure: out/figures/clients.svg",
         ],
     );
+    assert!(!terminal.contains("paper:"), "{terminal}");
+}
+
+#[test]
+fn published_result_stands_beside_the_answer() {
+    let (terminal, page) = outputs(
+        "claims: [{says: fast, source: {paper: P}, reported: 40 ms, metric: p50, of: only, \
+         atMost: 1s}]\n",
+    );
+    assert_has(&terminal, &["paper: 40 ms answer: "]);
+    assert_has(&page, &["Paper: 40 ms"]);
+}
+
+#[test]
+fn label_replaces_the_description_of_an_event_in_figures() {
+    let event = "timeline: [{at: 1s, for: 500ms, label: LABEL, do: {link: {delay: +5ms}}}]\n";
+    let (_, labelled) = outputs(&event.replace("LABEL", "slow"));
+    assert_has(&labelled, &["slow end of slow", "at 1s: slow"]);
 }
 
 #[test]
