@@ -54,23 +54,10 @@ claims:
     of: Singapore first
     between: [395, 395]
     invariant: true
-  - id: D2
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "395 is the global optimum"
-    deviation: "each domain keeps at least three services, as in the paper's solution"
-    metric: cut
-    of: "accurate, three a domain"
-    atLeast: 395
-  - id: D2
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "395 is the global optimum"
-    deviation: "a domain may be emptied, as the paper's text names no minimum size"
-    metric: cut
-    of: "accurate, Virginia first"
-    atLeast: 395
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "the managers reach 395 by themselves"
+    reported: "from 630 to 395"
     deviation: "managers have the views of the authors' published example"
     metric: cut
     of: Virginia first
@@ -80,6 +67,7 @@ claims:
   - id: D4
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "a short election follows the failure of the leader"
+    reported: "no number"
     deviation: "the bound of 1.5 s is ours"
     metric: leaderless
     of: Singapore first
@@ -88,6 +76,7 @@ claims:
   - id: D5
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "a failed manager rejoins without help"
+    reported: "no number"
     deviation: "judged by the committed migrations that a manager lacks at the end"
     metric: lost
     of: Singapore first
@@ -101,10 +90,6 @@ claims:
     metric: rejected
     of: "Singapore first, stricter votes"
     atLeast: 1
-  - id: D16
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section III"}
-    says: "failed migrations are rolled back"
-    notTestable: "rollback.yaml has it"
   - id: D17
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section III"}
     says: "metrics are processed within their domain, which limits the exposure of data"

@@ -33,6 +33,7 @@ claims:
   - id: D13
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section IV-A"}
     says: "a smaller γ of proposals makes migration more conservative"
+    reported: "no number"
     deviation: "judged by the number of migrations with γ = 1 and γ = 100; these values and the random services are ours"
     metric: migrations
     of: DREAMS

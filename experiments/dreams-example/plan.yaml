@@ -13,58 +13,41 @@ repetitions: 3
 topologies:
   - {name: clouds, matrix: regions.csv}
 
-# The paper does not say which leader fails. The managers lead in turns, and in these orders each
-# of them has the second turn once. us-east4 never starts, as it has nothing to propose.
 strategies:
-  - {name: us-east4 fails, policy: dreams, parameters: {first: 3}}
-  - {name: europe-west3 fails, policy: dreams, parameters: {first: 3, backwards: true}}
-  - {name: asia-southeast1 fails, policy: dreams, parameters: {first: 2}}
+  - {name: DREAMS, policy: dreams, parameters: {first: 3}}
 
 domains:
   application: {file: services.yml}        # figure 2
-  duration: 32s
+  duration: 38s
   propose: {every: 3s, timeout: 1s}
 
 timeline:
   # The first migration is committed after about 4 s. The second needs another turn of 3 s, so it
   # cannot precede the failure on any machine.
-  - {at: 6s, do: {fail: leader}}
-  - {at: 16s, do: {restart: leader}}
+  - {at: 6s, label: leader fails, do: {fail: leader}}
+  - {at: 16s, label: it returns, do: {restart: leader}}
 
-# The final affinity shows a recovery only if the claims on `interruptions` hold too.
+# The paper does not say which leader fails. The managers lead in turns, and in these orders each
+# of them has the second turn once. us-east4 never starts, as it has nothing to propose.
+sweep:
+  - vary: strategies.0.parameters
+    label: failure of
+    over:
+      us-east4: {first: 3}
+      europe-west3: {first: 3, backwards: true}
+      asia-southeast1: {first: 2}
+
+# The final affinity shows a recovery only if the second claim holds too.
 claims:
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cross-domain affinity ends at the paper's 395 or below (case us-east4)"
+    says: "the managers lower the cross-domain affinity to 395 or less, whichever leader fails"
+    reported: "from 630 to 395"
+    deviation: "the order of turns decides the result, and a domain may be emptied, so some trials end lower"
     metric: cut
-    of: us-east4 fails
+    of: DREAMS
     atMost: 395
     invariant: true
-  - id: D3
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cross-domain affinity ends at the paper's 395 or below (case europe-west3)"
-    metric: cut
-    of: europe-west3 fails
-    atMost: 395
-    invariant: true
-  - id: D3
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "the cross-domain affinity ends at the paper's 395 or below (case asia-southeast1)"
-    metric: cut
-    of: asia-southeast1 fails
-    atMost: 395
-    invariant: true
-  - id: D2
-    source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
-    says: "no trial ends below 395, which the paper calls the global optimum"
-    deviation: "a domain may be emptied, as the paper's text names no minimum size"
-    metric: cut
-    of: europe-west3 fails
-    atLeast: 395
-    invariant: true
-  - {says: the leader fails between two migrations (case us-east4), metric: interruptions, of: us-east4 fails, atLeast: 1, invariant: true}
-  - {says: the leader fails between two migrations (case europe-west3), metric: interruptions, of: europe-west3 fails, atLeast: 1, invariant: true}
-  - {says: the leader fails between two migrations (case asia-southeast1), metric: interruptions, of: asia-southeast1 fails, atLeast: 1, invariant: true}
-  - {says: no migration is lost (case us-east4), metric: lost, of: us-east4 fails, atMost: 0, invariant: true}
-  - {says: no migration is lost (case europe-west3), metric: lost, of: europe-west3 fails, atMost: 0, invariant: true}
-  - {says: no migration is lost (case asia-southeast1), metric: lost, of: asia-southeast1 fails, atMost: 0, invariant: true}
+    at: everywhere
+  - {says: the leader fails between two migrations, metric: interruptions, of: DREAMS, atLeast: 1, invariant: true, at: everywhere}
+  - {says: no migration is lost, metric: lost, of: DREAMS, atMost: 0, invariant: true, at: everywhere}

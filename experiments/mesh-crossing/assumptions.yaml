@@ -36,6 +36,7 @@ claims:
   - id: M3
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-B, figure 4"}
     says: "the central scheduler is faster at low rates"
+    reported: "a figure without times"
     deviation: "the times of decisions are assumed: 0.2 to 30 ms for the central scheduler, 0.2 to 2 ms for a sidecar"
     metric: makespan
     of: central

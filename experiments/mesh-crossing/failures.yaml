@@ -44,6 +44,7 @@ claims:
   - id: M14
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "sections I and III-B"}
     says: "sidecars lose fewer requests than a central scheduler that fails"
+    reported: "argued, not measured"
     deviation: "the scheduler has no standby, and sidecars do not depend on it, so the model implies the result"
     metric: lost
     of: sidecars
@@ -51,23 +52,18 @@ claims:
     at: {failure: the scheduler}
     assume: normal
     ours: ["50 ms of work in each service", "the failures, and 1 s until either design avoids a failed host"]
+  # longhaul's own questions: the study does not say that sidecars survive failed hosts better.
   - id: M14
-    source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "sections I and III-B"}
     says: "sidecars lose fewer requests than a central scheduler when a fifth of the hosts fail"
-    deviation: "lost requests are not retried"
     metric: lost
     of: sidecars
     below: central
     at: {failure: 100 hosts}
     assume: normal
-    ours: ["50 ms of work in each service", "the failures, and 1 s until either design avoids a failed host"]
   - id: M14
-    source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "sections I and III-B"}
     says: "sidecars lose fewer requests than a central scheduler when a region fails"
-    deviation: "lost requests are not retried"
     metric: lost
     of: sidecars
     below: central
     at: {failure: a region}
     assume: normal
-    ours: ["50 ms of work in each service", "the failures, and 1 s until either design avoids a failed host"]

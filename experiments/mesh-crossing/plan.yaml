@@ -55,6 +55,7 @@ claims:
   - id: M4
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-B, figure 4"}
     says: "the central scheduler gets much slower as load grows"
+    reported: "a figure without times"
     deviation: "judged at the study's lowest and highest rates, with the measured time of longhaul's integer program; the bound of 1.2 times is ours"
     metric: makespan
     of: central by integer program
@@ -65,6 +66,7 @@ claims:
   - id: M5
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-B, figure 4"}
     says: "sidecars perform more consistently than the central scheduler as load grows"
+    reported: "a figure without times"
     deviation: "judged by the unfinished requests at the study's highest rate; a central decision is assumed to take 2 ms and a sidecar 1 ms"
     metric: unfinished
     of: sidecars

@@ -53,16 +53,13 @@ claims:
     atLeast: 100%
     ours: ["the capacities of nodes and the initial placements"]
     invariant: true
+  # longhaul's own questions.
   - id: T22
-    source: {paper: "TraDE, arXiv 2411.05323", place: "sections 4 and 7.1"}
-    says: "the mapper finds the placement with the lowest cost"
-    deviation: "\"optimal\" is taken literally, although the paper presents the mapper as greedy; traffic, demands and capacities are ours"
+    says: "PGA, which the paper presents as greedy, finds the placement with the lowest cost"
     topology: TraDE
     metric: ratio
     of: PGA 8
     atMost: 1.001
-    ours: ["the capacities of nodes and the initial placements"]
-  # longhaul's own questions.
   - id: T18
     says: "the busiest node under PGA has at most twice the load of the busiest node under Kubernetes' default"
     topology: TraDE

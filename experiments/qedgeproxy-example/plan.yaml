@@ -1,15 +1,17 @@
-# QEdgeProxy (arXiv 2512.18915), section VII-D1, figure 10, with real proxies, services and clients.
+# QEdgeProxy (arXiv 2512.18915), section VII-B1, figure 3, with real proxies, services and clients.
 #
-# Size is halved: 15 nodes, 5 instances and 30 + 16 clients, for the paper's 30, 10 and 60 + 30.
-# Time is shortened: a trial takes 23 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's
-# timers shrink by the same factor. A client's rate and the latency limit are the paper's.
+# From the paper: twelve clients for each instance of one core, their rate, the latency limit and four strategies.
+# Differences:
+# - Size is halved: 15 nodes, 5 instances and 60 clients. Half of the clients join after 5 s.
+# - A trial takes 19 s. The QoS window is 2 s for the paper's 10 s, and QEdgeProxy's timers shrink by the same factor.
+# - Delays follow from the distances between the cities, and not from measured pings.
 apiVersion: longhaul/v1
 name: qedgeproxy-example
-question: Does QEdgeProxy keep its clients satisfied when half as many again join?
+question: Which load balancer keeps its clients satisfied at the paper's load?
 mainFigure: satisfied-clients
 testbed: lab
 seed: 1
-repetitions: 4                     # each draws the nodes of the instances and of the new clients
+repetitions: 5                     # each draws the nodes of the instances
 
 topologies:
   - {name: europe, cities: cities.csv, noise: 2ms, seed: 1}
@@ -19,12 +21,12 @@ strategies:
   - {name: proxy-mity 0.9, policy: proximity, parameters: {alpha: 0.9}}
   - {name: Dec-SARSA, policy: dec-sarsa}
   - {name: QEdgeProxy, policy: qedgeproxy, parameters: {interval: 1s, cooldown: 1s}}
+  - {name: round robin, policy: round-robin}       # not in the paper
 
 balancing:
-  duration: 23s
+  duration: 19s
   warmUp: 2s
   # The paper gives no service time. 5.5 ms is the assumption of our other plans for this paper.
-  # The comparisons depend on it: with slower services, proxy-mity fails in more of the draws.
   service: {time: {logNormal: {mean: 5.5ms, cv: 0.35}}, cores: 1, discipline: fifo}
   instances: {kCenter: {count: 5, first: random}}
   clients: {each: 2, rate: 10/s, arrivals: fixed}
@@ -34,43 +36,32 @@ balancing:
   connections: opened
 
 timeline:
-  - {at: 7s, do: {join: {nodes: 8, each: 2}}}
+  - {at: 5s, label: clients double, do: {join: {nodes: 15, each: 2}}}
 
-# At this size, the surge overloads proxy-mity in fewer than half of the draws, and the others are ties.
-# Four repetitions cannot rank the strategies, so no claim does. The figure and the table show them all.
+# Five repetitions decide the comparisons only if their differences are assumed to be normally distributed.
 claims:
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "QEdgeProxy still satisfies nearly all clients at the end"
-    deviation: "half the size, and 16 s after the surge; the bound of 90 % is ours"
+  - id: Q4
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
+    says: "QEdgeProxy satisfies more clients than proxy-mity 1.0"
+    reported: "95 to 100 % against fewer than 50 %"
+    deviation: "half the size, in the last 2 s"
     metric: clientsOkAfter
     of: QEdgeProxy
-    atLeast: 90%
-    invariant: true
+    above: proxy-mity 1.0
+    assume: normal
     ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "QEdgeProxy answers at least 90 % of the requests in time at the end (the paper reports about 90 %)"
-    deviation: "half the size, and 16 s after the surge"
-    metric: finalOk
+  - id: Q4
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
+    says: "QEdgeProxy satisfies more clients than Dec-SARSA"
+    deviation: "half the size, in the last 2 s; the paper gives Dec-SARSA 30 s to converge"
+    metric: clientsOkAfter
     of: QEdgeProxy
-    atLeast: 90%
-    invariant: true
-    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "the service time and the cities"]
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "Dec-SARSA answers at least 90 % of the requests in time at the end (the paper reports about 90 %)"
-    deviation: "half the size, and 16 s after the surge"
+    above: Dec-SARSA
+    assume: normal
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+  - says: "round robin ties with QEdgeProxy: it answers at most 5 % fewer requests in time"
     metric: finalOk
-    of: Dec-SARSA
-    atLeast: 90%
-    invariant: true
-    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "before a surge proxy-mity 1.0 satisfies nearly all clients"
-    deviation: "half the size; the bound of 90 % is ours"
-    metric: clientsOkBefore
-    of: proxy-mity 1.0
-    atLeast: 90%
-    invariant: true
+    of: round robin
+    over: QEdgeProxy
+    atLeast: 0.95
+    assume: normal

@@ -8,7 +8,7 @@ seed: 1
 repetitions: 20
 
 topologies:
-  - {name: scenario-1, cities: ../../matrices/cities/europe-30.csv, noise: 2ms, seed: 1}
+  - {name: scenario-1, cities: ../../matrices/cities/europe-30.csv, noise: 2ms, seed: 1, scale: 1}
 
 strategies:
   - {name: proxy-mity 1.0, policy: proximity, parameters: {alpha: 1.0}}
@@ -26,17 +26,19 @@ balancing:
   localRtt: 0.5ms
 
 timeline:
-  - {at: 150s, do: {join: {nodes: 15, each: 2}}}
+  - {at: 150s, label: 30 clients join, do: {join: {nodes: 15, each: 2}}}
 
 sweep:
   # The paper does not say how long a request takes a core.
   - {vary: balancing.service.time.measured.mean, label: mean service time, over: [7.5ms, 8.5ms]}
+  - {vary: topologies.0.scale, label: scale of the delays, over: [1, 1.5, 2]}
 
 claims:
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge QEdgeProxy answers about 90 % of the requests in time"
-    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge"
+    reported: "about 90 %"
+    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge, and 1 to 2 times our distances"
     metric: finalOk
     of: QEdgeProxy
     about: 90%
@@ -46,7 +48,7 @@ claims:
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge Dec-SARSA answers about 90 % of the requests in time"
-    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge"
+    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge, and 1 to 2 times our distances"
     metric: finalOk
     of: Dec-SARSA
     about: 90%
@@ -56,7 +58,7 @@ claims:
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge proxy-mity 1.0 falls below Dec-SARSA"
-    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge"
+    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge, and 1 to 2 times our distances"
     metric: finalOk
     of: proxy-mity 1.0
     below: Dec-SARSA
@@ -66,7 +68,7 @@ claims:
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge proxy-mity 0.9 drops further than 1.0"
-    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge"
+    deviation: "measured service times, scaled to a load of 68 to 77 % after the surge, and 1 to 2 times our distances"
     metric: finalOk
     of: proxy-mity 0.9
     below: proxy-mity 1.0

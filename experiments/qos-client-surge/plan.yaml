@@ -67,13 +67,3 @@ claims:
     at: everywhere
     ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
     assume: normal
-  - id: Q11
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
-    says: "after a surge proxy-mity 0.9 drops further than 1.0"
-    deviation: "a service time of 5 to 6 ms is assumed"
-    metric: finalOk
-    of: proxy-mity 0.9
-    below: proxy-mity 1.0
-    at: everywhere
-    ours: ["the service time and the cities"]
-    assume: normal

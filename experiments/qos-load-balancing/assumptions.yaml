@@ -31,6 +31,7 @@ claims:
   - id: Q1
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "QEdgeProxy meets the target of 95 to 100 % of the clients"
+    reported: "95 to 100 %"
     deviation: "one topology, with service times of 4.5 to 7 ms and 0.5 to 1.5 times our distances; the highest loads may be beyond the paper's, which lets good balancing satisfy all clients"
     metric: clientsOk
     of: QEdgeProxy

@@ -103,24 +103,6 @@ claims:
     assume: normal
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
-    says: "QEdgeProxy spreads requests with a Jain index of 0.85 to 0.9"
-    notTestable: "the index depends on the topology: the paper's first has an instance that only its own node reaches in time, and ours have none, so the load is almost even"
-  - id: Q5
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
-    says: "Dec-SARSA spreads requests with a Jain index of 0.85 to 0.9"
-    notTestable: "the index depends on the topology: the paper's first has an instance that only its own node reaches in time, and ours have none, so the load is almost even"
-  - id: Q5
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
-    says: "QEdgeProxy spreads requests slightly more evenly than Dec-SARSA"
-    deviation: "a service time of 5 to 6 ms is assumed"
-    metric: jain
-    of: QEdgeProxy
-    above: Dec-SARSA
-    at: everywhere
-    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
-    assume: normal
-  - id: Q5
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests more evenly than proxy-mity 1.0"
     deviation: "a service time of 5 to 6 ms is assumed"
     metric: jain
@@ -207,10 +189,6 @@ claims:
     above: QEdgeProxy
     at: everywhere
     ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
-  - id: Q8
-    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C3"}
-    says: "an instance that only its own node can reach in time gets 40 requests/s"
-    notTestable: "no instance is that remote in these topologies"
   - id: Q9
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C4, figure 8"}
     says: "processing latency is lower with QEdgeProxy than with Dec-SARSA"

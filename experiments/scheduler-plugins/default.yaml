@@ -27,6 +27,7 @@ claims:
   - id: N9
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
     says: "ACO places pods closer together than Kubernetes' default"
+    reported: "argued, not measured"
     deviation: "the study argues this without measuring the default"
     metric: latency
     of: ACO
@@ -55,13 +56,4 @@ claims:
     metric: latency
     of: ILP
     below: Kubernetes
-    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
-  - id: N10
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2"}
-    says: "ILP guarantees an optimal solution"
-    deviation: "judged only against choosing the best score pod by pod"
-    metric: latency
-    of: ILP
-    over: best score
-    atMost: 1
     ours: ["the numbers of pods, the score's latency term, and placing a group at once"]

@@ -45,6 +45,7 @@ claims:
   - id: N1
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "SA takes much longer on larger clusters"
+    reported: "a figure without numbers"
     deviation: "the pod counts and the bound of 2 times are ours; SA places the group at once; only the algorithm is timed"
     of: SA
     atLeast: 2
@@ -56,6 +57,7 @@ claims:
   - id: N2
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "ILP takes much longer on larger clusters"
+    reported: "a figure without numbers"
     deviation: "the pod counts and the bound of 2 times are ours; ILP places the group at once; only the algorithm is timed"
     of: ILP
     atLeast: 2
@@ -75,6 +77,7 @@ claims:
   - id: N4
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "NSGA-II takes nearly the same time on any cluster"
+    reported: "a figure without numbers"
     deviation: "the pod counts (10 to 80, or 40 on each cluster) and the bounds of 0.5 to 2 times are ours; only the algorithm is timed"
     of: NSGA-II
     between: [0.5, 2]
@@ -83,6 +86,7 @@ claims:
     topology: 4 x 20
     relativeTo: 3 x 5
     ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
+  # ILP's placements are not judged: our program for a whole group omits the delays within it.
   # The result depends on how much of the group a plugin places at once, so both readings are listed.
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
@@ -109,34 +113,6 @@ claims:
     deviation: "judged by the delay between pods; SA places the group at once, and so does NSGA-II; only SA starts from the best score pod by pod"
     metric: latency
     of: SA
-    below: NSGA group
-    topology: 4 x 20
-    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
-  - id: N5
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "ILP finds better placements than ACO"
-    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
-    deviation: "ACO places pod by pod"
-  - id: N5
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "ILP finds better placements than ACO"
-    deviation: "judged by the delay between pods; ILP places the group at once, and so does ACO"
-    metric: latency
-    of: ILP
-    below: ACO group
-    topology: 4 x 20
-    ours: ["the numbers of pods, the score's latency term, and placing a group at once", "ACO's 10 ants and 20 iterations"]
-  - id: N5
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "ILP finds better placements than NSGA-II"
-    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
-    deviation: "NSGA-II places pod by pod"
-  - id: N5
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "ILP finds better placements than NSGA-II"
-    deviation: "judged by the delay between pods; ILP places the group at once, and so does NSGA-II"
-    metric: latency
-    of: ILP
     below: NSGA group
     topology: 4 x 20
     ours: ["the numbers of pods, the score's latency term, and placing a group at once"]

@@ -24,7 +24,7 @@ strategies:
 
 rescheduling:
   application: ../../graphs/social-network.yaml
-  nodes: {cpu: 1000, memory: 8192}
+  nodes: {cpu: 4000, memory: 32768}                   # section 8.1
   pinned: [nginx-thrift, jaeger]                      # section 4 names Jaeger
   start: kubernetes
   duration: 2400s
@@ -40,9 +40,9 @@ rescheduling:
   trigger: {every: 5s, target: 170ms, errors: 5%, window: 15s, coolDown: 20s}
 
 timeline:                        # section 8.1: every 10 minutes
-  - {at: 600s, do: {matrix: ../../matrices/trade-mid.csv}}
-  - {at: 1200s, do: {matrix: ../../matrices/trade-heavy.csv}}
-  - {at: 1800s, do: {matrix: ../../matrices/trade-light.csv}}
+  - {at: 600s, label: medium, do: {matrix: ../../matrices/trade-mid.csv}}
+  - {at: 1200s, label: heavy, do: {matrix: ../../matrices/trade-heavy.csv}}
+  - {at: 1800s, label: light, do: {matrix: ../../matrices/trade-light.csv}}
 
 sweep:
   # Section 8.5 has 300 ms, and does not say of which requests. The mean of this mix never gets there, so that 170 ms stands above.
@@ -53,50 +53,19 @@ sweep:
       of all kinds: {compose-post: 6, read-user-timeline: 2, read-home-timeline: 2}
       compose-post: {compose-post: 1}
 
-# Where another plan or command has the answer, the reason names it.
 claims:
-  - id: T1
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.2, figure 2"}
-    says: "dependent services on one node are faster"
-    notTestable: "together.yaml has it"
-  - id: T2
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.2, figure 3b"}
-    says: "a little more delay could degrade a pair by up to 40 times"
-    notTestable: "together.yaml has it"
   - id: T3
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 5.1.2"}
     says: "Istio's proxies add little delay, about 0.2 ms by Istio's own figures"
     notTestable: "longhaul does not run Istio; `longhaul bench proxy` measures longhaul's proxy"
-  - id: T4
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.3, table I"}
-    says: "the measured delay of each path is close to the injected one"
-    notTestable: "experiments/trade-delays has it"
-  - id: T5
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.3, table I"}
-    says: "paths to other destinations are not affected"
-    notTestable: "experiments/trade-delays has it"
   - id: T6
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.2"}
     says: "all paths are measured within a few seconds, with about 0.2 MiB per agent"
     notTestable: "the paper measures its own agents; docs/testbeds/hosts.md has the time and memory of longhaul's"
-  - id: T8
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 7.4"}
-    says: "services move without downtime"
-    notTestable: "needs real services; lab.yaml has them"
   - id: T9
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.3.1"}
     says: "the target is the latency at the knee of the load curve"
     notTestable: "a definition, not a result"
-  - id: T10
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "compose-post is faster with TraDE than with NetMARKS"
-    deviation: "50 requests/s and a service time of 1 ms are assumed"
-    metric: meanTime
-    request: compose-post
-    of: TraDE
-    below: NetMARKS
-    at: {target: 300ms, requests: compose-post}
-    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "responses are faster with TraDE than with NetMARKS"
@@ -142,14 +111,6 @@ claims:
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
     ours: ["the simulated services, their load and the trigger's timing"]
-  - id: T13
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
-    says: "throughput is higher than with NetMARKS, by up to 1.5 times"
-    notTestable: "services have a core each and clients send at a set rate, so every strategy answers all requests"
-  - id: T14
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
-    says: "95.35 % of requests succeed with TraDE, 71.99 % with NetMARKS and 65.43 % with Kubernetes' default"
-    notTestable: "no request fails in this model, with any strategy"
   - id: T15
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14c"}
     says: "TraDE keeps the target of 300 ms once it has adapted"

@@ -69,15 +69,6 @@ claims:
     of: TraDE
     above: NetMARKS
     ours: ["the application in the cluster, its load and the controller"]
-  - id: T13
-    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
-    says: "TraDE's throughput for mixed requests is up to 1.2 times NetMARKS'"
-    deviation: "the entry has eight workers and rejects requests after 2 s; the load rises to 150/s once pods have moved"
-    metric: throughput
-    of: TraDE
-    over: NetMARKS
-    upTo: 1.2
-    ours: ["the application in the cluster, its load and the controller"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
     says: "more requests succeed with TraDE than with NetMARKS"

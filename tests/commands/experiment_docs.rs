@@ -11,17 +11,16 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Asserts that `experiments/claims.md` lists the current claims of a simulated plan.
+/// Asserts that an experiment's page lists the claims that its plan takes from a paper.
 fn check_page_of_claims(plan: &Plan, page: &str) {
-    let claims = plan.claims.iter().filter(|claim| claim.source.is_some());
-    for claim in claims.filter(|_| plan.testbed.labels().name == "simulation") {
-        let (Some(id), None) = (&claim.id, claim.expectation.reason()) else {
+    for claim in plan.claims.iter().filter(|claim| claim.source.is_some()) {
+        let Some(id) = &claim.id else {
             continue;
         };
         let says = longhaul_experiment::claims_page::cell(&claim.says);
         assert!(
-            page.contains(&format!("\n| {id} | {says} ")),
-            "{}: `{id}` is not in experiments/claims.md as it is now; CONTRIBUTING.md says how to make the page again",
+            page.contains(&format!("\n| {id}: {says} |")),
+            "{}: its page lacks `{id}: {says}`; run experiments/update",
             plan.name
         );
     }
@@ -39,7 +38,6 @@ fn guide_to_the_search_shows_the_shipped_plan() {
 
 #[test]
 fn shipped_plans_are_valid() {
-    let page = std::fs::read_to_string(root().join("experiments/claims.md")).unwrap();
     let folders = std::fs::read_dir(root().join("experiments"))
         .unwrap()
         .flatten()
@@ -73,7 +71,7 @@ fn shipped_plans_are_valid() {
                 "{}: says nothing that could be wrong",
                 plan.name
             );
-            check_page_of_claims(&plan, &page);
+            check_page_of_claims(&plan, &readme);
             count += 1;
         }
     }

@@ -29,6 +29,7 @@ mod move_cli;
 mod own_policies;
 mod own_policy_docs;
 mod own_policy_signals;
+mod paper_controls;
 mod place_cli;
 mod program;
 mod prometheus_access;

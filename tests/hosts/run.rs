@@ -163,3 +163,31 @@ fn policy_programs_balance_requests_on_hosts() {
         }
     });
 }
+
+#[test]
+fn moves_need_no_login() {
+    in_own_namespaces(|| {
+        let fixture = Fixture::new(2);
+        let [agent, logins] = ["agent", "logins"].map(|name| fixture.path(name));
+        let script = format!(
+            "#!/bin/sh\necho \"$*\" >> {}\nexec {} \"$@\"\n",
+            logins.display(),
+            env!("CARGO_BIN_EXE_longhaul")
+        );
+        executable::write(&agent, &script);
+        fixture.inventory("edge.yaml", by_v4, |_| {
+            format!("interface: eth0, agent: {}", agent.display())
+        });
+        fixture.write("plan.yaml", include_str!("../lab/pair.yaml"));
+
+        let run = "run plan.yaml --hosts edge.yaml --set testbed=hosts --shard 1/1 --output out";
+        fixture.run_expecting(&run.split(' ').collect::<Vec<_>>(), 0);
+        assert_eq!(outcome(&fixture, "out")["metrics"]["moves"], 1.0);
+        let logins = fs::read_to_string(logins).unwrap();
+        let services = logins.lines().filter(|line| line.contains("service"));
+        assert_eq!(services.count(), 2, "{logins}");
+        for host in 0..2 {
+            assert!(fixture.is_clear_within(host, Duration::from_secs(20)));
+        }
+    });
+}

@@ -23,6 +23,7 @@ rescheduling:
   load: {rate: 20/s}
   loadTest: {each: 2s, rates: [200/s], inFlight: 1}
   service: {time: {fixed: 1ms}}
+  startTime: 100ms
   trigger: {every: 1s, target: 60ms, window: 2s, coolDown: 4s}
 timeline:
   - {at: 0s, do: {failMove: text-service}}

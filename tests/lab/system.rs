@@ -1,6 +1,7 @@
 //! Lab tests that are slow, or that need more external programs than the tests in `main.rs`.
 #![allow(clippy::unwrap_used)]
 
+mod agreement;
 mod application;
 mod awake;
 mod bench;

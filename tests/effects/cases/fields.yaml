@@ -251,6 +251,7 @@ subjects:
       lossless: {file: *topology, settings: *pair, run: *trial, only: burstLength, samples: [burstLength=4]}
   - name: plan, timeline entry
     syntax: yaml
+    exempt: {label: changes only the report; see src/kinds/src/tests}
     samples: [every=700ms, from=200ms, until=600ms, for=200ms, "!every at=1s", "do={link: {delay: +9ms}}"]
     forms:
       plain: {file: 'timeline=[{@}]', settings: "every=500ms do={link: {delay: +5ms}}", run: *trial}
@@ -376,6 +377,17 @@ subjects:
           service={time: {fixed: 1ms}} duration=4s load={rate: 10/s} startTime=100ms
           trigger={every: 1s, window: 1s, target: 1ms, coolDown: 1s}
         run: &rescheduling simulate rescheduling
+      # No move ends within the trial, unless `startTime` is short.
+      lab:
+        namespaces: true
+        file: 'rescheduling={@}'
+        settings: >-
+          application=shop.yaml nodes={cpu: 2000, memory: 1024} pinned={shop: a} start=spread
+          service={time: {fixed: 1ms}} duration=1s warmUp=0s load={rate: 4/s, arrivals: fixed}
+          startTime=60s timeout=9s trigger={every: 300ms, window: 600ms, target: 1ms, coolDown: 60s}
+        run: lab-trial pga
+        only: pinned services duration load loadTest timeout startTime
+        samples: ["pinned={shop: c}", duration=2s, "load={rate: 8/s, arrivals: fixed}", duration=5s startTime=1ms]
   - name: plan, rescheduling service
     syntax: yaml
     samples: ["time={fixed: 9ms}", cores=4]

@@ -15,7 +15,7 @@ question: Does moving pods help?
 testbed: kubernetes
 repetitions: 3
 topologies: [{name: apart, uniform: {nodes: 3, delay: 20ms}}]
-strategies: [{policy: pga}, {policy: search}, {policy: stay}]
+strategies: [{policy: pga}, {name: own, program: [python3, place.py]}, {policy: stay}]
 redraw: false
 rescheduling:
   application: {manifests: shop/, entry: front, requests: {read: /, find: '/?item=1'}}
@@ -41,6 +41,8 @@ fn plan_compares_policies_on_manifests() {
     fs::write(shop.join("configuration.json"), configuration.to_string()).unwrap();
     fs::write(shop.join("workloads.json"), manifests().to_string()).unwrap();
     fs::write(&plan, PLAN).unwrap();
+    let placer = include_str!("../../../../experiments/online-boutique/place.py");
+    fs::write(folder.path().join("place.py"), placer).unwrap();
     let command = format!("run {} --output {}", plan.display(), run.display());
 
     cluster.install("testbed");
@@ -61,14 +63,28 @@ fn plan_compares_policies_on_manifests() {
     println!("{}", finished.stdout);
     let metrics = fs::read_to_string(run.join("metrics.csv")).unwrap();
     assert_eq!(values(&metrics, "lost"), [0.0; 9], "{metrics}");
-    let [moves, search, stay] = [
-        ("search", "moves"),
-        ("search", "meanTime"),
-        ("stay", "meanTime"),
-    ]
-    .map(|(strategy, metric)| total(&metrics, strategy, metric));
-    assert!((moves - 3.0).abs() < 0.5, "{metrics}");
-    assert!(stay >= 3.0 * 40.0 && search <= stay / 2.0, "{metrics}");
+    let stay = total(&metrics, "stay", "meanTime");
+    assert!(stay >= 3.0 * 40.0, "{metrics}");
+    for (index, strategy) in ["pga", "own"].into_iter().enumerate() {
+        assert!(
+            (total(&metrics, strategy, "moves") - 3.0).abs() < 0.5,
+            "{metrics}"
+        );
+        assert!(
+            total(&metrics, strategy, "meanTime") <= stay / 2.0,
+            "{metrics}"
+        );
+        let file = run.join(format!("trials/p0-t0-r0-s{index}/placement.csv"));
+        let placement = fs::read_to_string(file).unwrap();
+        let store = placement
+            .lines()
+            .find(|row| row.starts_with("store,"))
+            .unwrap();
+        assert!(
+            store.ends_with(",n1") && !store.contains(",n1,"),
+            "{placement}"
+        );
+    }
     assert!(!cluster.kubectl("get namespaces").contains("longhaul-trial"));
 }
 

@@ -139,6 +139,9 @@ impl<'a> MainResults<'a> {
                 .conditions
                 .iter()
                 .all(|condition| condition.labels.len() == 1);
+        // The headings of metrics are long, so they make better rows than columns.
+        let has_metric_rows = is_single || (is_list && self.conditions.len() <= self.metrics.len());
+
         let mut tables = Vec::new();
         let mut cells = Vec::new();
         for metric in &self.metrics {
@@ -147,7 +150,7 @@ impl<'a> MainResults<'a> {
             } in self.observations(metric)
             {
                 let last = labels.pop().unwrap_or_else(|| strategy.to_owned());
-                cells.push(if is_single {
+                cells.push(if has_metric_rows {
                     [metric.heading(), last, text]
                 } else if is_list {
                     [last, metric.heading(), text]

@@ -341,3 +341,18 @@ fn example_loses_its_leader_during_optimisation() {
         );
     }
 }
+
+#[test]
+fn no_service_moves_into_a_domain_that_is_down() {
+    let arrivals = |timeline| {
+        let plan = load("{policy: dreams}", "file: ten.yaml", timeline).unwrap();
+        let rows: Vec<PlacementRow> = run(&plan)[0].rows();
+        let moved = rows.iter().filter(|row| row.before != row.after);
+        moved.filter(|row| row.after == "asia-southeast1").count()
+    };
+    assert_eq!(arrivals(""), 1);
+    assert_eq!(arrivals("{at: 0s, do: {fail: asia-southeast1}}"), 0);
+    let returns =
+        "{at: 0s, do: {fail: asia-southeast1}}, {at: 30s, do: {restart: asia-southeast1}}";
+    assert!(arrivals(returns) > 0);
+}

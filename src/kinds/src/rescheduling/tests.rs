@@ -376,3 +376,17 @@ fn invalid_settings_are_rejected() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn calls_without_sizes_attract_services() {
+    let plan = load(include_str!("../../../../tests/lab/pair.yaml")).unwrap();
+    let outcome = &run(&plan)[0];
+    let placement = outcome
+        .evidence
+        .iter()
+        .find(|table| table.name == "placement");
+    assert_eq!(
+        placement.unwrap().rows,
+        [["api", "n2", "n1"], ["web", "n1", "n1"]]
+    );
+}
