@@ -2,8 +2,8 @@
 //!
 //! Versions up to 0.4.0 drew them once per topology, so that the seed alone could change a verdict.
 //! Their runs keep those draws when they are resumed or repeated. Runs up to 0.5.0 likewise keep
-//! drawing loss for whole segments, and the listed order of services and nodes. Runs up to 0.6.0 keep
-//! their rules for moves.
+//! drawing loss for whole segments, and the listed order of services and nodes. Runs up to 0.6.0
+//! keep their rules for moves.
 
 use std::collections::BTreeSet;
 
