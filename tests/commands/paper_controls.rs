@@ -30,8 +30,10 @@ fn holds(plan: &str, says: &str, options: &[&str]) -> bool {
     longhaul(folder.path(), &[&run, options].concat());
 
     let page = longhaul(folder.path(), &["claims", "run"]);
-    let row = page.lines().find(|row| row.contains(says));
-    let row = row.unwrap_or_else(|| panic!("{page}"));
+    let row = page
+        .lines()
+        .find(|row| row.contains(says))
+        .unwrap_or_else(|| panic!("{page}"));
     println!("{row}");
     row.contains("| ✓ held |") || row.contains("| ↑ exceeded |")
 }

@@ -28,16 +28,17 @@ impl TableRow for PlacementRow {
 }
 
 pub(super) fn table(before: &ServiceNodes, after: &ServiceNodes) -> ResultTable {
-    let listed = |nodes: Option<&Vec<String>>| {
-        let mut nodes = nodes.cloned().unwrap_or_default();
-        nodes.sort();
-        nodes.join(" ")
-    };
     ResultTable::from_rows(before.keys().map(|service| PlacementRow {
         service: service.clone(),
-        before: listed(before.get(service)),
-        after: listed(after.get(service)),
+        before: node_list(before.get(service)),
+        after: node_list(after.get(service)),
     }))
+}
+
+fn node_list(nodes: Option<&Vec<String>>) -> String {
+    let mut nodes = nodes.cloned().unwrap_or_default();
+    nodes.sort();
+    nodes.join(" ")
 }
 
 /// Returns the table of a trial with synthetic services, which only the moves in `history` change.

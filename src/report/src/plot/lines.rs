@@ -196,16 +196,10 @@ impl LineChart {
 /// Returns the horizontal offset of each category's line, if markers would otherwise hide each
 /// other.
 fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
-    let is_near = |a: &LinePoint, b: &LinePoint| {
-        (area.x(a.at.0) - area.x(b.at.0)).hypot(area.y(a.at.1) - area.y(b.at.1)) < MARKER_SIZE
-    };
-    let overlap = |a: &Line, b: &Line| {
-        a.category != b.category && a.points.iter().zip(&b.points).any(|(a, b)| is_near(a, b))
-    };
     let has_overlap = (0..lines.len()).any(|index| {
         lines[..index]
             .iter()
-            .any(|other| overlap(&lines[index], other))
+            .any(|other| markers_overlap(&lines[index], other, area))
     });
     if !has_overlap {
         return BTreeMap::new();
@@ -218,6 +212,15 @@ fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
         .enumerate()
         .map(|(rank, line)| (line.category, (rank as f64 - gaps / 2.0) * step))
         .collect()
+}
+
+fn markers_overlap(a: &Line, b: &Line, area: &PlotArea) -> bool {
+    a.category != b.category
+        && a.points.iter().zip(&b.points).any(|(a, b)| {
+            let across = area.x(a.at.0) - area.x(b.at.0);
+            let down = area.y(a.at.1) - area.y(b.at.1);
+            across.hypot(down) < MARKER_SIZE
+        })
 }
 
 /// An event label's left edge, its row counted up from the plot, and its text.

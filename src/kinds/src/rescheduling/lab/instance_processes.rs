@@ -117,16 +117,19 @@ impl LabApplication<'_> {
         Ok(None)
     }
 
+    fn is_awaited(&self, number: ServiceInstanceId) -> bool {
+        self.starting.get(&number).is_some_and(|it| !it.is_ready)
+    }
+
     /// Like [`Self::poll_own`], for hosted instances.
     fn poll_hosted(
         &mut self,
         checks_all: bool,
     ) -> anyhow::Result<Option<(ServiceInstanceId, String)>> {
-        let is_awaited = |number| self.starting.get(number).is_some_and(|it| !it.is_ready);
         let nodes: BTreeSet<_> = self
             .hosted
             .iter()
-            .filter(|number| checks_all || is_awaited(*number))
+            .filter(|number| checks_all || self.is_awaited(**number))
             .map(|number| self.instances[*number].node)
             .collect();
 
