@@ -78,4 +78,5 @@ claims:
     of: TraDE
     atMost: 0
     invariant: true
-  - {says: TraDE moves services in every trial, metric: moves, of: TraDE, atLeast: 1, invariant: true}
+  # Not in every trial, as some initial placements always meet the target.
+  - {says: TraDE moves services, metric: moves, of: TraDE, atLeast: 1, assume: normal}

@@ -249,6 +249,11 @@ pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> TrialOutcome {
                 .to_owned(),
         );
     }
+    if !plan.events.is_empty() {
+        let caveat = "`saga` places all services at the start, so the timeline does not affect it";
+        outcome.caveats.push(caveat.to_owned());
+    }
+
     let limits = plan.limits(trial);
     with_limits(
         outcome,

@@ -64,6 +64,17 @@ fn saga_reports_moves_of_fixed_services() {
 }
 
 #[test]
+fn saga_reports_that_it_ignores_events() {
+    let plan = load(
+        "{policy: saga}",
+        "file: ten.yaml",
+        "{at: 1s, do: {fail: leader}}",
+    );
+    let outcomes = run(&plan.unwrap());
+    assert!(outcomes[0].caveats[0].contains("timeline"));
+}
+
+#[test]
 fn total_packet_loss_prevents_migrations() {
     assert!(migrations("") > 0.0);
     assert!(migrations("{at: 0s, do: {link: {loss: 100%}}}") < 0.5);

@@ -270,7 +270,7 @@ fn single(
             }
         })
         .collect();
-    let title = format!("{name}: response time by request type");
+    let title = format!("Response time by request type\n{name}");
     let picture = picture(facts, &title, subtitle, kinds, marked);
     let caption = format!(
         "Response times in one trial of {name}, with all delay changes and service moves marked."

@@ -6,8 +6,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
 use longhaul_policies::placement::trade::rescheduling_trigger::Reason;
 
-use super::ReschedulingScenario;
 use super::trial_driver::{HistoryEntry, HistoryEvent};
+use super::{ReschedulingScenario, TimelineEvent};
 use longhaul_experiment::metric_validity::{MetricValidity, Requirement};
 use longhaul_experiment::result_table::{
     FixedDecimals, FullPrecision, LatencyCdfPoint, ResultTable, TableRow,
@@ -186,6 +186,27 @@ impl TableRow for HistoryRow {
     const TABLE: &'static str = "history";
 }
 
+/// Returns a caveat for each `failMove` event after which no move of its service failed.
+fn idle_failures(plan: &ReschedulingScenario, happened: &[HistoryEntry]) -> Vec<String> {
+    let mut caveats = Vec::new();
+    for (at, change) in &plan.changes {
+        let TimelineEvent::FailMove(service) = change else {
+            continue;
+        };
+        let has_failed = happened.iter().any(|entry| {
+            entry.at >= *at
+                && matches!(&entry.what, HistoryEvent::Stayed(tried, _) if tried.service == *service)
+        });
+        if !has_failed {
+            let name = &plan.application.services[*service].name;
+            caveats.push(format!(
+                "`failMove` at {at} had no effect, as no later move of {name} failed"
+            ));
+        }
+    }
+    caveats
+}
+
 impl RequestStats {
     pub(super) fn end(&mut self, finished: FinishedRequest) {
         self.finished.push(finished);
@@ -238,6 +259,7 @@ impl RequestStats {
                 "`{RECOVERY}` is unknown, as the trial ended too soon after an event; lengthen `duration`"
             ));
         }
+        outcome.caveats.extend(idle_failures(plan, happened));
         outcome
     }
 

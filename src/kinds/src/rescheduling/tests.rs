@@ -96,6 +96,14 @@ fn run(plan: &Plan) -> Vec<TrialOutcome> {
         .collect()
 }
 
+#[test]
+fn failure_without_a_move_is_a_caveat() {
+    let text = format!("{PLAN}  - {{at: 21s, do: {{failMove: jaeger}}}}\n");
+    let outcomes = run(&load(&text).unwrap());
+    let expected = "`failMove` at 21s had no effect, as no later move of jaeger failed";
+    assert_eq!(outcomes[0].caveats, [expected]);
+}
+
 /// The links drop all packets for 10 s. Clients time out, and responses resume afterwards.
 #[test]
 fn total_packet_loss_fails_requests() {

@@ -285,7 +285,10 @@ impl PlotArea<'_> {
                 free = x + half + 4.0;
             }
         }
-        let middle = f64::midpoint(self.left, self.right);
+
+        // A long title extends into the left margin, which is the wider one.
+        let last_middle = svg.width() - width(&self.x.title, AXIS_SIZE) / 2.0 - 1.0;
+        let middle = f64::midpoint(self.left, self.right).min(last_middle);
         svg.text(
             (middle, below + 6.0 + AXIS_SIZE),
             AXIS.middle(),

@@ -5,7 +5,7 @@ use super::category_labels::CategoryLabels;
 use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, areas};
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
-use super::text_layout::{cut, width, words_fit, wrap};
+use super::text_layout::{width, words_fit, wrap};
 use super::trial_marks::MarkStyle;
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
@@ -47,8 +47,17 @@ pub struct Bar {
     /// The ends of the error bar.
     pub interval: Option<(f64, f64)>,
     pub dots: Vec<f64>,
-    /// The bar's label. It is omitted if the bar is narrower than the text height.
+    /// The bar's label. It is omitted if it has no room.
     pub text: String,
+}
+
+impl Bar {
+    /// Returns the values at which something is drawn.
+    fn marks(&self) -> impl Iterator<Item = f64> {
+        let ends = self.interval.into_iter().flat_map(<[f64; 2]>::from);
+        let dots = self.dots.iter().copied();
+        self.value.into_iter().chain(ends).chain(dots)
+    }
 }
 
 /// Renders the chart as SVG at the default page size.
@@ -116,10 +125,8 @@ fn draw_group(svg: &mut SvgWriter, area: &PlotArea, group: &BarGroup, (middle, s
     let mut x = middle - bar_width * count / 2.0;
     for bar in &group.bars {
         draw_bar(svg, area, bar, (x, bar_width));
-        let ends = [bar.value, bar.interval.map(|(_, high)| high)];
-        let marks = ends.into_iter().flatten().chain(bar.dots.iter().copied());
         let middle = x + bar_width / 2.0;
-        let mut y = area.y(marks.fold(0.0, f64::max)) - LABEL_GAP;
+        let mut y = area.y(bar.marks().fold(0.0, f64::max)) - LABEL_GAP;
         let has_label = !bar.text.is_empty() && (labels_fit || bar_width >= TICK_SIZE);
         if has_label && labels_fit {
             for line in wrap(&bar.text, TICK_SIZE, available).iter().rev() {
@@ -127,7 +134,7 @@ fn draw_group(svg: &mut SvgWriter, area: &PlotArea, group: &BarGroup, (middle, s
                 y -= TICK_SIZE * 1.2;
             }
         } else if has_label {
-            draw_vertical_label(svg, area, (middle, y), &bar.text);
+            draw_vertical_label(svg, area, (middle, y), bar);
         } else if !bar.value.is_some_and(f64::is_finite) {
             svg.text((middle, area.bottom - 6.0), TICK.middle().colour(GREY), "–");
         }
@@ -136,18 +143,24 @@ fn draw_group(svg: &mut SvgWriter, area: &PlotArea, group: &BarGroup, (middle, s
 }
 
 /// Draws a label that reads upwards from `y`, or from the foot of the bar if it would leave the
-/// plot.
-fn draw_vertical_label(svg: &mut SvgWriter, area: &PlotArea, (middle, y): Point, text: &str) {
-    let fits_above = y - width(text, TICK_SIZE) >= area.top;
-    let start = if fits_above {
-        y
-    } else {
-        area.bottom - LABEL_GAP
+/// plot. Where it would hide a mark, it loses its part in parentheses, or is omitted.
+fn draw_vertical_label(svg: &mut SvgWriter, area: &PlotArea, (middle, y): Point, bar: &Bar) {
+    let foot = area.bottom - LABEL_GAP;
+    let lowest_mark = area.y(bar.marks().reduce(f64::min).unwrap_or(0.0));
+    let space = (y - area.top).max(foot - lowest_mark - LABEL_GAP);
+    let short = bar.text.split(" (").next().unwrap_or_default();
+    let Some(text) = [bar.text.as_str(), short]
+        .into_iter()
+        .find(|text| width(text, TICK_SIZE) <= space)
+    else {
+        return;
     };
-    let text = cut(text, TICK_SIZE, start - area.top);
+
+    let length = width(text, TICK_SIZE);
+    let fits_above = y - length >= area.top;
+    let start = if fits_above { y } else { foot };
     if !fits_above {
         // A halo alone is hard to read on the bar's colour.
-        let length = width(&text, TICK_SIZE);
         let corner = (middle - TICK_SIZE * 0.6, start - length - 2.0);
         svg.rect(
             corner,
@@ -156,7 +169,7 @@ fn draw_vertical_label(svg: &mut SvgWriter, area: &PlotArea, (middle, y): Point,
         );
     }
     let baseline = middle + TICK_SIZE * 0.36;
-    svg.text_with_halo((baseline, start), TICK.rotated(-90.0), &text);
+    svg.text_with_halo((baseline, start), TICK.rotated(-90.0), text);
 }
 
 fn draw_bar(svg: &mut SvgWriter, area: &PlotArea, bar: &Bar, (x, bar_width): Point) {

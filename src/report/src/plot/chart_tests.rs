@@ -284,6 +284,36 @@ fn crowded_bars_keep_their_labels() {
     assert_eq!(svg.matches(">93.2 %<").count(), 18);
 }
 
+#[test]
+fn labels_of_narrow_bars_hide_no_trial() {
+    for (lowest, label) in [
+        (0.9, Some(">95 % (90–100)<")),
+        (0.3, Some(">95 %<")),
+        (0.01, None),
+    ] {
+        let mut chart = some_bars(1, 6);
+        for bar in &mut chart.groups[0].bars {
+            bar.value = Some(0.95);
+            bar.dots = vec![lowest, 1.0];
+            bar.interval = None;
+            "95 % (90–100)".clone_into(&mut bar.text);
+        }
+
+        let svg = chart.draw(PageFormat::column(85.0, false));
+        assert!(label.map_or(!svg.contains(">95 %"), |label| svg.contains(label)));
+    }
+}
+
+#[test]
+fn long_axis_title_fits_a_column() {
+    let x = Axis::log(
+        "time from a call's arrival to its response (ms)",
+        [1.0, 100.0],
+    );
+    let svg = with_x(x, false).draw(PageFormat::column(85.0, false));
+    assert_text_fits("long title", &svg);
+}
+
 /// A bar whose value is half the axis range is half as high as the plot.
 #[test]
 fn bar_height_matches_value() {

@@ -121,6 +121,10 @@ impl SvgWriter {
         }
     }
 
+    pub(super) fn width(&self) -> f64 {
+        self.size.0
+    }
+
     /// Adds raw markup without escaping it.
     pub(super) fn raw(&mut self, markup: impl Display) {
         // Writing to a string cannot fail.
