@@ -57,7 +57,7 @@ claims:
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "the managers reach 395 by themselves"
-    reported: "from 630 to 395"
+    reported: "395, after a start at 630"
     deviation: "managers have the views of the authors' published example"
     metric: cut
     of: Virginia first

@@ -42,7 +42,7 @@ claims:
   - id: D3
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "the managers lower the cross-domain affinity to 395 or less, whichever leader fails"
-    reported: "from 630 to 395"
+    reported: "395, after a start at 630"
     deviation: "the order of turns decides the result, and a domain may be emptied, so some trials end lower"
     metric: cut
     of: DREAMS

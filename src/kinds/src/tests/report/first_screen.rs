@@ -86,7 +86,7 @@ fn published_result_stands_beside_the_answer() {
         "claims: [{says: fast, source: {paper: P}, reported: 40 ms, metric: p50, of: only, \
          atMost: 1s}]\n",
     );
-    assert_has(&terminal, &["paper: 40 ms answer: "]);
+    assert_has(&terminal, &["claim: fast (P) paper: 40 ms tested as: "]);
     assert_has(&page, &["Paper: 40 ms"]);
 }
 
@@ -94,7 +94,7 @@ fn published_result_stands_beside_the_answer() {
 fn label_replaces_the_description_of_an_event_in_figures() {
     let event = "timeline: [{at: 1s, for: 500ms, label: LABEL, do: {link: {delay: +5ms}}}]\n";
     let (_, labelled) = outputs(&event.replace("LABEL", "slow"));
-    assert_has(&labelled, &["slow end of slow", "at 1s: slow"]);
+    assert_has(&labelled, &[">slow<", ">end of slow<", "at 1s: slow"]);
 }
 
 #[test]
