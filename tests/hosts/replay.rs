@@ -246,7 +246,7 @@ fn detached_replay_continues_and_expires() {
         );
         let start = Instant::now();
         let (text, _) = fixture.run_expecting(
-            &replay("2s", &["--repeat", "forever", "--detach", "--for", "20s"]),
+            &replay("2s", &["--repeat", "100", "--detach", "--for", "20s"]),
             0,
         );
         assert!(

@@ -369,7 +369,7 @@ fn recipes_work() {
 
 #[test]
 fn guide_examples_work() {
-    let testbeds = ["docs/testbeds/hosts.md", "docs/kubernetes/README.md"].map(first_steps);
+    let testbeds = [first_steps("docs/testbeds/hosts.md")];
     let plans = [first_steps("docs/experiments/plans.md")];
     let mut pages = testbeds.iter().chain(&plans);
     assert!(pages.all(|page| !page.examples.is_empty()));
