@@ -51,13 +51,13 @@ fn assert_agreement(plan: &str, tolerances: &[(&str, f64)], tables: &[&str]) {
         user.succeed(&["run", "plan.yaml", &set, "--shard=1/1", "--output", testbed]);
         user.folder().join(testbed).join("trials/p0-t0-r0-s0")
     });
-    let read = |file: &str| {
+    let contents = |file: &str| {
         trials
             .each_ref()
             .map(|trial| fs::read_to_string(trial.join(file)).unwrap())
     };
 
-    let outcomes = read("trial.json").map(|text| serde_json::from_str::<Value>(&text).unwrap());
+    let outcomes = contents("trial.json").map(|text| serde_json::from_str::<Value>(&text).unwrap());
     for (metric, tolerance) in tolerances {
         let [simulated, real] = outcomes
             .each_ref()
@@ -69,7 +69,7 @@ fn assert_agreement(plan: &str, tolerances: &[(&str, f64)], tables: &[&str]) {
         );
     }
     for table in tables {
-        let [simulated, real] = read(table);
+        let [simulated, real] = contents(table);
         assert_eq!(simulated, real);
     }
 }

@@ -103,9 +103,11 @@ pub(crate) const PURE: &[&str] = &[
 
 /// Files that are exempt from the side-effect rule despite their directory, because they run
 /// programs in a lab.
-const LABS: [&str; 3] = [
+const LABS: [&str; 5] = [
     "lab/mod.rs",
+    "lab/instance_processes.rs",
     "lab/running_application.rs",
+    "cluster/external_policy.rs",
     "cluster/run_trial.rs",
 ];
 

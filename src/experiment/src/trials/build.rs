@@ -2,6 +2,7 @@
 //! separate plan.
 
 mod referenceable_names;
+mod run_settings;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,9 +18,9 @@ use crate::plan::file_reader::PlanFileReader;
 use crate::plan::kind_section::{TopLevelFields, mistakes, parse};
 use crate::plan::topology::{Simulator, topology};
 use crate::plan::{
-    DocumentTree, LocatedPlanError, NodeDraw, NodeDraws, PlanBuildError, PlanErrorKind,
-    ScenarioInput, Strategy, TestbedKind, TestbedOptions, Topology, claim, custom_figure,
-    folder_name, out_of_range, simulation_cross_check, sweep,
+    DocumentTree, NodeDraw, NodeDraws, PlanBuildError, PlanErrorKind, ScenarioInput, Strategy,
+    TestbedKind, TestbedOptions, Topology, claim, custom_figure, folder_name,
+    simulation_cross_check, sweep,
 };
 use crate::time_scale::TimeScale;
 use longhaul_core::file_kind::FileKind;
@@ -28,7 +29,7 @@ use longhaul_core::yaml::{self, Located, MAX_ERRORS, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
 
-use super::kind_lookup::listed;
+use self::run_settings::{repetitions, time_scale};
 use super::resolved_plan::Plan;
 use super::strategy::strategy;
 use super::testbed_checks;
@@ -464,41 +465,4 @@ fn check_unique(names: &[String], what: &'static str) -> Result<(), PlanErrorKin
         seen.push(name);
     }
     Ok(())
-}
-
-impl PlanDocument {
-    /// Returns the testbed, or `None` if the plan does not name one.
-    fn testbed(&self) -> Result<Option<TestbedKind>, LocatedPlanError> {
-        let Some(Located { value: name, spot }) = &self.testbed else {
-            return Ok(None);
-        };
-        TestbedKind::named(name).map(Some).ok_or_else(|| {
-            let name = name.clone();
-            let known = listed(
-                &TestbedKind::ALL
-                    .iter()
-                    .map(|testbed| testbed.labels().name.to_owned())
-                    .collect::<Vec<_>>(),
-                "or",
-            );
-            (*spot, PlanErrorKind::Testbed { name, known })
-        })
-    }
-}
-
-fn repetitions(document: &PlanDocument) -> Result<u32, LocatedPlanError> {
-    match &document.repetitions {
-        Some(Located { value, spot }) if !(1..=crate::plan::MAX_REPETITIONS).contains(value) => {
-            Err(out_of_range(*spot, "repetitions", value, "from 1 to 10000"))
-        }
-        at => Ok(at.as_ref().map_or(1, |at| at.value)),
-    }
-}
-
-fn time_scale(document: &PlanDocument) -> Result<TimeScale, LocatedPlanError> {
-    match &document.time_scale {
-        None => Ok(TimeScale::ONE),
-        Some(Located { value, spot }) => TimeScale::new(*value)
-            .ok_or_else(|| out_of_range(*spot, "timeScale", value, "from 0.001 to 1000")),
-    }
 }
