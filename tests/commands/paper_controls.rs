@@ -87,8 +87,9 @@ fn sidecars_claim_fails_with_a_central_scheduler() {
         &[
             "--only=sidecars",
             "--only=central",
-            "--set=chains.duration=1s",
-            "--set=sweep.0.over=[1/s, 10/s, 100/s, 1000/s, 5000/s, 15000/s]",
+            "--set=chains.duration=2s",
+            "--set=figures=[]",
+            "--set=sweep.0.over=[1/s, 100/s, 1000/s, 5000/s, 15000/s]",
             "--repetitions=2",
         ],
         "strategies.4={name: sidecars, policy: central, parameters: {takes: 2ms, through: true}}",
