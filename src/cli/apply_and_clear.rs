@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use clap::Args;
 use serde_json::json;
@@ -20,7 +21,7 @@ use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
-use longhaul_network::intended::{IntendedNetwork, NetworkChanges};
+use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::effective_tcp::unapplied_tcp_note;
 use longhaul_testbed::port::{
@@ -46,7 +47,6 @@ Examples:
 
 Delays are changed in place: packets in flight keep their delay, and none is lost.
 Unchanged paths are not rewritten. If one node fails, all nodes keep their previous delays.
-A lab keeps its delays until `longhaul clear`; for a timed change there, use `longhaul set --for`.
 
 Exit code: 0 success, 1 the delays were interrupted while this command was running, 2 an input or
 system error.")]
@@ -100,7 +100,6 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let json = args.json.beside_text();
     let mut selection = args.target.select(&args.kube)?;
     let keeps_delays = selection.keeps_delays();
-    args.stay.check(keeps_delays)?;
     let delays = UnresolvedDelays {
         table: args.matrix.table_for(selection.members()?.as_deref())?,
         place: args.matrix.source_name(),
@@ -116,7 +115,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
 
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects.objects {
-            note_ignored(&delays.table, None, false);
+            note_ignored(&delays.table, None);
             let objects = selection.objects(&delays, args.objects.expiry(stay))?;
             return printed_objects::print(&objects, out);
         }
@@ -127,7 +126,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         if let Some(report) = selection.declare(&delays, stay)? {
             output::eprint(changes.iter().flat_map(|changes| changes.notes(false)));
             json.write(|| to_json(formats::APPLY, json!({ "changes": changes })))?;
-            note_ignored(&delays.table, None, false);
+            note_ignored(&delays.table, None);
             return Ok(yes_or_no(hold::print(&report, out)?));
         }
     }
@@ -144,6 +143,12 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     RealDelays::record(&mut testbed)?;
     let changes = testbed.changes_to(&intended.to_rows(testbed.nodes()))?;
     let outcome = apply_intended(testbed.testbed(), &intended, &choices)?;
+    let mut ending = String::new();
+    if let Some(stay) = args.stay.time().filter(|_| keeps_delays) {
+        let end = RuleChange::EndNetwork(Expiry::at(SystemTime::now() + stay));
+        testbed.change(&end, &Regions::default())?;
+        ending = format!("; ends after {}", humantime::format_duration(stay));
+    }
     hold::print_events(note);
     output::eprint(changes.notes(false));
     let operations = outcome.iter().map(|applied| applied.operations).sum();
@@ -151,11 +156,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         let document = json!({ testbed.identity.kind: testbed.identity.name, "operations": operations, "changes": changes });
         to_json(formats::APPLY, document)
     })?;
-    note_ignored(
-        &delays.table,
-        Some(&testbed),
-        keeps_delays && args.stay.time().is_some(),
-    );
+    note_ignored(&delays.table, Some(&testbed));
     let mut messages = notes(&testbed, &intended);
     messages.push(Message::detail(format!(
         "{}, {}",
@@ -168,7 +169,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         ""
     };
     messages.push(Message::verdict(format!(
-        "applied to {testbed}: {}, {}{unchanged}",
+        "applied to {testbed}: {}, {}{unchanged}{ending}",
         delays.place,
         delay_range(intended.matrix())
     )));
@@ -261,11 +262,7 @@ fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> Vec<Message>
 
 /// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
 /// errors, because existing scripts contain them.
-pub(super) fn note_ignored(
-    table: &IntendedNetwork,
-    testbed: Option<&ConnectedTestbed>,
-    has_time_limit: bool,
-) {
+pub(super) fn note_ignored(table: &IntendedNetwork, testbed: Option<&ConnectedTestbed>) {
     if table.mtu().is_some() {
         output::eprint([Message::note(
             "`mtu:` only applies when a lab starts, so no interface was changed",
@@ -285,12 +282,6 @@ pub(super) fn note_ignored(
         output::eprint([Message::note(
             "`programs:` only applies to `longhaul lab up` and `verify`, so no program was \
              started or stopped",
-        )]);
-    }
-    if has_time_limit {
-        output::eprint([Message::note(
-            "--for does not apply to labs; a lab keeps its delays until \
-             `longhaul clear`",
         )]);
     }
 }

@@ -272,7 +272,7 @@ fn run_in_project(
     let table = input.table_for(with_regions)?.unshared();
     hold::print_events(table.unshared_note().map(MonitorEvent::Note));
     let config = read_config(args, input, table, with_regions)?;
-    super::apply_and_clear::note_ignored(&config.delays.table, None, false);
+    super::apply_and_clear::note_ignored(&config.delays.table, None);
     let console = CiConsole::new(args)?;
     let mut region_notes = BTreeSet::new();
     for delays in config.all_delays() {

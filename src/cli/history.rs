@@ -27,8 +27,9 @@ Examples:
   longhaul history history.jsonl
   longhaul history history.jsonl --check noLostWrites --output checked
 
-Exit code: 0 passed, 1 failed, 2 undecided or an input error. A history also fails if it has
-nothing to check, lacks a final read, or is neither of registers nor of sets.")]
+Exit code: 0 passed, 1 failed, 2 undecided or an input error. A history fails the check
+`recovery` if it ends in an outage, and `completeness` if it has nothing to check or lacks a final
+read.")]
 pub(super) struct HistoryArgs {
     /// Files with one operation on each line, as JSON, or Jepsen's history.edn; they are checked
     /// together
@@ -147,7 +148,12 @@ pub(super) fn run(args: &HistoryArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
         messages.push(Message::verdict(match code {
             0 => format!("PASS: check {checked} passed; operations: {counts}"),
-            1 => format!("FAIL: the history does not pass {checked}"),
+            1 => match verdict.failed_precondition() {
+                Some(name) => format!(
+                    "FAIL: the history does not pass {name}, but shows no violation of {checked}"
+                ),
+                None => format!("FAIL: the history does not pass {checked}"),
+            },
             _ => format!("NOT JUDGED: it is undecided whether the history passes {checked}"),
         }));
         output::summarize(out, code == 0, messages)?;

@@ -23,8 +23,7 @@ pub(super) struct DetachArgs {
     /// Exit after applying the delays, and leave them in place for the time given by --for
     #[arg(long, requires = "stay")]
     detach: bool,
-    /// Keep the delays for this long after exiting, such as 30s or 2h; implies --detach. Has no
-    /// effect on a lab
+    /// Keep the delays for this long after exiting, such as 30s or 2h; implies --detach
     #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_stay)]
     stay: Option<Duration>,
 }
@@ -38,16 +37,6 @@ impl DetachArgs {
     /// Returns how long the delays remain after this process exits.
     pub(super) const fn time(&self) -> Option<Duration> {
         self.stay
-    }
-
-    /// Rejects `--detach` if the testbed keeps its delays after this process exits even without
-    /// that option.
-    pub(super) fn check(&self, keeps_delays: bool) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            !self.detach || !keeps_delays,
-            "--detach needs --hosts, --compose or --kube; a lab keeps its delays until `longhaul clear`"
-        );
-        Ok(())
     }
 }
 

@@ -38,6 +38,7 @@ mod merge;
 mod networks;
 mod observed_testbed;
 mod output_formatting;
+mod override_lines;
 mod overwrite_protection;
 mod panic;
 mod paper_example;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::Args;
 use serde_json::json;
 
@@ -22,7 +22,7 @@ use longhaul_core::units::Span;
 use longhaul_netns::wrapper_lab::{CLIENT, is_wrapper};
 use longhaul_network::intended::{Partition, RuleChange, Rules};
 use longhaul_shaping::{Protocol, ProtocolPorts};
-use longhaul_testbed::port::{CutState, PartitionCheck, RuleEditOutcome};
+use longhaul_testbed::port::{ConnectedTestbed, CutState, PartitionCheck, RuleEditOutcome};
 
 /// Maximum number of paths that one line names.
 const SHOWN_PATHS: usize = 6;
@@ -53,6 +53,9 @@ pub(super) struct PartitionArgs {
     /// Drop only the packets from A to B
     #[arg(long)]
     one_way: bool,
+    /// Ends only the partition with the same arguments, for a client whose faults overlap.
+    #[arg(long, hide = true, conflicts_with = "stay")]
+    clear: bool,
     #[command(flatten)]
     selectors: SelectorOptions,
     #[command(flatten)]
@@ -63,22 +66,22 @@ pub(super) struct PartitionArgs {
     json: JsonOutputArgs,
 }
 
-/// Remove network partitions, and keep all other impairments.
+/// End partitions and rejections, and keep all other impairments.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   longhaul partition paris tokyo && longhaul heal paris tokyo
-  longhaul heal                                    # all partitions
+  longhaul heal                                    # all of both
   longhaul heal --hosts edge.yaml
 
 A path that several partitions cut stays cut until all of them are removed. Naming two sides removes
-their partitions of single ports too.
+their partitions of single ports too, or else their rejections.
 
 Exit code: 0 removed, 1 a host that is unreachable or not named may still hold
 a partition, 2 an input or system error.")]
 pub(super) struct HealArgs {
     /// First side of the partition to remove, as given to `longhaul partition` [default: remove all
-    /// partitions]
+    /// partitions and rejections]
     #[arg(add = shell_completion::nodes())]
     a: Option<String>,
     /// Second side of the partition, if one was given to `longhaul partition`
@@ -104,7 +107,7 @@ fn parse(a: &str, b: Option<&str>, one_way: bool) -> Partition {
     }
 }
 
-fn names(side: &str) -> Vec<String> {
+pub(super) fn names(side: &str) -> Vec<String> {
     side.split(',').map(|name| name.trim().to_owned()).collect()
 }
 
@@ -112,18 +115,28 @@ fn names(side: &str) -> Vec<String> {
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let ports = args.selectors.ports()?;
     let mut testbed = args.target.connect_to_change()?;
-    args.selectors.check_bypass(&testbed)?;
     let side = args
         .a
         .as_deref()
         .or(is_wrapper(testbed.nodes()).then_some(CLIENT));
     let side = side.context("name the nodes to cut off, as in `longhaul partition oslo`")?;
     let partition = parse(side, args.b.as_deref(), args.one_way);
-    let cut = vec![RuleChange::Partition(partition.clone()).for_ports(&ports)];
+    let cut = RuleChange::Partition(partition.clone()).for_ports(&ports);
+    if args.clear {
+        return undo(&mut testbed, cut, &args.json, out);
+    }
+
+    args.selectors.check_bypass(&testbed)?;
     let regions = testbed.regions();
     let (outcome, end) = args
         .duration
-        .change(&args.target, &mut testbed, cut, &regions, Some("partition"))
+        .change(
+            &args.target,
+            &mut testbed,
+            vec![cut],
+            &regions,
+            Some("partition"),
+        )
         .map_err(|error| with_duration_hint(error, args))?;
     let check = if ports.selects(ProtocolPorts::Protocol(Protocol::Icmp)) {
         testbed.prove_partition(&outcome)?
@@ -204,20 +217,51 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         .map(|a| parse(a, args.b.as_deref(), args.one_way));
     let mut testbed = args.target.connect_to_heal()?;
     let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
+    print_healed(&testbed, outcome, args.target.is_list()?, &args.json, out)
+}
+
+/// Ends exactly the partition or rejection that `change` starts.
+pub(super) fn undo(
+    testbed: &mut ConnectedTestbed,
+    change: RuleChange,
+    json: &JsonOutputArgs,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let is_rejection = matches!(change, RuleChange::Reject(_));
+    let outcome = testbed.change(&RuleChange::Undo(change.into()), &testbed.regions())?;
+    if outcome.changes(testbed.scope()).removed.is_empty() {
+        // `heal` may have ended the rule. Only another of its kind suggests a mistake.
+        ensure!(
+            !is_rejection || !outcome.rules.has_rejections(),
+            "these connections are not being rejected by a command with these arguments; \
+             `longhaul status` lists the rejections, and `longhaul heal` ends them all"
+        );
+        output::eprint([Message::note("no such rule is in force")]);
+    }
+    print_healed(testbed, outcome, false, json, out)
+}
+
+fn print_healed(
+    testbed: &ConnectedTestbed,
+    outcome: RuleEditOutcome,
+    is_list: bool,
+    json: &JsonOutputArgs,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
     let changes = outcome.changes(testbed.scope());
     let RuleEditOutcome {
         rules,
-        mut notes,
+        notes,
         leaks,
         ..
     } = outcome;
-    notes.extend(testbed.rejection_notes()?);
+    let rejections: Vec<_> = rules.rejections().map(|rule| rule.document).collect();
     let code = yes_or_no(leaks.is_empty());
     if json_instead(
-        &args.json,
+        json,
         out,
         formats::HEAL,
-        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partition_documents(), "notes": notes, "unhealed": leaks, "changes": changes }),
+        || json!({ testbed.identity.kind: testbed.identity.name, "partitions": rules.partition_documents(), "rejections": rejections, "notes": notes, "unhealed": leaks, "changes": changes }),
     )? {
         return Ok(code);
     }
@@ -228,7 +272,7 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     }
     let left = lines(&rules);
     if left.is_empty() && leaks.is_empty() {
-        let scope = if args.target.is_list()? {
+        let scope = if is_list {
             " among the listed nodes"
         } else {
             ""
@@ -244,7 +288,7 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     Ok(code)
 }
 
-/// Lists the partitions under a heading, if there are any.
+/// Lists the partitions under a heading, if there are any, and then the rejections.
 pub(super) fn lines(rules: &Rules) -> Vec<String> {
     let mut lines: Vec<String> = rules
         .partition_list()
@@ -253,5 +297,6 @@ pub(super) fn lines(rules: &Rules) -> Vec<String> {
     if !lines.is_empty() {
         lines.insert(0, "partitions, until `longhaul heal`:".to_owned());
     }
+    lines.extend(rules.rejections().map(|rule| format!("rejecting {rule}")));
     lines
 }

@@ -23,17 +23,17 @@ pub(super) struct PathOptions {
         allow_hyphen_values = true
     )]
     rtt: Option<DelayChange>,
-    #[command(flatten)]
-    fields: ImpairmentArgs,
-    /// Add a typical access network: 3g, lte, 5g, dsl, cable, poor-wifi, leo or geo
-    #[arg(long, value_name = "NAME", group = "change")]
-    pub(super) profile: Option<AccessProfile>,
     /// Uplink bandwidth of FROM, shared by all its paths, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     up: Option<RateOrNone>,
     /// Downlink bandwidth of FROM, shared by all its paths, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     down: Option<RateOrNone>,
+    #[command(flatten)]
+    fields: ImpairmentArgs,
+    /// Add a typical access network: 3g, lte, 5g, dsl, cable, poor-wifi, leo or geo
+    #[arg(long, value_name = "NAME", group = "change")]
+    pub(super) profile: Option<AccessProfile>,
 }
 
 /// The impairment settings given as command-line options, with their unparsed values.

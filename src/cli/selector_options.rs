@@ -1,11 +1,10 @@
-//! The options `--only` and `--except` of `wrap`, `set` and `partition`.
+//! The options `--only` and `--except` of `wrap`, `set`, `partition` and `reject`.
 
 use anyhow::ensure;
 use clap::Args;
 
 use longhaul_console::output;
 use longhaul_jobs::wrap::{PublishedPort, SavedSelection};
-use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
 use longhaul_testbed::port::ConnectedTestbed;
@@ -41,10 +40,8 @@ impl SelectorOptions {
 
     /// Refuses ports that bypass the network of a `wrap`, and notes that others do.
     pub(super) fn check_bypass(&self, testbed: &ConnectedTestbed) -> anyhow::Result<()> {
-        if testbed.identity.kind != "lab" || !is_wrapper(testbed.nodes()) {
-            return Ok(());
-        }
-        let Some(selection) = SavedSelection::load(&testbed.identity.name)? else {
+        let selection = SavedSelection::of(testbed)?;
+        let Some(selection) = selection.filter(|saved| !saved.options.is_empty()) else {
             return Ok(());
         };
         let options = &selection.options;
@@ -58,9 +55,11 @@ impl SelectorOptions {
                  {options}`; start `wrap` with options that select it"
             );
         }
-        output::eprint([format!(
-            "note: this affects only the servers that `wrap {options}` selects"
-        )]);
+        if self.only.is_empty() {
+            output::eprint([format!(
+                "note: this affects only the servers that `wrap {options}` selects"
+            )]);
+        }
         Ok(())
     }
 

@@ -12,6 +12,9 @@ use serde_json::{Value, json};
 
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
+use super::override_lines::{
+    self, DownlinkOverride, LinkOverride, describe, document, is_visible, rates_in_effect,
+};
 use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
 use super::shell_completion;
@@ -20,19 +23,15 @@ use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
-use longhaul_core::topology::{Node, NodeName};
+use longhaul_core::topology::Node;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{
     IntendedNetwork, LinkState, PathChanges, PathOverride, PathRule, RULE_FIELDS, Regions,
     RuleChange, link_notes,
 };
-use longhaul_shaping::{PathImpairments, Row, Topology};
 use longhaul_testbed::port::{ConnectedTestbed, RuleEditOutcome, writes};
 use longhaul_verify::judgement::queue_note_of;
-
-/// Maximum number of paths printed individually.
-const SHOWN_PATHS: usize = 12;
 
 /// Change the delay, loss or bandwidth of individual paths.
 #[derive(Debug, Args)]
@@ -45,9 +44,9 @@ Examples:
   longhaul set paris tokyo --only 5432 --rtt 80ms     # one port
   longhaul set paris --profile lte                    # a typical mobile link
   longhaul set paris oslo,tokyo --delay +20ms --both  # 20 ms more, both ways
-  longhaul set 'par*' '*' --rate 10mbit               # a pattern, all nodes
+  longhaul set paris --up 5mbit --down 20mbit         # the node's bandwidth
+  longhaul set 'par*' '*' --rate 10mbit               # a pattern, each path
   longhaul set eu overseas --loss 5% --region-file net.yaml
-  longhaul set paris --up 20mbit --queue 50ms         # limit the node's uplink
   longhaul set paris tokyo --clear                    # undo the overrides
   longhaul set --clear                                # undo them on all paths
 
@@ -236,6 +235,11 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
     output::eprint(change_notes(&mut testbed, &notes));
     output::eprint(backend_note.map(Message::note));
+    let limits = if args.options.has("rate") {
+        rates_in_effect(&paths, &nodes, &rows)
+    } else {
+        Vec::new()
+    };
     if args.clear || args.to.is_none() {
         paths.retain(is_visible);
     }
@@ -253,7 +257,8 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         return Ok(ExitCode::SUCCESS);
     }
     let mut lines: Vec<String> = set_links.iter().map(LinkOverride::line).collect();
-    lines.extend(self::lines(&paths, nodes));
+    lines.extend(override_lines::lines(&paths, nodes));
+    lines.extend(limits);
     lines.extend(downlinks.iter().map(DownlinkOverride::line));
     lines.extend(notes_on_paths(args, &paths, nodes));
     if paths.is_empty() && args.to.is_some() && !args.clear {
@@ -291,12 +296,10 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
             "note: the links of `{end}` stay down until `longhaul set {end} --repair`"
         )]);
     }
-    if let Some(from) = &args.from
+    if let (Some(from), Some(to)) = (&args.from, &args.to)
         && args.clear
-        && args.link.is_none()
         && keeps_reverse_changes(outcome)
     {
-        let to = args.to.as_deref().unwrap_or("*");
         output::eprint([format!(
             "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
         )]);
@@ -370,126 +373,4 @@ fn notes_on_paths(args: &SetArgs, paths: &[PathOverride], nodes: &[Node]) -> Vec
         found.extend(link_notes(&names, paths));
     }
     found
-}
-
-/// Returns `true` if a path has changed, other than by the settings of the links on its route.
-pub(super) fn is_visible(path: &PathOverride) -> bool {
-    match path.now.all.route {
-        Some(_) => describe(&path.now) != describe(&path.before),
-        None => path.now != path.before,
-    }
-}
-
-/// A direction of a link overridden with `longhaul set`.
-#[derive(serde::Serialize)]
-pub(super) struct LinkOverride {
-    link: String,
-    from: String,
-    to: String,
-    does: String,
-    did: String,
-}
-
-impl LinkOverride {
-    /// Returns the directions that differ between two states of the links.
-    pub(super) fn between([before, now]: [&Topology; 2]) -> Vec<Self> {
-        let hops = before.hops.iter().zip(&now.hops);
-        let all = hops.map(|(before, now)| Self {
-            link: now.link.clone(),
-            from: now.from.clone(),
-            to: now.to.clone(),
-            does: now.settings(),
-            did: before.settings(),
-        });
-        all.filter(|link| link.does != link.did).collect()
-    }
-
-    /// Formats the change, as in `link atlantic (eu → us)  40ms, failed (before: 40ms)`.
-    pub(super) fn line(&self) -> String {
-        let Self {
-            link,
-            from,
-            to,
-            does,
-            did,
-        } = self;
-        format!("link {link} ({from} → {to})  {does} (before: {did})")
-    }
-}
-
-/// A downlink overridden with `longhaul set`.
-pub(super) struct DownlinkOverride {
-    node: NodeName,
-    before: String,
-    now: String,
-}
-
-impl DownlinkOverride {
-    /// Returns how a node's downlink differs between the impairments `before` and `now`, or `None`
-    /// if it is the same.
-    pub(super) fn between(node: &Node, before: &Row, now: &Row) -> Option<Self> {
-        let [before, now] = [before, now].map(|row| match &row.downlink {
-            Some(downlink) => downlink.link.to_string(),
-            None => "none".to_owned(),
-        });
-        (before != now).then(|| Self {
-            node: node.name.clone(),
-            before,
-            now,
-        })
-    }
-
-    /// Formats the change, as in `n1: downlink 1gbit queue 100ms (before: none)`.
-    pub(super) fn line(&self) -> String {
-        format!(
-            "{}: downlink {} (before: {})",
-            self.node, self.now, self.before
-        )
-    }
-
-    pub(super) fn document(&self) -> Value {
-        json!({ "node": self.node, "does": self.now, "did": self.before })
-    }
-}
-
-/// Formats one line per overridden path, as in `n1 → n2  60ms loss 1% (before: 10ms)`.
-pub(super) fn lines(paths: &[PathOverride], nodes: &[Node]) -> Vec<String> {
-    let mut lines: Vec<String> = paths
-        .iter()
-        .take(SHOWN_PATHS)
-        .map(|path| {
-            let from = &nodes[path.from].name;
-            let to = &nodes[path.to].name;
-            let [now, before] = [&path.now, &path.before].map(describe);
-            format!("{from} → {to}  {now} (before: {before})")
-        })
-        .collect();
-    if paths.len() > SHOWN_PATHS {
-        lines.push(format!("and {} more paths", paths.len() - SHOWN_PATHS));
-    }
-    lines
-}
-
-/// Formats the impairments of a path and of its individual services, as in `60ms loss 1%, tcp:80
-/// 5ms`.
-fn describe(intent: &PathImpairments) -> String {
-    let mut parts = vec![intent.all.to_string()];
-    parts.extend(
-        intent
-            .ports
-            .iter()
-            .map(|(service, impairment)| format!("{service} {impairment}")),
-    );
-    parts.join(", ")
-}
-
-/// Returns an overridden path as JSON.
-pub(super) fn document(path: &PathOverride, nodes: &[Node]) -> Value {
-    json!({
-        "from": nodes[path.from].name,
-        "to": nodes[path.to].name,
-        "delay_ms": path.now.all.delay.as_millis_f64(),
-        "does": describe(&path.now),
-        "did": describe(&path.before),
-    })
 }

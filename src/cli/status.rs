@@ -14,7 +14,7 @@ use super::status_links::LinkStatus;
 use super::status_members::MemberNotes;
 use super::status_table::{closing, differs, table};
 use super::testbed_selection::TestbedSelectionArgs;
-use super::{hold, partition, set_impairments};
+use super::{hold, override_lines, partition};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use longhaul_console::output;
 use longhaul_core::formats;
@@ -53,6 +53,12 @@ pub(super) struct StatusArgs {
 fn add_rules(rules: &Rules, status: &mut Value) {
     status["partitions"] = json!(rules.partition_documents());
     status["rules"] = json!(rules.overrides());
+    if rules.has_rejections() {
+        status["rejections"] = rules.rejections().map(|rule| rule.document).collect();
+    }
+    if let Some(end) = rules.network_end() {
+        status["until"] = json!(end.to_string());
+    }
     if let Some(next) = rules.next_expiry() {
         status["next_expiry"] = json!(next.to_string());
         status["partition_rules"] = json!(rules.partition_list().collect::<Vec<_>>());
@@ -104,7 +110,7 @@ fn print(
     let nodes = nodes.as_slice();
     let rules = testbed.rules()?;
     let mut set_paths = set_paths(&testbed.scope(), &rules, &statuses);
-    set_paths.retain(set_impairments::is_visible);
+    set_paths.retain(override_lines::is_visible);
     let topology = LinkStatus::read(&testbed, &statuses)?;
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
     let lateness = LatenessReport::from_statuses(&reachable);
@@ -120,11 +126,11 @@ fn print(
             .collect();
         let set: Vec<Value> = set_paths
             .iter()
-            .map(|path| set_impairments::document(path, nodes))
+            .map(|path| override_lines::document(path, nodes))
             .collect();
         let downlinks: Vec<Value> = set_downlinks(nodes, &statuses)
             .iter()
-            .map(set_impairments::DownlinkOverride::document)
+            .map(override_lines::DownlinkOverride::document)
             .collect();
         let mut status = json!({ testbed.identity.kind: testbed.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
         status["lateness"] = lateness.document();
@@ -136,9 +142,6 @@ fn print(
         }
         if !activity.is_empty() {
             status["activity"] = json!(activity);
-        }
-        if !survey.rejections.is_empty() {
-            status["rejections"] = json!(survey.rejections);
         }
         status
     })? {
@@ -173,10 +176,9 @@ fn print(
     lines.extend(members.lines(nodes.len()).chain(overdue));
     lines.extend(survey.kept);
     lines.extend(
-        survey
-            .rejections
-            .iter()
-            .map(|rejection| format!("rejecting {rejection}")),
+        rules
+            .network_end()
+            .map(|end| format!("the delays end at {end}")),
     );
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
     lines.extend(testbed.notes(&rows));
@@ -200,20 +202,20 @@ const fn other_problem(has_failed: bool, is_overdue: bool) -> Option<&'static st
 /// difference now may still override a later step of a replay.
 fn set_lines(
     rules: &Rules,
-    changed: &[set_impairments::LinkOverride],
+    changed: &[override_lines::LinkOverride],
     paths: &[PathOverride],
     nodes: &[Node],
     statuses: &[Result<NodeStatus, String>],
 ) -> Vec<String> {
     let mut lines: Vec<String> = changed
         .iter()
-        .map(set_impairments::LinkOverride::line)
+        .map(override_lines::LinkOverride::line)
         .collect();
-    lines.extend(set_impairments::lines(paths, nodes));
+    lines.extend(override_lines::lines(paths, nodes));
     lines.extend(
         set_downlinks(nodes, statuses)
             .iter()
-            .map(set_impairments::DownlinkOverride::line),
+            .map(override_lines::DownlinkOverride::line),
     );
     let overrides = rules.overrides();
     if !overrides.is_empty() && !output::is_verbose() {
@@ -248,13 +250,13 @@ fn set_lines(
 fn set_downlinks(
     nodes: &[Node],
     statuses: &[Result<NodeStatus, String>],
-) -> Vec<set_impairments::DownlinkOverride> {
+) -> Vec<override_lines::DownlinkOverride> {
     nodes
         .iter()
         .zip(statuses)
         .filter_map(|(node, status)| {
             let row = &status.as_ref().ok()?.row;
-            set_impairments::DownlinkOverride::between(node, row.as_applied(), row)
+            override_lines::DownlinkOverride::between(node, row.as_applied(), row)
         })
         .collect()
 }

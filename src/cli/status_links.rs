@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::set_impairments::LinkOverride;
+use super::override_lines::LinkOverride;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_shaping::Topology;
 use longhaul_testbed::link_counters::LinkUsage;

@@ -1,4 +1,4 @@
-//! The option `--for` of `set` and `partition`.
+//! The option `--for` of `set`, `partition` and `reject`.
 
 use std::time::{Duration, SystemTime};
 
@@ -22,6 +22,10 @@ pub(super) struct ChangeDurationArgs {
 }
 
 impl ChangeDurationArgs {
+    pub(super) const fn time(&self) -> Option<Duration> {
+        self.stay
+    }
+
     /// Makes the changes. With the name of a `command`, hosts need no applied network.
     pub(super) fn change(
         &self,

@@ -16,7 +16,9 @@ use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
 use super::shared_args::table_text;
 use super::trace_selection::TimeWindowArgs;
-use super::wrap_messages::{describe_network, misplaced_option, start_remedy, summary_lines};
+use super::wrap_messages::{
+    depends_on_tcp, describe_network, misplaced_option, start_remedy, summary_lines,
+};
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
@@ -42,16 +44,16 @@ use longhaul_verify::judgement::queue_note_of;
 #[command(after_help = "\
 Examples:
   longhaul wrap --rtt 100ms --loss 1% -- curl localhost:8080
+  longhaul wrap --up 1mbit --down 20mbit                  # a shell
   longhaul wrap --only 5432 --rtt 80ms -- npm test        # only the database
   longhaul wrap --publish 5173 --profile 3g -- npm start  # browser outside
-  longhaul wrap --up 1mbit --down 20mbit                  # a shell
   longhaul wrap --between aws:us-east-1,eu-west-1 -- ./test.sh
   longhaul wrap --trace day.csv --path paris,tokyo -- ./test.sh
 
 The command reaches its own servers, those on this machine's loopback interface, and the internet.
 Delay, loss and rate apply to each direction; the side that opens a connection is the client.
-Inside or from a second terminal, `longhaul set --rtt 300ms`, `partition` and `heal` change the
-network. Unix sockets are not impaired, and the machine's abstract ones (@name) are unreachable.
+Inside or from a second terminal, `longhaul set --rtt 300ms`, `partition`, `reject 5432` and
+`heal` change the network. Unix sockets are not impaired.
 
 Exit code: the command's own; 127 if it is not found; 2 an input or system error.")]
 #[command(mut_arg("since", |arg| arg.requires("trace")))]
@@ -158,6 +160,11 @@ impl WrapArgs {
                 |host| std::net::SocketAddr::new(host, *local).to_string(),
             );
             parts.push(format!("port {port} is published at {outside}"));
+        }
+        if depends_on_tcp(rows)
+            && let Some(tcp) = longhaul_netns::lab_tcp_settings(lab)
+        {
+            parts.push(format!("TCP {}", tcp.congestion));
         }
         if self.name.is_some() || output::is_verbose() {
             parts.push(format!("lab {lab}"));

@@ -8,7 +8,7 @@ use longhaul_core::units::Delay;
 use longhaul_formats::internal::cloud_selection;
 use longhaul_jobs::wrap::WrapSummary;
 use longhaul_network::intended::{AccessProfile, NameScope};
-use longhaul_shaping::{Impairment, Row};
+use longhaul_shaping::{Impairment, Row, RowPath};
 
 /// Maximum number of ports that one line names.
 const SHOWN_PORTS: usize = 3;
@@ -46,6 +46,18 @@ pub(super) fn describe_network(
         return "no impairments yet".to_owned();
     }
     parts.join(", ")
+}
+
+/// Returns `true` if there is loss or a rate, whose effect depends on the congestion control.
+pub(super) fn depends_on_tcp(rows: &[Row]) -> bool {
+    let mut paths = rows.iter().flat_map(|row| &row.paths);
+    rows.iter().any(|row| row.downlink.is_some())
+        || paths.any(|RowPath { impairment, .. }| {
+            impairment.expected_loss() > 0.0
+                || impairment.rate.is_some()
+                || impairment.uplink.is_some()
+                || impairment.deliveries.is_some()
+        })
 }
 
 /// Describes an impairment without its uplink, and without the delay, which is its first word.
@@ -133,7 +145,13 @@ fn closing_line(summary: &WrapSummary) -> String {
         .busiest
         .iter()
         .take(SHOWN_PORTS)
-        .map(|(service, _)| service.to_string())
+        .map(|(service, _)| {
+            if summary.relayed.contains(service) {
+                format!("{service} (relayed)")
+            } else {
+                service.to_string()
+            }
+        })
         .collect();
     format!("{counts}; busiest: {}", ports.join(", "))
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use longhaul_harness::{wait_until, wait_within};
 
-use crate::fixture::in_own_namespaces;
+use crate::fixture::{by_v4, in_own_namespaces};
 use crate::site::{APPLIED_MS, Layout, Site, assert_line};
 
 /// Time that a busy machine may need to end a change, and a test to notice it.
@@ -82,6 +82,34 @@ fn partition_ends_while_operator_is_offline_and_a_host_is_down() {
         site.fixture.shut_down(2);
         deadline.assert_met(|| site.round_trip_ms(0, 1).is_finite());
         site.assert_pairs(&[(0, 1, APPLIED_MS)]);
+    });
+}
+
+#[test]
+fn rejection_spares_other_hosts_and_ends_by_itself() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        // The ssh server of h2 stands in for a database.
+        let connects_from = |host| {
+            let mut bash = site.fixture.command_on(host, "bash");
+            bash.args(["-c", &format!(": < /dev/tcp/{}/22", by_v4(1))]);
+            bash.output().unwrap().status.success()
+        };
+        assert!(connects_from(0));
+
+        let deadline = Deadline::start(&site, "reject h2:22 --hosts h1,h2", 6);
+        assert!(!connects_from(0) && connects_from(2));
+        assert_line(
+            &site.run("status --hosts h1,h2", 0),
+            &["rejecting connections to h2:22", "until"],
+        );
+        deadline.assert_met(|| connects_from(0));
+        site.wait_until_clean();
+
+        site.run("reject h2:22 --hosts h1,h2,h3", 0);
+        assert!(!connects_from(0) && !connects_from(2));
+        site.run("heal --hosts h1,h2,h3", 0);
+        assert!(connects_from(0));
     });
 }
 

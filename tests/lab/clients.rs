@@ -95,6 +95,7 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
                     "error",
                     "-p",
                     "no:cacheprovider",
+                    "--ignore=wrap",
                     "--basetemp",
                 ])
                 .arg(user.folder().join("tmp"))
@@ -110,6 +111,43 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
             .env("PYTHONPATH", &site),
     );
     assert_shown("docs/guides/test-runners.md", "pytest", &printed);
+    check_example_under_wrap(&site);
+}
+
+/// Runs the example beside a Redis that is already running, and then with a mistyped port.
+fn check_example_under_wrap(site: &Path) {
+    const SCRIPT: &str = r#"
+ip link set lo up
+as_user() { unshare --map-user=1000 --map-group=1000 "$@"; }
+redis-server --save '' > /dev/null &
+trap 'kill $!' EXIT
+until redis-cli ping > /dev/null 2>&1; do sleep 0.05; done
+run() { as_user longhaul wrap --only 6379,6397 --rtt 20ms -- "$0" -q -p no:cacheprovider --longhaul-require-traffic "$1"; }
+run wrap/test_cache.py 2> /dev/null
+printf 'def test_typo(lab):\n    lab.partition(only=6397).end()\n' > test_typo.py
+! run test_typo.py >&2
+"#;
+    let user = User::all().remove(0);
+    let mut command = in_copy(&user, "python", Path::new("unshare"));
+    let output = command
+        .args([
+            "-rn",
+            "sh",
+            "-ec",
+            &format!("PATH=$PATH:/usr/sbin:/sbin{SCRIPT}"),
+        ])
+        .arg(site.join("bin/pytest"))
+        .env("PYTHONPATH", site)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", describe(&output));
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("3 passed"), "{printed}");
+    let idle = "`partition between client and all others for tcp:6397,udp:6397` met no traffic";
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("1 failed"), "{said}");
+    assert!(said.contains(&format!("warning: {idle}")), "{said}");
 }
 
 #[test]

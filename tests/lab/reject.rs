@@ -1,9 +1,9 @@
-//! Tests of `lab reject`.
+//! Tests of `reject`.
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Stdio};
 
-use longhaul_harness::skip_without_namespaces;
+use longhaul_harness::{skip_without_namespaces, wait_until};
 
 use super::user::User;
 
@@ -105,14 +105,6 @@ fn resets_and_refuses_only_the_selected_connections() {
         user.succeed(&["measure", "--probes", "5", "--tolerance", "0%,30ms"]);
 
         user.succeed(&["lab", "reject", "db", "--clear"]);
-        for command in ["heal", "clear"] {
-            let said = user.succeed(&[command]);
-            assert!(
-                said.contains("still rejecting connections to db:80 from a"),
-                "{said}"
-            );
-        }
-        user.succeed(&["apply", "net.csv"]);
         let status = user.succeed(&["status"]);
         let listed: Vec<&str> = status
             .lines()
@@ -122,12 +114,14 @@ fn resets_and_refuses_only_the_selected_connections() {
         connect(&user, ["a", "db", "80"], "refused");
         connect(&user, ["a", "db", "40000"], "open");
         connect(&user, ["b", "db", "80"], "open");
+        let error = user.fail(&["reject", "db", "--clear"], 2);
+        assert!(error.contains("are not being rejected"), "{error}");
         user.succeed(&["lab", "reject", "n3:80", "--from", "n1", "--clear"]);
         connect(&user, ["a", "db", "80"], "open");
 
         for (arguments, message) in [
-            (&["db", "--clear"][..], "are not being rejected"),
-            (&["db:0"], "invalid port"),
+            (&["db:0"][..], "invalid port"),
+            (&["db", "--only", "udp:53"], "affects only TCP"),
             (&["db", "--from", "db"], "choose another node"),
         ] {
             let error = user.fail(&[&["lab", "reject"], arguments].concat(), 2);
@@ -135,4 +129,42 @@ fn resets_and_refuses_only_the_selected_connections() {
         }
         user.succeed(&["lab", "down"]);
     }
+}
+
+#[test]
+fn ends_like_a_partition() {
+    skip_without_namespaces!();
+    let user = User::all().remove(0);
+    user.write("net.csv", ",a,db\na,0,20\ndb,20,0\n");
+    user.succeed(&["lab", "up", "net.csv", "--detach"]);
+    let _server = Program::start(&user, "db", &[SERVER]).prints(&["ready"]);
+
+    for ending in [
+        &["heal"][..],
+        &["heal", "db"],
+        &["apply", "net.csv"],
+        &["clear"],
+    ] {
+        let said = user.succeed(&["reject", "db", "--except", "40000", "--json"]);
+        let document: serde_json::Value = serde_json::from_str(&said).unwrap();
+        assert_eq!(document["rejection"]["node"], "db");
+        connect(&user, ["a", "db", "80"], "refused");
+        connect(&user, ["a", "db", "40000"], "open");
+        user.succeed(ending);
+        connect(&user, ["a", "db", "80"], "open");
+    }
+    // Scripts of earlier versions undo the rejection themselves.
+    user.succeed(&["reject", "db", "--clear"]);
+
+    user.succeed(&["apply", "net.csv", "--for", "3s"]);
+    user.succeed(&["reject", "80", "--for", "2s"]);
+    assert!(user.succeed(&["status"]).contains("the delays end at"));
+    wait_until("the delays have ended", || {
+        let status = user.succeed(&["status", "--json"]);
+        let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+        status["nodes"]["db"]["backend"].is_null()
+    });
+    connect(&user, ["a", "db", "80"], "open");
+    connect(&user, ["a", "db", "81"], "undelayed");
+    user.succeed(&["lab", "down"]);
 }

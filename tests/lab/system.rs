@@ -8,6 +8,7 @@ mod bench;
 mod bench_load;
 mod clients;
 mod crash;
+mod deliveries;
 mod examples;
 mod fail_open;
 mod forward;

@@ -143,8 +143,20 @@ fn unreachable_destinations_fail_at_once() {
 #[test]
 fn combinations_that_cannot_work_are_refused() {
     on_own_machine(|user| {
-        let error = user.fail(&["wrap", "--", "./longhaul", "reject", "server:80"], 2);
-        assert!(error.contains("use `longhaul partition`"), "{error}");
+        let bypassed = [
+            "wrap",
+            "--only",
+            "81",
+            "--",
+            "./longhaul",
+            "reject",
+            "server:80",
+        ];
+        let error = user.fail(&bypassed, 2);
+        assert!(
+            error.contains("bypass the network of `wrap --only 81`"),
+            "{error}"
+        );
         // A lab of the user's may have the same nodes.
         user.write("net.csv", ",client,server\nclient,0,5\nserver,5,0\n");
         user.succeed(&["lab", "up", "net.csv", "--detach"]);

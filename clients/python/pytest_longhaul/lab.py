@@ -15,6 +15,9 @@ from .command import LonghaulError, Server, enclosing_lab, find_program, is_in_p
 Nodes = str | Iterable[str]
 """A node, a region, a pattern such as `db*`, or several of them."""
 
+Ports = int | str | Iterable[int | str]
+"""A port, a range or protocol such as `8000-8010` or `udp:53`, or several of them."""
+
 LOG_TAIL_BYTES = 4000
 
 open_labs: list[Lab] = []
@@ -90,7 +93,7 @@ class Lab:
             self.name = outer or status["testbed"]
             self._judged = frozenset(range(len(status.get("faults", []))))
         else:
-            raise LonghaulError("LONGHAUL_LAB is not set; name a lab file, or use `longhaul ci`")
+            raise LonghaulError("LONGHAUL_LAB is not set; name a lab file, or use `longhaul wrap`")
         open_labs.append(self)
 
     def port(self, source: str, node: str, port: int) -> int:
@@ -114,23 +117,44 @@ class Lab:
         prefix = [self._program, "lab", "exec", f"--name={self.name}", node, "--"]
         return [*prefix, *(os.fspath(argument) for argument in argv)]
 
-    def partition(self, a: Nodes, b: Nodes | None = None, *, one_way: bool = False) -> Fault:
-        """Drops all packets between `a` and `b`, or between `a` and all other nodes."""
+    def partition(
+        self,
+        a: Nodes | None = None,
+        b: Nodes | None = None,
+        *,
+        one_way: bool = False,
+        only: Ports | None = None,
+    ) -> Fault:
+        """Drops the packets between `a` and `b`, or between `a` and all other nodes.
+
+        Under `wrap`, `a` defaults to the tests. `only` limits the partition to some ports.
+        """
         sides = [_join(side) for side in (a, b) if side is not None]
-        argv = [*sides, "--one-way"] if one_way else sorted(sides)
-        return self._cause(["partition", *argv], ["heal", *argv])
+        sides = [*sides, "--one-way"] if one_way else sorted(sides)
+        argv = ["partition", *sides, *_only(only)]
+        return self._cause(argv, [*argv, "--clear"])
 
     def heal(self) -> None:
-        """Ends all partitions."""
+        """Ends all partitions and rejections."""
         self.call("heal")
-        self._faults = {key: argv for key, argv in self._faults.items() if argv[0] != "partition"}
+        self._faults.clear()
 
-    def set(self, source: Nodes, node: Nodes, *, both: bool = False, **fields: str) -> Fault:
+    def set(
+        self,
+        source: Nodes | None = None,
+        node: Nodes | None = None,
+        *,
+        both: bool = False,
+        only: Ports | None = None,
+        **fields: str,
+    ) -> Fault:
         """Changes paths as `longhaul set` does, such as with `delay="+50ms"` or `loss="1%"`.
 
-        Ending the fault restores the values of the lab file and of other changes on these paths.
+        Under `wrap`, the default is both directions. Ending the fault restores the values of the
+        lab file and of other changes on these paths.
         """
-        paths = [_join(source), _join(node), *(["--both"] if both else [])]
+        ends = [_join(end) for end in (source, node) if end is not None]
+        paths = [*ends, *(["--both"] if both else []), *_only(only)]
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
         tag = f"--tag={secrets.randbits(52)}"
         self.call("set", *paths, *options, tag)
@@ -138,17 +162,17 @@ class Lab:
 
     def reject(
         self,
-        node: str,
+        node: str | int,
         port: int | None = None,
         *,
         source: str | None = None,
         drop_open: bool = False,
     ) -> Fault:
-        """Resets the TCP connections to `node`, and refuses new ones.
+        """Resets the TCP connections to a node, or to a port of any server, and refuses new ones.
 
         With `drop_open`, the open connections lose all packets instead, and new ones work.
         """
-        target = node if port is None else f"{node}:{port}"
+        target = str(node) if port is None else f"{node}:{port}"
         argv = ["reject", target, *_option("from", source), *(["--drop-open"] if drop_open else [])]
         return self._cause(argv, [*argv, "--clear"])
 
@@ -320,6 +344,15 @@ class Lab:
 
 def _join(nodes: Nodes) -> str:
     return nodes if isinstance(nodes, str) else ",".join(sorted(nodes))
+
+
+def _only(ports: Ports | None) -> list[str]:
+    if ports is None:
+        return []
+    names = [str(ports)] if isinstance(ports, int | str) else sorted(map(str, ports))
+    if not names:
+        raise LonghaulError("`only` is empty; name a port, or omit it for all ports")
+    return [f"--only={','.join(names)}"]
 
 
 def _option(name: str, values: Iterable[str] | None) -> list[str]:

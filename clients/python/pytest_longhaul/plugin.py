@@ -77,7 +77,7 @@ def _nearest_file(test: Path, root: Path) -> Path:
             break
     raise LonghaulError(
         f"there is no {DEFAULT_FILE} in {test.parent} or above it in pytest's rootdir; "
-        'write one, or name a file with @pytest.mark.lab("FILE")'
+        'write one, name a file with @pytest.mark.lab("FILE"), or run `longhaul wrap -- pytest`'
     )
 
 
@@ -105,7 +105,7 @@ def pytest_check_labs(item: pytest.Item) -> None:
             if opened._holder is None and "faults" not in opened._status():
                 raise LonghaulError(
                     f"lab `{opened.name}` counts no packets for --longhaul-require-traffic; "
-                    "start it with `longhaul ci --lab`"
+                    "start it with `longhaul ci --lab` or `longhaul wrap`"
                 )
 
 

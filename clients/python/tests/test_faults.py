@@ -98,9 +98,18 @@ def test_faults_may_end_before_their_blocks(lab):
         ping(connection)
 
 
-def test_flushed_rejection_is_an_error(lab):
-    with pytest.raises(LonghaulError, match="ended early"), lab.reject("db"):
+def test_rejection_outlasts_a_flushed_firewall(lab):
+    with lab.reject("db"):
         subprocess.run(lab.command("db", "/usr/sbin/nft", "flush", "ruleset"), check=True)
+        assert observe(lab, "app", PATIENCE) == "reset"
+
+
+def test_partitions_of_different_ports_end_separately(lab):
+    with lab.partition("db", only=6379):
+        with lab.partition("db"):
+            assert observe(lab, "app", 0.5) == "silence"
+        assert observe(lab, "app", 0.5) == "silence"
+    assert observe(lab, "app", PATIENCE) == "answer"
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -327,6 +327,21 @@ pub struct NodeStatus {
     pub replay: Option<ReplayProgress>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberStatus>,
+    /// The effects of the rejections in force, and of the most recent ones that have ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rejections: Vec<RejectionTally>,
+}
+
+/// The connections that a rejection has affected on one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RejectionTally {
+    pub key: String,
+    /// The connections that were open at the last `reject` command.
+    pub last_open: u64,
+    /// All connections that were open, and all refused attempts.
+    pub total: u64,
+    /// The reason why `total` may be too low.
+    pub uncounted: Option<String>,
 }
 
 /// Packet counters of the backend (netem or the user-space delay line) since it was set up.

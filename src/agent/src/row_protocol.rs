@@ -33,6 +33,11 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
                 .as_ref()
                 .and_then(|rules| rules.has_port_filters.then_some(10)),
         )
+        .chain(
+            row.rules
+                .as_ref()
+                .and_then(|rules| rules.needs_protocol_11.then_some(11)),
+        )
         .chain(downlink)
         .chain(has_one_sided_port.then_some(6))
         .chain(row.applied.as_deref().map(row_protocol))

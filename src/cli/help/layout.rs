@@ -211,6 +211,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "apply",
             "set",
             "partition",
+            "reject",
             "heal",
             "replay",
             "status",
@@ -218,7 +219,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "watch",
             "clear",
         ],
-        &["reject", "panic"],
+        &["panic"],
     ),
     (
         "Plans and reports",
@@ -245,7 +246,8 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
 ];
 
 /// Options that `-h` shows although `--help` lists them under a heading, as `(command, options)`.
-pub(super) const COMMON: [(&str, &[&str]); 9] = [
+pub(super) const COMMON: [(&str, &[&str]); 10] = [
+    ("set", &["up", "down"]),
     ("replay", &["since"]),
     ("plot", &["since", "until", "path"]),
     ("wrap", &["up", "down"]),

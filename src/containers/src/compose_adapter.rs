@@ -290,8 +290,12 @@ impl TestbedAdapter for ComposeAdapter {
         Ok(())
     }
 
-    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
-        Ok(self.reconciler.as_mut().and_then(Reconciler::evidence))
+    fn evidence(
+        &mut self,
+        testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
+        let reconciler = self.reconciler.as_mut();
+        Ok(reconciler.and_then(|reconciler| reconciler.evidence(testbed)))
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {

@@ -16,7 +16,6 @@ mod network_admission;
 mod port_redirects;
 mod preflight;
 mod project_nodes;
-mod project_rejections;
 mod project_snapshot;
 mod reconciler;
 mod rule_state;

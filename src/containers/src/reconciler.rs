@@ -21,7 +21,6 @@ use super::events::{ContainerAction, EventStreams};
 use super::network_admission::NetworkAdmission;
 use super::port_redirects::PortRedirects;
 use super::project_nodes::ProjectNodes;
-use super::project_rejections::ProjectRejections;
 use super::rule_state::RuleState;
 use super::run_tracker::run_of;
 use longhaul_agent::protocol::{Request, Response};
@@ -88,7 +87,8 @@ pub(super) struct Reconciler {
     /// The delays before the first step of a timeline, and the step of its latest outage.
     original_delays: Option<UnresolvedDelays>,
     outage: Option<usize>,
-    rejections: ProjectRejections,
+    /// The time at which the servers' tallies are due, once there has been a rejection.
+    next_tally: Option<Instant>,
     next_lookup: Instant,
     /// The time of the first failure since the last success, and the number of failures.
     failures: Option<(Instant, u32)>,
@@ -123,7 +123,7 @@ impl Reconciler {
             meter: FaultMeter::default(),
             original_delays: None,
             outage: None,
-            rejections: ProjectRejections::default(),
+            next_tally: None,
             project: project.to_owned(),
             host_region: host_region
                 .filter(|region| *region != NO_REGION)

@@ -57,6 +57,8 @@ pub const SET: &str = "longhaul/set/v1";
 pub const LAB_FORWARD: &str = "longhaul/lab-forward/v1";
 /// Format of `partition --json`.
 pub const PARTITION: &str = "longhaul/partition/v1";
+/// Format of `reject --json`.
+pub const REJECT: &str = "longhaul/reject/v1";
 /// Format of `heal --json`.
 pub const HEAL: &str = "longhaul/heal/v1";
 /// Format of `lab list --json`.

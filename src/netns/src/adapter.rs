@@ -11,7 +11,6 @@ use longhaul_testbed::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, LockOwnerSettings,
     TestbedAdapter, TestbedIdentity, TestbedLock, TestbedSelection,
 };
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
@@ -24,13 +23,6 @@ pub struct LabSelector {
 impl TestbedSelection for LabSelector {
     fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         Ok(find_running(self.name.as_deref())?.into())
-    }
-
-    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
-        Ok(super::connection_rejection::reject(
-            find_running(self.name.as_deref())?,
-            request,
-        )?)
     }
 
     fn keeps_delays(&self) -> bool {
@@ -82,7 +74,10 @@ impl TestbedAdapter for LabAdapter {
         FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
     }
 
-    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+    fn evidence(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
         if !folder(&self.name)?
             .join(super::job_evidence::MARKER)
             .exists()
@@ -94,10 +89,6 @@ impl TestbedAdapter for LabAdapter {
             faults: evidence.faults,
             packets: None,
         }))
-    }
-
-    fn rejections(&self) -> Result<Vec<longhaul_testbed::rejection::RejectRule>, TestbedError> {
-        super::connection_rejection::rejections(&folder(&self.name)?)
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
@@ -113,7 +104,6 @@ impl TestbedAdapter for LabAdapter {
         Ok(AdapterStatus {
             has_failed: !failures.is_empty(),
             kept: failures,
-            rejections: self.rejections()?,
             ..AdapterStatus::default()
         })
     }

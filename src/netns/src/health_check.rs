@@ -10,6 +10,7 @@ use super::client::unexpected;
 use super::control_protocol::{LabRequest, LabResponse};
 use super::job_evidence::LabEvidence;
 use super::program_control::{self, ControlRequest, ProgramStatus, RecoveryState};
+use longhaul_network::intended::FaultCommand;
 use longhaul_testbed::evidence::FaultRecord;
 use longhaul_testbed::port::DelayGap;
 use longhaul_testbed::{Testbed, TestbedError};
@@ -38,6 +39,24 @@ impl fmt::Display for LabProblem {
 impl Lab {
     /// Returns the evidence of a test's lab, or `None` for any other.
     pub(super) fn evidence(&mut self) -> Result<Option<LabEvidence>, TestbedError> {
+        let evidence = self.known_evidence()?;
+        let mut faults = evidence.iter().flat_map(|evidence| &evidence.faults);
+        if !faults.any(|fault| fault.command == FaultCommand::Reject) {
+            return Ok(evidence);
+        }
+
+        // The lab learns the effects of rejections from the statuses that it relays.
+        <dyn Testbed>::statuses(self)?;
+        self.known_evidence()
+    }
+
+    /// Returns the faults of a lab that collects evidence, each with its effect.
+    #[doc(hidden)]
+    pub fn faults(&mut self) -> Result<Vec<FaultRecord>, TestbedError> {
+        Ok(self.evidence()?.unwrap_or_default().faults)
+    }
+
+    fn known_evidence(&mut self) -> Result<Option<LabEvidence>, TestbedError> {
         match self.exchange(LabRequest::Evidence)? {
             LabResponse::Evidence(evidence) => Ok(evidence),
             other => Err(unexpected(other)),

@@ -1,6 +1,5 @@
-//! The evidence that the holder of a test's lab collects: packets by fault, and Unix connections.
+//! The evidence that the holder of a test's or `wrap`'s lab collects: packets by fault, and Unix connections.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -10,19 +9,19 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Lab;
 use super::control_protocol::{LabRequest, LabResponse};
+use super::loopback_counts::LoopbackCounter;
 use super::unix_connections::{ConnectionWatcher, UnixCrossings};
+use super::{Lab, LabOptions, NODE_INTERFACE};
+use longhaul_agent::protocol::RejectionTally;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{Expiry, NameScope, Regions, Rules};
 use longhaul_shaping::Row;
-use longhaul_tc::nftables::{Table, TableFamily, TableLifetime};
+use longhaul_tc::nftables::TableLifetime;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::evidence::{
-    ConnectionTally, FaultMeter, FaultRecord, PacketCounter, WireRecord,
-};
+use longhaul_testbed::evidence::{FaultMeter, FaultRecord, PacketCounter, WireRecord};
 use longhaul_testbed::network_namespace::run_in;
-use longhaul_testbed::rejection::{RejectOutcome, RejectRule};
 
 /// The file in the folder of a lab that collects evidence. Labs of earlier versions cannot be
 /// asked.
@@ -47,16 +46,6 @@ pub(super) enum FaultNotice {
     Step {
         outage: Option<usize>,
     },
-    Rejection {
-        outcome: RejectOutcome,
-        node: NodeIndex,
-        table: String,
-    },
-    /// The table, and with it the counter, is about to be deleted.
-    RejectionEnds {
-        node: NodeIndex,
-        table: String,
-    },
 }
 
 impl FaultNotice {
@@ -65,6 +54,30 @@ impl FaultNotice {
             tracing::debug!("the lab of an earlier version does not count this fault: {message}");
         }
         Ok(())
+    }
+}
+
+/// The evidence that a lab collects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EvidenceScope {
+    UnixSockets,
+    /// The faults and Unix sockets of a test.
+    Test,
+    /// The faults of a wrapped command.
+    Wrapper,
+}
+
+impl EvidenceScope {
+    pub(super) const fn of(options: &LabOptions) -> Option<Self> {
+        if options.is_wrapper {
+            Some(Self::Wrapper)
+        } else if options.is_for_test {
+            Some(Self::Test)
+        } else if options.watches_sockets {
+            Some(Self::UnixSockets)
+        } else {
+            None
+        }
     }
 }
 
@@ -83,9 +96,9 @@ pub(super) struct EvidenceCollector {
     /// The rows before the first step of a timeline, and the step of its latest outage.
     original: Option<Vec<Row>>,
     outage: Option<usize>,
-    /// The rejections in force, by their node and table.
-    rejections: BTreeMap<(NodeIndex, String), (RejectRule, ConnectionTally)>,
-    watcher: ConnectionWatcher,
+    /// Set in the lab of a wrapped command.
+    loopback: Option<LoopbackCounter>,
+    watcher: Option<ConnectionWatcher>,
 }
 
 impl EvidenceCollector {
@@ -93,8 +106,10 @@ impl EvidenceCollector {
         folder: &Path,
         nodes: &[Node],
         networks: &Arc<[OwnedFd]>,
-        counts_packets: bool,
+        scope: EvidenceScope,
     ) -> io::Result<Self> {
+        let counts_packets = scope != EvidenceScope::UnixSockets;
+        let is_wrapper = scope == EvidenceScope::Wrapper;
         if counts_packets {
             std::fs::File::create(folder.join(MARKER))?;
         }
@@ -108,8 +123,12 @@ impl EvidenceCollector {
             meter: FaultMeter::default(),
             original: None,
             outage: None,
-            rejections: BTreeMap::new(),
-            watcher: ConnectionWatcher::start(folder, nodes, networks)?,
+            loopback: is_wrapper
+                .then(|| LoopbackCounter::new(folder))
+                .transpose()?,
+            watcher: (!is_wrapper)
+                .then(|| ConnectionWatcher::start(folder, nodes, networks))
+                .transpose()?,
         })
     }
 
@@ -123,6 +142,17 @@ impl EvidenceCollector {
                 .unwrap_or_default();
             self.has_new_rows = true;
         }
+    }
+
+    /// Takes the effects of rejections from a response with the status of `node`.
+    pub(super) fn observe_response(&mut self, node: NodeIndex, response: &Value) {
+        let Some(tallies) = response["status"].get("rejections") else {
+            return;
+        };
+        let tallies: Option<Vec<RejectionTally>> = longhaul_core::json::from_value(tallies.clone())
+            .or_log("cannot read the effects of the rejections");
+        self.meter
+            .count_rejections(node, &tallies.unwrap_or_default());
     }
 
     pub(super) fn time_to_expiry(&self) -> Option<Duration> {
@@ -156,17 +186,27 @@ impl EvidenceCollector {
             return;
         }
         self.collect();
+        let is_wrapper = self.loopback.is_some();
         self.meter
             .switch(self.scope.nodes.iter().enumerate(), &faults, |node| {
                 run_in(&self.networks[node], || {
-                    PacketCounter::on_node(TableLifetime::WithNamespace)
+                    if is_wrapper {
+                        PacketCounter::on_interface(NODE_INTERFACE)
+                    } else {
+                        PacketCounter::on_node(TableLifetime::WithNamespace)
+                    }
                 })
             });
     }
 
     fn collect(&mut self) {
-        let networks = &self.networks[..self.rows.len()];
-        self.meter.collect_in_lab(networks);
+        let Some(loopback) = &mut self.loopback else {
+            let networks = &self.networks[..self.rows.len()];
+            return self.meter.collect_in_lab(networks);
+        };
+        // All other hosts are behind the node `server`.
+        self.meter.collect(|_| vec![1]);
+        loopback.collect(&mut self.meter);
     }
 
     /// Takes note of a fault that the rows do not show.
@@ -177,48 +217,19 @@ impl EvidenceCollector {
                 self.original.get_or_insert_with(|| self.rows.clone());
                 self.outage = outage;
             }
-            FaultNotice::Rejection {
-                outcome,
-                node,
-                table,
-            } => {
-                let rejection = self
-                    .rejections
-                    .entry((node, table))
-                    .or_insert_with(|| (outcome.rule, ConnectionTally::default()));
-                rejection.1.open += outcome.connections;
-                self.count_rejections();
-            }
-            FaultNotice::RejectionEnds { node, table } => {
-                self.count_rejections();
-                self.rejections.remove(&(node, table));
-                self.count_rejections();
-            }
         }
-    }
-
-    fn count_rejections(&mut self) {
-        let mut active = Vec::new();
-        for ((node, name), (rule, tally)) in &mut self.rejections {
-            let table = match self.networks.get(*node) {
-                Some(network) => run_in(network, || Table::open(TableFamily::Inet, name)),
-                None => Err(io::ErrorKind::NotFound.into()),
-            };
-            if let Err(error) = &table {
-                tally.uncounted = Some(error.to_string());
-            }
-            active.push(tally.record(rule, table.iter().map(|table| (0, table))));
-        }
-        self.meter.switch_rejections(active);
     }
 
     pub(super) fn report(&mut self) -> LabEvidence {
         self.commit();
-        self.count_rejections();
         self.collect();
         LabEvidence {
             faults: self.meter.evidence().faults,
-            crossings: self.watcher.crossings(),
+            crossings: self
+                .watcher
+                .as_mut()
+                .map(|watcher| watcher.crossings())
+                .unwrap_or_default(),
         }
     }
 }

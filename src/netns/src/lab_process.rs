@@ -24,7 +24,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, setsid};
 
 use super::control_protocol::{LabConfig, LabInfo, StartResult};
-use super::job_evidence::EvidenceCollector;
+use super::job_evidence::{EvidenceCollector, EvidenceScope};
 use super::name_mounts::NameMounts;
 use super::namespaces::{explain, fork_child, isolate, lab_namespaces, mount_system, refused};
 use super::registry::{LabFolderWatcher, RegistryEntry};
@@ -318,9 +318,8 @@ impl InnerLabProcess<'_> {
         let client = client
             .try_clone()
             .map_err(system("cannot duplicate the client's socket"))?;
-        let is_for_test = self.config.options.is_for_test;
-        let evidence = (is_for_test || self.config.options.watches_sockets)
-            .then(|| EvidenceCollector::start(self.folder, nodes, &networks, is_for_test));
+        let evidence = EvidenceScope::of(&self.config.options)
+            .map(|scope| EvidenceCollector::start(self.folder, nodes, &networks, scope));
         let evidence = evidence
             .transpose()
             .map_err(system("cannot watch the lab's traffic"))?;

@@ -10,9 +10,10 @@ use super::lab_process::raise_file_limit;
 use super::socket_relay::{self, RelayError, RelayLoop, TargetChoice, TcpRoute};
 use super::wrapper_lab::is_wrapper_lab;
 use super::{Lab, enter_user};
+use longhaul_tc::namespaces::own_addresses;
 use longhaul_tc::tcp_sockets::TcpSockets;
 use longhaul_testbed::error::system;
-use longhaul_testbed::network_namespace::{NodeNamespaces, own_addresses, run_in};
+use longhaul_testbed::network_namespace::{NodeNamespaces, run_in};
 use longhaul_testbed::port::{ConnectedTestbed, mismatch};
 use longhaul_testbed::{Reachability, Testbed, TestbedError};
 

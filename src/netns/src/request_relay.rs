@@ -336,6 +336,9 @@ impl<'a> RequestRelay<'a> {
             };
             self.gap_log
                 .observe(&self.info.nodes[node].name, &line.response);
+            if let Some(evidence) = &mut self.evidence {
+                evidence.observe_response(node, &line.response);
+            }
             if let Some(PendingRequest { client, id, .. }) = self.pending.remove(&line.id) {
                 let ResponseMessage { response, log, .. } = line;
                 let tell = LabResponse::Relayed { response };

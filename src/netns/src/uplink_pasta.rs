@@ -11,6 +11,7 @@ use nix::unistd::{Pid, pause};
 
 use super::gateway::{OUTSIDE, default_router};
 use super::lab_process::die_with;
+use super::large_datagrams::OUTSIDE_MTU;
 use super::namespaces::{enter_network, enter_user, fork_child};
 use super::uplink_error::UplinkError;
 use longhaul_agent::process_control::{ProcessHandle, leave_starter};
@@ -66,8 +67,8 @@ pub(super) fn start(gateway: &NodeNamespaces) -> Result<Child, UplinkError> {
 /// Returns the warning for a gateway whose TCP is left to `pasta`.
 pub fn no_relay_warning(error: &io::Error) -> String {
     format!(
-        "cannot relay TCP to other hosts: {error}; limited downloads may be too slow, and closed \
-         ports may time out; run `modprobe -a nfnetlink_log nft_log nft_nat`"
+        "cannot relay to other hosts: {error}; limited downloads may be too slow, closed ports may \
+         time out, and large datagrams may be cut; run `modprobe -a nfnetlink_log nft_log nft_nat`"
     )
 }
 
@@ -78,6 +79,7 @@ fn spawn(gateway: &NodeNamespaces, anchor: Pid, errors: &fs::File) -> io::Result
         .args(["--ns-ifname", OUTSIDE])
         // Forward no ports in either direction.
         .args(["-t", "none", "-u", "none", "-T", "none", "-U", "none"])
+        .args(["--mtu", &OUTSIDE_MTU.to_string()])
         .arg("--no-map-gw")
         // By default the gateway gets the machine's address, which hides the machine's servers.
         .args(["-a", "198.19.255.254", "-n", "30", "-g"])

@@ -47,7 +47,7 @@ pub use bpf::BpfError;
 pub use error::TcError;
 pub use fake::FakeTc;
 #[doc(hidden)]
-pub use kernel::{CentralLine, divert_loopback};
+pub use kernel::{CentralLine, discard_fragments, divert_loopback};
 pub use kernel::{
     DEVICE, InterimLine, KernelTc, RemovalReport, TrafficCounters, beside_others, examine,
     examine_for_line, filter_caveats, follow_hardware_address, is_up, remove_all, sweep, tidy,

@@ -73,6 +73,12 @@ impl TcpSockets {
         self.list(CONNECTED)
     }
 
+    /// Returns `true` if a UDP socket has received a datagram that its program has not read.
+    pub fn has_unread_datagrams(&self) -> io::Result<bool> {
+        let sockets = self.list_of(TransportProtocol::Udp, u32::MAX)?;
+        Ok(sockets.iter().any(|socket| socket.unread > 0))
+    }
+
     /// Returns `true` if a socket accepts TCP connections or UDP datagrams from `client` at
     /// `server`, if they arrive on the loopback interface.
     pub fn has_server(
@@ -127,9 +133,15 @@ impl TcpSockets {
     }
 
     fn list(&self, states: u32) -> io::Result<Vec<TcpSocket>> {
+        self.list_of(TransportProtocol::Tcp, states)
+    }
+
+    fn list_of(&self, protocol: TransportProtocol, states: u32) -> io::Result<Vec<TcpSocket>> {
         let mut sockets = Vec::new();
         for family in [IPV4, IPV6] {
-            let request = raw_socket::message(LIST, DUMP, &query(family, states, &[0; 48]));
+            let mut body = query(family, states, &[0; 48]);
+            body[1] = protocol.number();
+            let request = raw_socket::message(LIST, DUMP, &body);
             sockets.extend(
                 self.0
                     .exchange(&request)?

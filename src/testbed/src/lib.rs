@@ -47,7 +47,6 @@ pub mod reachability;
 mod reachable_nodes;
 pub mod real_delays;
 pub mod reconcile;
-pub mod rejection;
 mod replay;
 pub mod request_timeouts;
 pub mod rule_changes;

@@ -1,13 +1,10 @@
 //! Runs code in another network namespace.
 
-use std::collections::BTreeSet;
 use std::fs::File;
-use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::os::fd::OwnedFd;
 use std::{io, panic, thread};
 
-use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns};
 
 pub fn open(pid: u32) -> io::Result<File> {
@@ -28,16 +25,6 @@ pub fn run_in<T: Send>(
             .join()
             .unwrap_or_else(|cause| panic::resume_unwind(cause))
     })
-}
-
-/// Returns the addresses of the calling thread's namespace.
-pub fn own_addresses() -> io::Result<BTreeSet<IpAddr>> {
-    let addresses = getifaddrs()?.filter_map(|interface| {
-        let address = interface.address?;
-        let ipv4 = address.as_sockaddr_in().map(|address| address.ip().into());
-        ipv4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
-    });
-    Ok(addresses.collect())
 }
 
 pub struct NodeNamespaces {

@@ -158,7 +158,8 @@ impl Cluster {
     }
 }
 
-fn timed_partition_ends(cluster: &Cluster, subject: &impl Mesh) {
+/// `is_rejecting` tells whether the second node refuses connections to port 7000.
+fn timed_rules_end(cluster: &Cluster, subject: &impl Mesh, is_rejecting: impl Fn() -> bool) {
     let run = |command: &str| {
         cluster
             .longhaul(&format!("{command} {}", subject.options()))
@@ -190,6 +191,12 @@ fn timed_partition_ends(cluster: &Cluster, subject: &impl Mesh) {
     // The objects still contain the partition, which a later change must not bring back.
     run(&format!("set {sides} --delay +30ms"));
     assert!((70.0..2000.0).contains(&round_trip()));
+
+    let server = subject.entries()[1];
+    run(&format!("reject {server}:7000"));
+    assert!(is_rejecting());
+    run("heal");
+    assert!(!is_rejecting());
     run("clear");
 }
 
@@ -211,7 +218,10 @@ fn nodes_and_pods_satisfy_contract() {
     let mut nodes = Nodes(&cluster, TempDir::new().unwrap());
     contract::check(&mut nodes);
     sequences::check(&mut nodes, Hold::Detached, &[], 1);
-    timed_partition_ends(&cluster, &nodes);
+    timed_rules_end(&cluster, &nodes, || {
+        let rules = cluster.on("n2", "nft list ruleset").stdout;
+        rules.contains("longhaul-reject")
+    });
 
     cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
     cluster
@@ -221,6 +231,13 @@ fn nodes_and_pods_satisfy_contract() {
     let mut pods = Pods(&cluster, folder);
     contract::check(&mut pods);
     sequences::check(&mut pods, Hold::Detached, &[Step::Restart], 1);
-    timed_partition_ends(&cluster, &pods);
+    cluster.kubectl_in("us-0", "httpd -p 7000");
+    let server = cluster.field("pod us-0", ".status.podIP");
+    timed_rules_end(&cluster, &pods, || {
+        let mut client = Command::new(cluster.state.join("kubectl"));
+        client.args(["exec", "eu-0", "--", "busybox", "nc", &server, "7000"]);
+        let output = client.stdin(Stdio::null()).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("refused")
+    });
     shared::check(&cluster, &matrix);
 }

@@ -54,6 +54,15 @@ pub(crate) enum NodeError {
         "only the nodes of a lab can share links; add --unshared to emulate each path separately"
     )]
     NoCentralLine,
+    #[error(
+        "cannot change the node's firewall: {0}; `reject` needs a kernel with nf_tables and \
+         nft_reject_inet, and outside a lab Linux 5.12"
+    )]
+    Firewall(std::io::Error),
+    #[error(
+        "cannot reset the open connections: {0}; this needs a kernel with CONFIG_INET_DIAG_DESTROY"
+    )]
+    Reset(std::io::Error),
 }
 
 impl From<NodeError> for RequestFailure {

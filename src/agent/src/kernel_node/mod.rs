@@ -4,6 +4,8 @@ mod backend_selection;
 mod error;
 mod interface;
 mod node_interfaces;
+mod rejected_traffic;
+mod rejections;
 mod rule_timer;
 
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,6 +16,8 @@ use nix::time::ClockId;
 use self::error::NodeError;
 use self::node_interfaces::NodeInterfaces;
 pub(crate) use self::node_interfaces::links;
+use self::rejected_traffic::NodeSurroundings;
+use self::rejections::Rejections;
 pub(crate) use self::rule_timer::RuleTimer;
 use self::rule_timer::Uptime;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
@@ -59,6 +63,7 @@ pub(crate) struct KernelNode {
     kernel: Arc<Mutex<NodeInterfaces>>,
     replay: Replay,
     timer: RuleTimer,
+    rejections: Rejections,
     /// True if the status reports an interface that is down as a deviation from the desired state.
     /// False under the agent's daemon, which would try to repair it although only an administrator
     /// can.
@@ -90,6 +95,7 @@ impl KernelNode {
             kernel: Arc::new(Mutex::new(NodeInterfaces::new(interface, abilities))),
             replay: Replay::default(),
             timer: RuleTimer::default(),
+            rejections: Rejections::default(),
             expects_link: false,
         }
     }
@@ -119,7 +125,7 @@ impl KernelNode {
 
     fn accept_timeline(&mut self, order: ReplayRequest) -> Result<Response, NodeError> {
         let response = self.kernel().accept(&order)?;
-        self.timer = self.timer_for(order.rules()?);
+        self.adopt(self.timer_for(order.rules()?))?;
         self.replay.accept(order);
         Ok(response)
     }
@@ -127,6 +133,20 @@ impl KernelNode {
     fn timer_for(&self, rules: Option<NodeRules>) -> RuleTimer {
         self.timer
             .with_rules(rules, sender_time(&self.kernel().settings), uptime())
+    }
+
+    /// Takes over new rules, and enforces their rejections.
+    fn adopt(&mut self, timer: RuleTimer) -> Result<(), NodeError> {
+        let wanted = timer.rules.as_ref().map(NodeRules::rejections);
+        self.timer = timer;
+
+        let kernel = lock(&self.kernel);
+        let surroundings = NodeSurroundings {
+            link: kernel.link(),
+            control: &kernel.settings.control,
+        };
+        self.rejections
+            .switch(wanted.unwrap_or_default(), surroundings)
     }
 
     /// Applies `row`, and ends any replay.
@@ -148,7 +168,11 @@ impl KernelNode {
         Ok(applied)
     }
 
-    fn advance_timer(&mut self) -> Result<(), NodeError> {
+    fn advance_timer(&mut self) -> Result<(), RequestFailure> {
+        if self.timer.has_network_ended(uptime()) {
+            return self.end_network().map(drop);
+        }
+
         let phase = self.replay.state(u64::MAX).phase;
         let mut kernel = lock(&self.kernel);
         let (row, backend) = kernel.applied().unwrap_or_default();
@@ -161,8 +185,8 @@ impl KernelNode {
                 _ => kernel.apply(&rules.on(&row), backend)?,
             };
         }
-        self.timer = timer;
-        Ok(())
+        drop(kernel);
+        Ok(self.adopt(timer)?)
     }
 }
 
@@ -192,7 +216,7 @@ impl NodeControl for KernelNode {
             }
             _ => self.apply_fixed(row, backend)?,
         };
-        self.timer = timer;
+        self.adopt(timer)?;
         Ok(applied)
     }
 
@@ -232,7 +256,7 @@ impl NodeControl for KernelNode {
             && let Err(error) = self.advance_timer()
         {
             // `status` reports the rule as overdue until an attempt succeeds.
-            tracing::warn!("cannot end a rule: {error}");
+            tracing::warn!("cannot end a rule: {}", error.message);
             return Some(MAX_WAIT);
         }
         Some(self.timer.next()?.saturating_sub(uptime()).min(MAX_WAIT))
@@ -240,16 +264,19 @@ impl NodeControl for KernelNode {
 
     fn clear(&mut self) -> Result<usize, RequestFailure> {
         self.replay.forget();
-        self.timer = RuleTimer::default();
+        let rejections = self.rejections.len();
+        self.adopt(RuleTimer::default())?;
         let operations = self.kernel().clear(!self.expects_link)?;
-        Ok(operations)
+        Ok(operations + rejections)
     }
 
     fn status(&mut self) -> Result<NodeStatus, RequestFailure> {
         let replay = self.replay.progress();
+        let rejections = self.rejections.tallies();
         let mut kernel = self.kernel();
         let mut status = NodeStatus {
             replay,
+            rejections,
             ..kernel.status()?
         };
         status.lateness = status.lateness + tc::line::lateness_of_ended_lines();
@@ -292,17 +319,15 @@ impl NodeControl for KernelNode {
         self.kernel().end_replay();
         // A replay that never started leaves the earlier row, with its rules.
         let (row, _) = self.kernel().applied().unwrap_or_default();
-        self.timer = self.timer_for(
-            NodeRules::read_any(&row)
-                .or_log("cannot read the rules")
-                .flatten(),
-        );
+        let rules = NodeRules::read_any(&row).or_log("cannot read the rules");
+        self.adopt(self.timer_for(rules.flatten()))
+            .or_log("cannot restore the rejections");
     }
 
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure> {
         self.replay.stop();
         self.kernel().take_up(&taken)?;
-        self.timer = self.timer_for(taken.order.rules().map_err(NodeError::Rules)?);
+        self.adopt(self.timer_for(taken.order.rules().map_err(NodeError::Rules)?))?;
         self.replay.take_up(Arc::clone(&self.kernel), taken)?;
         Ok(self.replay.state(0))
     }

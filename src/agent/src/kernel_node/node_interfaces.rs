@@ -79,6 +79,10 @@ impl NodeInterfaces {
         }
     }
 
+    pub(super) fn link(&self) -> Option<&LabLink> {
+        self.all.first()?.link.as_ref()
+    }
+
     pub(super) fn abilities(&mut self) -> KernelCapabilities {
         match self.all.first_mut() {
             Some(first) => first.abilities(),

@@ -54,6 +54,12 @@ impl RuleTimer {
         self.ends.values().max().copied()
     }
 
+    pub(crate) fn has_network_ended(&self, now: Uptime) -> bool {
+        let end = self.rules.as_ref().and_then(|own| own.rules.network_end());
+        end.and_then(|end| self.ends.get(&end))
+            .is_some_and(|time| *time <= now)
+    }
+
     /// Ends the rules on top of `row` that are due. If any was, returns those that remain.
     pub(crate) fn advance(&mut self, now: Uptime, row: &Row) -> Option<&NodeRules> {
         self.next().filter(|next| *next <= now)?;

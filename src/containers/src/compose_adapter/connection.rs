@@ -10,7 +10,6 @@ use longhaul_sessions::{RemoteShell, sweep_hosts};
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
 };
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 impl TestbedSelection for ComposeSelector {
@@ -59,11 +58,6 @@ impl TestbedSelection for ComposeSelector {
             .filter(Client::has_own_state)
             .map(|holder| holder.into_target(self))
             .transpose()
-    }
-
-    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
-        let holder = Client::connect(&self.name).ok_or_else(|| format!("no command keeps delays on project `{}`; run `longhaul apply --compose …` first, or use `longhaul ci`", self.name))?;
-        holder.reject(request)
     }
 
     fn kept_without_nodes(&self) -> Result<Option<OperationReport>, TestbedError> {

@@ -22,7 +22,6 @@ use longhaul_testbed::port::{
     AdapterStatus, ConnectedTestbed, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
     UnresolvedDelays, fit_members, mismatch,
 };
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Reachability, Testbed, TestbedError};
 
 #[derive(Clone)]
@@ -47,16 +46,12 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
 }
     }
 
-    pub(crate) fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
-        match self.call(&ControlRequest::Reject(request.clone()))? {
-            ControlReply::Rejected(outcome) => Ok(outcome),
-            _ => Err(unexpected()),
-        }
-    }
-
     /// Returns `true` if the holder has state that the containers' agents lack.
     pub(crate) fn has_own_state(&self) -> bool {
-        matches!(self.call(&ControlRequest::Evidence), Ok(ControlReply::Evidence(evidence, rejections)) if evidence.is_some() || !rejections.is_empty())
+        matches!(
+            self.call(&ControlRequest::Evidence),
+            Ok(ControlReply::Evidence(Some(_)))
+        )
     }
 
     pub(crate) fn into_target(
@@ -205,10 +200,6 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
-    fn rejections(&self) -> Result<Vec<longhaul_testbed::rejection::RejectRule>, TestbedError> {
-        Ok(self.survey()?.rejections)
-    }
-
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         match self.client.call(&ControlRequest::Survey)? {
             ControlReply::Survey(survey) => Ok(survey),
@@ -216,9 +207,12 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
-    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+    fn evidence(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
         match self.client.call(&ControlRequest::Evidence)? {
-            ControlReply::Evidence(evidence, _) => Ok(evidence),
+            ControlReply::Evidence(evidence) => Ok(evidence),
             _ => Err(unexpected()),
         }
     }

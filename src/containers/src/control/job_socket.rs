@@ -14,7 +14,6 @@ use tempfile::TempDir;
 use super::Client;
 use crate::ComposeSelector;
 use longhaul_testbed::port::{CleanupReport, ConnectPurpose, ConnectedTestbed, TestbedSelection};
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// The path at which a container mounts the socket.
@@ -88,10 +87,6 @@ impl TestbedSelection for MountedJob {
 
     fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
         self.connect(ConnectPurpose::Change).map(Some)
-    }
-
-    fn reject(&self, request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
-        Client::connect_mounted()?.reject(request)
     }
 
     fn sweep(&self, _dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {

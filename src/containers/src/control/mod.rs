@@ -29,7 +29,6 @@ use longhaul_sessions::inventory::Inventory;
 use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::AdapterStatus;
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use longhaul_testbed::runtime_folder::roots;
 use longhaul_testbed::{NodeResponses, Reachability};
 
@@ -41,7 +40,6 @@ pub(super) enum ControlRequest {
     Describe,
     Rules,
     Change(Box<ChangeRequest>),
-    Reject(RejectRequest),
     Survey,
     Evidence,
     /// Replaces the delay table and drops the rules, after an `apply` by the test of `ci`.
@@ -66,10 +64,9 @@ pub(super) struct ChangeRequest {
 pub(super) enum ControlReply {
     Description(ProjectDescription),
     Rules(Rules),
-    Rejected(RejectOutcome),
     Survey(AdapterStatus),
     /// The state that only the holder knows.
-    Evidence(Option<TrafficEvidence>, Vec<RejectRule>),
+    Evidence(Option<TrafficEvidence>),
     Changed {
         nodes: Vec<Node>,
         paths: Vec<(NodeIndex, NodeIndex)>,

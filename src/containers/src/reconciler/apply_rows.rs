@@ -107,7 +107,7 @@ impl Reconciler {
                 baseline,
                 ..connected
             });
-        failure = failure.or(self.update_faults().err().map(|error| error.to_string()));
+        self.update_faults();
         // The other nodes have their rows, so the connection is used despite the failure.
         events.extend(failure.map(|why| {
             gap(

@@ -32,6 +32,7 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        self.follow_rejections(&mut **testbed);
         self.expire_rules(&mut **testbed);
         let mut events = self.follow_members(testbed, is_final)?;
         if self.connections.is_none() {
@@ -60,27 +61,11 @@ impl Reconciler {
         match control_request {
             ControlRequest::Describe => self.describe(&**testbed).map(ControlReply::Description),
             ControlRequest::Rules => self.rules(&mut **testbed).map(ControlReply::Rules),
-            ControlRequest::Evidence => Ok(ControlReply::Evidence(
-                self.evidence(),
-                self.rejections.list(),
-            )),
+            ControlRequest::Evidence => Ok(ControlReply::Evidence(self.evidence(&mut **testbed))),
             ControlRequest::Survey => {
-                let mut survey = survey(
-                    &self.project,
-                    &self.project_nodes().cloned().unwrap_or_default(),
-                    true,
-                )?;
-                survey.rejections = self.rejections.list();
-                Ok(ControlReply::Survey(survey))
+                let nodes = self.project_nodes().cloned().unwrap_or_default();
+                survey(&self.project, &nodes, true).map(ControlReply::Survey)
             }
-            ControlRequest::Reject(request) => self
-                .reject(&request)
-                .or_else(|_| {
-                    // The request may name a container that has only just started.
-                    self.reconcile(testbed, events)?;
-                    self.reject(&request)
-                })
-                .map(ControlReply::Rejected),
             ControlRequest::Change(call) => {
                 let outcome = self.change_current_members(&call, testbed, events)?;
                 Ok(ControlReply::Changed {
@@ -199,7 +184,10 @@ impl Reconciler {
         self.rule_state.rules.clone_from(&outcome.rules);
         self.admission
             .cut(connections, outcome.rows.iter().map(|(_, after)| after))?;
-        self.update_faults()?;
+        self.update_faults();
+        if self.rule_state.rules.has_rejections() {
+            self.count_rejections(testbed);
+        }
         Ok(outcome)
     }
 }

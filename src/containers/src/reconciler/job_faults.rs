@@ -1,17 +1,19 @@
-//! Keeps the rejections and the counters of faults in step with the containers and the rules.
+//! Keeps the counters of faults in step with the containers and the rules.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use super::Reconciler;
-use crate::project_rejections::ProjectView;
 use longhaul_core::log::OrLog;
 use longhaul_tc::nftables::TableLifetime;
 use longhaul_testbed::evidence::{PacketCounter, TrafficEvidence};
-use longhaul_testbed::rejection::{RejectOutcome, RejectRequest};
-use longhaul_testbed::{TestbedError, network_namespace};
+use longhaul_testbed::{Testbed, network_namespace};
 
 /// The ID of this machine's counter. Those of containers are their init PIDs.
 const MACHINE: usize = 0;
+
+/// Interval at which the effects of rejections are read, as they vanish with their server.
+const TALLY_INTERVAL: Duration = Duration::from_millis(250);
 
 fn start_counter(id: usize) -> io::Result<PacketCounter> {
     if id == MACHINE {
@@ -24,10 +26,12 @@ fn start_counter(id: usize) -> io::Result<PacketCounter> {
 }
 
 impl Reconciler {
-    pub(crate) fn evidence(&mut self) -> Option<TrafficEvidence> {
+    pub(crate) fn evidence(&mut self, testbed: &mut dyn Testbed) -> Option<TrafficEvidence> {
         self.job.as_ref()?;
         self.meter.collect(|_| Vec::new());
-        self.count_rejections();
+        if self.next_tally.is_some() {
+            self.count_rejections(testbed);
+        }
         Some(self.meter.evidence())
     }
 
@@ -37,67 +41,56 @@ impl Reconciler {
         self.outage = outage;
     }
 
-    fn count_rejections(&mut self) {
-        if self.job.is_some() {
-            self.meter.switch_rejections(self.rejections.records());
+    pub(super) fn follow_rejections(&mut self, testbed: &mut dyn Testbed) {
+        if self.next_tally.is_some_and(|due| due <= Instant::now()) {
+            self.count_rejections(testbed);
+        }
+    }
+
+    pub(super) fn count_rejections(&mut self, testbed: &mut dyn Testbed) {
+        let (Some(_), Some(connections)) = (&self.job, &self.connections) else {
+            return;
+        };
+        let is_rejecting = self.rule_state.rules.has_rejections();
+        self.next_tally = is_rejecting.then(|| Instant::now() + TALLY_INTERVAL);
+
+        let statuses = testbed
+            .statuses()
+            .or_log("cannot count the rejected connections");
+        let nodes = &connections.project_nodes.nodes;
+        for (node, status) in nodes.iter().zip(statuses.unwrap_or_default()) {
+            if let (Some(pid), Ok(status)) = (node.container.pid, status) {
+                self.meter
+                    .count_rejections(pid as usize, &status.rejections);
+            }
         }
     }
 
     /// Takes note of a change of the nodes or the rules. Call it before new containers are
     /// admitted.
-    pub(super) fn update_faults(&mut self) -> Result<(), TestbedError> {
-        self.count_rejections();
-        let Some(connections) = &self.connections else {
-            return Ok(());
+    pub(super) fn update_faults(&mut self) {
+        let (Some(_), Some(connections)) = (&self.job, &self.connections) else {
+            return;
         };
         let project_nodes = &connections.project_nodes;
         let scope = &self.rule_state.scope(project_nodes, &connections.nodes);
         let rules = &self.rule_state.rules;
-        if self.job.is_some() {
-            let pids = project_nodes
-                .nodes
-                .iter()
-                .filter_map(|resident| resident.container.pid);
-            let ids = pids.map(|pid| pid as usize).chain([MACHINE]);
-            self.meter.collect(|_| Vec::new());
-            let rows = &connections.baseline;
-            let mut faults = rules.active_faults(scope, rows);
-            if let Some(delays) = &self.original_delays
-                && let Some(original) = Self::baseline(delays, connections)
-                    .or_log("cannot compare the timeline's step with the original delays")
-            {
-                faults.extend(rules.timeline_faults(scope, &original, rows, self.outage));
-            }
-            self.meter
-                .switch(ids.zip(&scope.nodes), &faults, start_counter);
-        }
-        Ok(self.rejections.update(ProjectView {
-            project_nodes,
-            scope,
-            rules,
-        })?)
-    }
+        let pids = project_nodes
+            .nodes
+            .iter()
+            .filter_map(|resident| resident.container.pid);
+        let ids = pids.map(|pid| pid as usize).chain([MACHINE]);
+        self.meter.collect(|_| Vec::new());
 
-    pub(super) fn reject(
-        &mut self,
-        request: &RejectRequest,
-    ) -> Result<RejectOutcome, TestbedError> {
-        self.count_rejections();
-        let connections = self
-            .connections
-            .as_ref()
-            .ok_or_else(|| "the project has not started yet".to_owned())?;
-        let project_nodes = &connections.project_nodes;
-        let scope = &self.rule_state.scope(project_nodes, &connections.nodes);
-        let outcome = self.rejections.request(
-            request,
-            ProjectView {
-                project_nodes,
-                scope,
-                rules: &self.rule_state.rules,
-            },
-        );
-        self.count_rejections();
-        Ok(outcome?)
+        let rows = &connections.baseline;
+        let mut faults = rules.active_faults(scope, rows);
+        if let Some(delays) = &self.original_delays
+            && let Some(original) = Self::baseline(delays, connections)
+                .or_log("cannot compare the timeline's step with the original delays")
+        {
+            faults.extend(rules.timeline_faults(scope, &original, rows, self.outage));
+        }
+        self.meter
+            .switch(ids.zip(&scope.nodes), &faults, start_counter);
     }
 }

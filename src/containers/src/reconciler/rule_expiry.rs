@@ -74,6 +74,6 @@ impl Reconciler {
         self.admission
             .cut(connections, &rows)
             .or_log("cannot update the cuts");
-        self.update_faults().or_log("cannot update the faults");
+        self.update_faults();
     }
 }

@@ -8,6 +8,7 @@
 //! ```
 
 mod bypass;
+mod drain;
 mod other_hosts;
 mod recording;
 mod relay;
@@ -19,19 +20,20 @@ mod summary;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, PipeWriter};
+use std::io::{self, PipeWriter, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::panic;
 use std::process::{Command, ExitStatus};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::{getegid, geteuid};
 
 use self::bypass::Bypass;
+use self::drain::{Drained, LabSockets};
 use self::other_hosts::{OtherHosts, ipv6_warning};
 use self::recording::Recording;
 use self::relay::Relays;
@@ -42,7 +44,6 @@ use self::ssh_config::SshConfigCopies;
 pub use self::startup::{Reach, start_lab};
 pub use self::summary::WrapSummary;
 use longhaul_agent::lab_link;
-use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::child::Child;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_netns::addressing::hardware_address;
@@ -52,14 +53,13 @@ use longhaul_netns::lab_process::raise_file_limit;
 use longhaul_netns::masquerade::masquerade;
 use longhaul_netns::socket_relay::lock;
 use longhaul_netns::wrapper_lab::{CLIENT, SERVER};
-use longhaul_netns::{Lab, NODE_INTERFACE, addressing, enter_network, enter_user};
-use longhaul_network::intended::Rules;
+use longhaul_netns::{Lab, NODE_INTERFACE, addressing, enter_network, enter_user, loopback_counts};
 use longhaul_tc::line::loopback::{BridgeActivity, BridgeEnd, LoopbackBridge, source_address};
 use longhaul_tc::namespaces::enter_user_namespace;
 use longhaul_tc::nftables::{Hook, Rule, TableEdit, TableLifetime};
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::error::system;
-use longhaul_testbed::{Testbed, TestbedError};
 
 /// Settings under `/proc/sys/net/ipv4`, which a new namespace inherits from the machine. Loopback
 /// addresses must be accepted from `lo` alone, also for connected UDP sockets.
@@ -84,11 +84,7 @@ const ROUTER_SYSCTLS: [(&str, u8); 3] = [
 
 /// Time for which a server must have listened in vain before it is reported.
 const UNVISITED_TIME: Duration = Duration::from_secs(1);
-/// Maximum wait for the data that a command has left on its way.
-const MAX_DRAIN: Duration = Duration::from_secs(30);
-const SILENT_DRAIN: Duration = Duration::from_secs(2);
-const DRAIN_POLL: Duration = Duration::from_millis(5);
-const NO_CONNECTIONS: &str = "cannot list the connections to other hosts";
+const BRIDGE_POLL: Duration = Duration::from_micros(200);
 
 /// Returns the two nodes.
 pub fn nodes() -> Vec<Node> {
@@ -122,7 +118,9 @@ pub struct WrappedNetwork {
     recording: Option<Recording>,
     relays: Relays,
     activity: Arc<Mutex<BridgeActivity>>,
-    stop: PipeWriter,
+    sockets: LabSockets,
+    /// Wakes the bridge, and stops it when it is closed.
+    control: PipeWriter,
     bridge: JoinHandle<Result<(), TestbedError>>,
 }
 
@@ -161,22 +159,30 @@ impl WrappedNetwork {
         let near = near?;
         let (far, bypass) = far?;
         let (relays, mut locator) = Relays::start(&client.net, &server.net, &published)?;
+        let gateway = gateway.as_ref().map(|gateway| &gateway.net);
         let other_hosts = gateway
-            .map(|gateway| OtherHosts::connect(&client.net, &gateway.net, &locator))
+            .map(|gateway| OtherHosts::connect(gateway, &locator))
             .transpose()
-            .map_err(system(NO_CONNECTIONS))?;
+            .map_err(system("cannot read the gateway's routes"))?;
+        let ports = published.iter().map(|published| published.port).collect();
+        let sockets = LabSockets::open([&client.net, &server.net], gateway, ports)?;
         let recording = capture
             .map(|file| Recording::start(lab, file))
             .transpose()?;
-        let (stopped, stop) = io::pipe().map_err(system("cannot create a pipe"))?;
+        let (commands, control) = io::pipe().map_err(system("cannot create a pipe"))?;
         let activity = Arc::<Mutex<BridgeActivity>>::default();
+        let counted = Arc::clone(&activity);
+        loopback_counts::serve(&longhaul_netns::folder(&lab.info().name)?, move || {
+            lock(&counted).classes.clone()
+        })
+        .map_err(system("cannot offer the counts of packets"))?;
         let shared = Arc::clone(&activity);
         let impaired = selection.clone();
         let bridge = thread::spawn(move || {
             enter_network(&server.net)?;
             let bridge = LoopbackBridge { ends: [near, far] };
             let carried = bridge.run(
-                stopped.as_fd(),
+                commands.as_fd(),
                 &shared,
                 |ends| locator.is_relayed(ends),
                 |address| impaired.selects(address),
@@ -196,7 +202,8 @@ impl WrappedNetwork {
             recording,
             relays,
             activity,
-            stop,
+            sockets,
+            control,
             bridge,
         })
     }
@@ -263,93 +270,57 @@ impl WrappedNetwork {
     /// If that takes long, `on_long_wait` is called once with the limit of the wait.
     pub fn finish(
         self,
-        lab: &mut dyn Testbed,
+        lab: &mut Lab,
         signals: &SignalForwarder,
         on_long_wait: impl FnOnce(Duration),
     ) -> Result<WrapSummary, TestbedError> {
-        let mut warnings = Vec::new();
-        let drained = self.drain(lab, signals, on_long_wait, &mut warnings);
-        warnings.extend(self.recording.and_then(Recording::finish));
-        let statuses = drained?;
+        let drained = self.drain(lab, signals, on_long_wait);
+        let faults = drained.and_then(|drained| {
+            let faults = lab.faults()?;
+            self.reset_forwarded(lab)?;
+            Ok((drained, faults))
+        });
+        let relays_other_hosts = self.relays_other_hosts();
+        let capture_warning = self.recording.and_then(Recording::finish);
+        let (Drained { statuses, warning }, faults) = faults?;
+
+        let mut warnings: Vec<_> = warning.into_iter().chain(capture_warning).collect();
+        warnings.extend(summary::idle_faults(&faults));
         warnings.extend(summary::leftover_warning(&self.client));
         warnings.extend(self.relays.failures().iter().map(ToString::to_string));
-        drop(self.stop);
+        drop(self.control);
         joined(self.bridge.join())?;
+
         let activity = lock(&self.activity).clone();
         let mut servers: Vec<_> = activity.packets.keys().copied().collect();
         if let Some(bypass) = &self.bypass {
             servers.extend(bypass.servers()?);
         }
         warnings.extend(ipv6_warning(&self.client, &servers));
-        let rules = Rules::newest(statuses.iter().map(|status| &status.row))
-            .map_err(|error| error.to_string())?;
-        let mut summary = WrapSummary::new(
-            &statuses,
-            &activity,
-            &self.selection,
-            &servers,
-            &rules.named_services(),
-        );
+        let mut summary = WrapSummary::new(&statuses, &activity, &self.selection, &servers);
+        if relays_other_hosts {
+            summary.mark_other_hosts(&servers);
+        }
         summary.warnings.extend(warnings);
         Ok(summary)
     }
 
-    /// Waits for the packets to servers that outlive the command, and returns the final statuses.
-    fn drain(
-        &self,
-        lab: &mut dyn Testbed,
-        signals: &SignalForwarder,
-        on_long_wait: impl FnOnce(Duration),
-        warnings: &mut Vec<String>,
-    ) -> Result<Vec<NodeStatus>, TestbedError> {
-        let mut on_long_wait = Some(on_long_wait);
-        let started = Instant::now();
-        loop {
-            // The checks follow the data, so that none slips between two of them.
-            let is_queued = self
-                .other_hosts
-                .as_ref()
-                .map_or(Ok(false), OtherHosts::is_delivering)
-                .map_err(system(NO_CONNECTIONS))?;
-            let statuses = lab.status()?;
-            let round_trip: Duration = statuses
-                .iter()
-                .filter_map(|status| {
-                    status
-                        .row
-                        .paths
-                        .iter()
-                        .map(|path| path.impairment.delay.as_nanos())
-                        .max()
-                })
-                .map(Duration::from_nanos)
-                .sum();
-            let is_relaying = self
-                .relays
-                .is_delivering(&lock(&self.activity), round_trip, started);
-            let [client, server] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
-            let has_other_traffic =
-                client.impaired + server.impaired > lock(&self.activity).carried;
-            let is_sending = has_other_traffic && client.held > 0;
-            if !is_queued && !is_relaying && !is_sending {
-                return Ok(statuses);
-            }
-            if signals.is_interrupted() {
-                warnings.push("interrupted; data that was still on its way is lost".to_owned());
-                return Ok(statuses);
-            }
-            if started.elapsed() > MAX_DRAIN {
-                let seconds = MAX_DRAIN.as_secs();
-                warnings.push(format!(
-                    "data that was still on its way {seconds} s after the command ended is lost"
-                ));
-                return Ok(statuses);
-            }
-            if let Some(notify) = on_long_wait.take_if(|_| started.elapsed() > SILENT_DRAIN) {
-                notify(MAX_DRAIN);
-            }
-            thread::sleep(DRAIN_POLL);
+    fn relays_other_hosts(&self) -> bool {
+        self.other_hosts
+            .as_ref()
+            .is_some_and(|hosts| hosts.is_relayed)
+    }
+
+    /// Returns once the bridge has carried the frames that are waiting for it.
+    fn synchronise_bridge(&self) -> Result<(), TestbedError> {
+        let before = lock(&self.activity).wakeups;
+        (&self.control)
+            .write_all(&[0])
+            .map_err(system("cannot carry the packets of the loopback interface"))?;
+        while lock(&self.activity).wakeups == before && !self.bridge.is_finished() {
+            thread::sleep(BRIDGE_POLL);
         }
+        Ok(())
     }
 }
 
@@ -383,13 +354,14 @@ fn route_outside() -> Result<(), TestbedError> {
     let client = lab_link::addresses(0).ipv4.octets();
     let table = masquerade("longhaul-wrap", &client, TableLifetime::WithNamespace)
         .map_err(no_masquerading)?;
-    // The client's packets to its own address must not be routed back to it.
-    let bridged = Rule::default()
-        .ethernet()
-        .hardware_source(source_address(true, false));
-    let edits = [
-        TableEdit::AddChain("in", Some(Hook::Arrival)),
-        TableEdit::AddRule("in", bridged.discard()),
-    ];
+    // The bridge delivers its frames itself. Here, those to the client's own address would be
+    // routed back, and a second copy of each fragment would spoil the reassembly.
+    let mut edits = vec![TableEdit::AddChain("in", Some(Hook::Arrival))];
+    for is_relayed in [false, true] {
+        let bridged = Rule::default()
+            .ethernet()
+            .hardware_source(source_address(true, is_relayed));
+        edits.push(TableEdit::AddRule("in", bridged.discard()));
+    }
     table.commit(&edits).map_err(no_masquerading)
 }

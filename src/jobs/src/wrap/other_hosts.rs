@@ -9,51 +9,32 @@ use longhaul_core::log::OrLog;
 use longhaul_netns::gateway::default_router;
 use longhaul_netns::uplink_pasta;
 use longhaul_tc::line::loopback::ServerAddress;
-use longhaul_tc::tcp_sockets::TcpSockets;
-use longhaul_testbed::network_namespace::{own_addresses, run_in};
+use longhaul_tc::namespaces::own_addresses;
+use longhaul_testbed::network_namespace::run_in;
 
 pub(super) struct OtherHosts {
-    client: TcpSockets,
-    gateway: TcpSockets,
+    pub(super) is_relayed: bool,
     /// Set if TCP is left to `pasta`.
     pub(super) warning: Option<String>,
 }
 
 impl OtherHosts {
     /// Relays TCP unless the kernel forwards it.
-    pub(super) fn connect(
-        client: &OwnedFd,
-        gateway: &OwnedFd,
-        locator: &ServerLocator,
-    ) -> io::Result<Self> {
+    pub(super) fn connect(gateway: &OwnedFd, locator: &ServerLocator) -> io::Result<Self> {
         let routes = run_in(gateway, || {
             fs::read_to_string("/proc/thread-self/net/route")
         })?;
-        let relayed = if default_router(&routes) == Some(uplink_pasta::ROUTER) {
+        let has_pasta = default_router(&routes) == Some(uplink_pasta::ROUTER);
+        let relayed = if has_pasta {
             tracing::debug!("relaying TCP to other hosts in place of pasta");
             locator.relay_outbound(gateway)
         } else {
             Ok(())
         };
         Ok(Self {
-            client: run_in(client, TcpSockets::open)?,
-            gateway: run_in(gateway, TcpSockets::open)?,
+            is_relayed: has_pasta && relayed.is_ok(),
             warning: relayed.as_ref().err().map(uplink_pasta::no_relay_warning),
         })
-    }
-
-    /// Returns `true` if a socket, even a closed one, still holds data for another host.
-    pub(super) fn is_delivering(&self) -> io::Result<bool> {
-        let is_sending = self.client.connections()?.iter().any(|socket| {
-            let host = socket.peer.ip();
-            socket.unacknowledged > 0 && !host.is_loopback() && host != socket.local.ip()
-        });
-        Ok(is_sending
-            || self
-                .gateway
-                .connections()?
-                .iter()
-                .any(|socket| socket.unread > 0))
     }
 }
 

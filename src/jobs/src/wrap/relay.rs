@@ -9,16 +9,16 @@ use std::num::NonZeroU16;
 use std::os::fd::OwnedFd;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, fs};
 
 use longhaul_agent::lab_link;
 use longhaul_core::log::OrLog;
 use longhaul_netns::socket_relay::{
-    ErrorSink, RelayError, RelayLoop, TargetChoice, TcpRoute, Transfers, listen, lock,
+    ErrorSink, RelayError, RelayLoop, SenderPorts, TargetChoice, TcpRoute, Transfers, listen, lock,
 };
 use longhaul_shaping::TransportProtocol;
-use longhaul_tc::line::loopback::{BridgeActivity, Endpoints, delivery_timeout};
+use longhaul_tc::line::loopback::{BridgeActivity, Endpoints};
 use longhaul_tc::tcp_sockets::TcpSockets;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::error::system;
@@ -31,8 +31,6 @@ const LOCALHOST: [IpAddr; 2] = [
 pub(super) const DNS_PORT: u16 = 53;
 /// Interval at which the command's listening ports are read.
 const LISTENER_POLL: Duration = Duration::from_millis(200);
-/// Time after a write in which the relay may find more data in its socket.
-const WRITE_GAP: Duration = Duration::from_millis(20);
 const NO_LOOKUPS: &str = "cannot look up sockets (this needs a kernel with sock_diag)";
 const NO_RELAY: &str = "cannot start the relay";
 
@@ -92,7 +90,16 @@ impl PublishedPort {
                     tracing::debug!("not listening on {address}: {error}");
                 }
                 Err(error) => {
-                    let remedy = format!("choose another port with `--publish LOCAL_PORT:{port}`");
+                    let mut remedy =
+                        format!("choose another port with `--publish LOCAL_PORT:{port}`");
+                    if error.kind() == ErrorKind::AddrInUse {
+                        remedy = format!(
+                            "to slow down that server, stop it and start it inside `wrap`, or wrap \
+                             its clients with `--only {}`; to publish another server, use a free \
+                             port, as in `--publish LOCAL_PORT:{port}`",
+                            self.local
+                        );
+                    }
                     return Err(format!("cannot listen on {address}: {error}; {remedy}").into());
                 }
             }
@@ -151,6 +158,7 @@ impl FailureLog {
 
 /// The state of the relays, which run until the process exits.
 pub(super) struct Relays {
+    event_loop: RelayLoop,
     server_node: OwnedFd,
     published: Vec<PublishedPort>,
     failures: FailureLog,
@@ -172,6 +180,7 @@ impl Relays {
     ) -> Result<(Self, ServerLocator), TestbedError> {
         let event_loop = RelayLoop::start().map_err(system(NO_RELAY))?;
         let relays = Self {
+            event_loop: event_loop.clone(),
             server_node: server.try_clone().map_err(system(NO_RELAY))?,
             published: published.to_vec(),
             failures: FailureLog::default(),
@@ -221,29 +230,16 @@ impl Relays {
         })
     }
 
-    /// Returns `true` if data of a command that has `exited` may still be on its way to a program
-    /// of the machine.
-    pub(super) fn is_delivering(
-        &self,
-        activity: &BridgeActivity,
-        round_trip: Duration,
-        exited: Instant,
-    ) -> bool {
-        // A published server's close follows its data, unless the path is cut or it still runs.
-        let last_response = self
-            .responses
-            .last_write()
-            .map_or(exited, |at| at.max(exited));
-        let is_responding =
-            self.responses.is_open() && last_response.elapsed() < delivery_timeout(round_trip);
-        is_responding
-            || self.responses.is_writing()
-            || self.requests.is_writing()
-            || self
-                .requests
-                .last_write()
-                .is_some_and(|at| at > exited && at.elapsed() < round_trip + WRITE_GAP)
-            || activity.is_delivering(round_trip, Instant::now())
+    /// Returns `true` if a relay has read data of the command that it has not passed on.
+    pub(super) fn is_writing(&self) -> bool {
+        self.event_loop.synchronise();
+        self.requests.is_writing() || self.responses.is_writing()
+    }
+
+    /// Ends the connections. Those of other senders than the `complete` ones are reset.
+    pub(super) fn end(&self, complete: &HashSet<SenderPorts>) {
+        self.requests.end(complete.clone());
+        self.responses.end(complete.clone());
     }
 
     pub(super) fn failures(&self) -> Vec<RelayFailure> {

@@ -3,78 +3,134 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::selection::ServerSelection;
+use super::selection::{ServerSelection, networks};
 use longhaul_netns::registry;
-use longhaul_shaping::ProtocolPorts;
+use longhaul_netns::wrapper_lab::is_wrapper;
+use longhaul_network::intended::{PortFilter, ServerFilter};
+use longhaul_shaping::{PacketSelector, PortRange, ProtocolPorts};
 use longhaul_testbed::TestbedError;
+use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_testbed::runtime_folder::in_folder;
 
 const FILE: &str = "selection.json";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SavedSelection {
-    /// The options as they were given, such as `--only 5432`.
+    /// The options as they were given, such as `--only 5432`. Empty if all servers are selected.
     pub options: String,
-    /// The services that are selected on any host.
-    only: Vec<ProtocolPorts>,
-    /// The services that are spared on all hosts.
-    except: Vec<ProtocolPorts>,
+    servers: ServerFilter,
 }
 
 impl SavedSelection {
     pub(super) fn save(selection: &ServerSelection, lab: &str) -> Result<(), TestbedError> {
-        if selection.is_everything() {
-            return Ok(());
-        }
         let saved = Self {
             options: selection.unused(&[]).join(" "),
-            only: selection
-                .only
-                .iter()
-                .flat_map(|selector| &selector.stated.services)
-                .copied()
-                .collect(),
-            except: selection
-                .except
-                .iter()
-                .filter(|selector| selector.stated.host.is_none())
-                .flat_map(|selector| &selector.stated.services)
-                .copied()
-                .collect(),
+            servers: selection.filter(),
         };
         let folder = registry::folder(lab)?;
         serde_json::to_vec(&saved)
             .map_err(io::Error::other)
             .and_then(|text| fs::write(folder.join(FILE), text))
-            .map_err(longhaul_testbed::runtime_folder::in_folder(&folder))
+            .map_err(in_folder(&folder))
     }
 
-    /// Returns `None` if nothing bypasses the network of this lab.
-    pub fn load(lab: &str) -> Result<Option<Self>, TestbedError> {
+    /// Returns `None` unless the testbed is the network of a `wrap`.
+    pub fn of(testbed: &ConnectedTestbed) -> Result<Option<Self>, TestbedError> {
+        if testbed.identity.kind != "lab" || !is_wrapper(testbed.nodes()) {
+            return Ok(None);
+        }
+
+        let lab = &testbed.identity.name;
         let folder = registry::folder(lab)?;
         let text = match fs::read_to_string(folder.join(FILE)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            result => result.map_err(longhaul_testbed::runtime_folder::in_folder(&folder))?,
+            result => result.map_err(in_folder(&folder))?,
         };
         longhaul_core::json::from_str(&text)
             .map(Some)
             .map_err(|error| format!("cannot read {FILE} of lab `{lab}`: {error}").into())
     }
 
+    /// Returns the selected servers with these ports, on `host` or anywhere. Fails if there are
+    /// none.
+    pub fn servers(
+        &self,
+        host: Option<&str>,
+        ports: &PortFilter,
+    ) -> Result<ServerFilter, TestbedError> {
+        let mut servers = ServerFilter::from_ports(ports);
+        if let Some(host) = host {
+            let named: Vec<_> = networks(host)?
+                .into_iter()
+                .map(PacketSelector::all)
+                .collect();
+            servers.only = intersect_all(&servers.only, &named);
+        }
+
+        servers.only = intersect_all(&servers.only, &self.servers.only);
+        servers.except.extend(&self.servers.except);
+        servers.only.retain(|own| {
+            !servers
+                .except
+                .iter()
+                .any(|spared| intersect(*own, *spared) == Some(*own))
+        });
+        if servers.only.is_empty() {
+            let options = &self.options;
+            return Err(format!(
+                "this would have no effect, as these servers bypass the network of `wrap \
+                 {options}`; start `wrap` with options that select them"
+            )
+            .into());
+        }
+        Ok(servers)
+    }
+
     /// Returns `true` if no packet of the service takes the impaired path.
     pub fn bypasses(&self, service: ProtocolPorts) -> bool {
-        let is_selected =
-            self.only.is_empty() || self.only.iter().any(|own| overlap(*own, service));
-        !is_selected || self.except.iter().any(|own| own.covers(&service))
+        let ServerFilter { only, except } = &self.servers;
+        let is_selected = only
+            .iter()
+            .any(|own| common_ports(own.service, service).is_some());
+        !is_selected
+            || except
+                .iter()
+                .any(|own| own.prefix.prefix_len() == 0 && own.service.covers(&service))
     }
 }
 
-fn overlap(one: ProtocolPorts, other: ProtocolPorts) -> bool {
+fn intersect_all(these: &[PacketSelector], others: &[PacketSelector]) -> Vec<PacketSelector> {
+    these
+        .iter()
+        .flat_map(|one| others.iter().filter_map(|other| intersect(*one, *other)))
+        .collect()
+}
+
+fn intersect(one: PacketSelector, other: PacketSelector) -> Option<PacketSelector> {
+    Some(PacketSelector {
+        prefix: common_network(one.prefix, other.prefix)?,
+        service: common_ports(one.service, other.service)?,
+    })
+}
+
+fn common_network(one: IpNet, other: IpNet) -> Option<IpNet> {
+    if one.contains(&other) {
+        return Some(other);
+    }
+    other.contains(&one).then_some(one)
+}
+
+fn common_ports(one: ProtocolPorts, other: ProtocolPorts) -> Option<ProtocolPorts> {
     match (one, other) {
-        (ProtocolPorts::Port(left, these), ProtocolPorts::Port(right, others)) => {
-            left == right && these.first() <= others.last() && others.first() <= these.last()
+        (ProtocolPorts::Port(left, these), ProtocolPorts::Port(right, others)) if left == right => {
+            let first = these.first().max(others.first());
+            let last = these.last().min(others.last());
+            PortRange::new(first, last).map(|ports| ProtocolPorts::Port(left, ports))
         }
-        _ => one.covers(&other) || other.covers(&one),
+        _ if one.covers(&other) => Some(other),
+        _ => other.covers(&one).then_some(one),
     }
 }

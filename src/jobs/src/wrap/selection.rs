@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
 
 use ipnet::IpNet;
 
-use longhaul_network::intended::TrafficSelector;
-use longhaul_shaping::{PortRange, Protocol, ProtocolPorts};
+use longhaul_network::intended::{PortFilter, ServerFilter, TrafficSelector};
+use longhaul_shaping::{PacketSelector, PortRange, Protocol, ProtocolPorts};
 use longhaul_tc::line::loopback::ServerAddress;
 use longhaul_testbed::TestbedError;
 
@@ -29,17 +29,21 @@ impl ResolvedSelector {
                 IpNet::V4(ipnet::Ipv4Net::default()),
                 IpNet::V6(ipnet::Ipv6Net::default()),
             ],
-            // Many clients try both addresses, whatever `/etc/hosts` says.
-            Some("localhost") => vec![
-                IpAddr::V4(Ipv4Addr::LOCALHOST).into(),
-                IpAddr::V6(Ipv6Addr::LOCALHOST).into(),
-            ],
-            Some(host) => look_up(host)?,
+            Some(host) => networks(host)?,
         };
         tracing::debug!("`{stated}` selects servers in {networks:?}");
         Ok(Self {
             stated: stated.clone(),
             networks,
+        })
+    }
+
+    fn packets(&self) -> impl Iterator<Item = PacketSelector> {
+        self.networks.iter().flat_map(|prefix| {
+            self.stated.services.iter().map(|service| PacketSelector {
+                prefix: *prefix,
+                service: *service,
+            })
         })
     }
 
@@ -55,13 +59,25 @@ impl ResolvedSelector {
     }
 }
 
-fn look_up(host: &str) -> Result<Vec<IpNet>, TestbedError> {
+/// Looks up the addresses of a name, address or prefix.
+pub(super) fn networks(host: &str) -> Result<Vec<IpNet>, TestbedError> {
+    // Many clients try both addresses, whatever `/etc/hosts` says.
+    if host == "localhost" {
+        return Ok(vec![
+            IpAddr::V4(Ipv4Addr::LOCALHOST).into(),
+            IpAddr::V6(Ipv6Addr::LOCALHOST).into(),
+        ]);
+    }
     if let Ok(network) = host.parse::<IpNet>() {
         return Ok(vec![network.trunc()]);
     }
-    let addresses = (host, 0_u16).to_socket_addrs().map_err(|error| {
-        format!("cannot find the host `{host}`: {error}; give its address, or a port such as 5432")
-    })?;
+    let addresses = (host.trim_matches(['[', ']']), 0_u16)
+        .to_socket_addrs()
+        .map_err(|error| {
+            format!(
+                "cannot find the host `{host}`: {error}; give its address, or a port such as 5432"
+            )
+        })?;
     Ok(addresses.map(|address| IpNet::from(address.ip())).collect())
 }
 
@@ -95,6 +111,23 @@ impl ServerSelection {
 
     pub(super) fn is_everything(&self) -> bool {
         self.only.is_empty() && self.except.is_empty()
+    }
+
+    pub(super) fn filter(&self) -> ServerFilter {
+        let mut filter = ServerFilter::from_ports(&PortFilter::default());
+        if !self.only.is_empty() {
+            filter.only = self
+                .only
+                .iter()
+                .flat_map(ResolvedSelector::packets)
+                .collect();
+        }
+        filter.except = self
+            .except
+            .iter()
+            .flat_map(ResolvedSelector::packets)
+            .collect();
+        filter
     }
 
     pub(super) fn selects(&self, server: ServerAddress) -> bool {

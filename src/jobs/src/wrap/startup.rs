@@ -37,8 +37,15 @@ impl Reach {
     }
 
     pub fn note(&self) -> Option<String> {
-        self.error()
-            .map(|error| format!("note: the command reaches only localhost; {error}"))
+        Some(match self.0.as_ref().err()? {
+            UplinkError::Nested => {
+                "warning: inside another `wrap`, this machine's servers and other \
+                                    hosts refuse connections; use one `wrap`, and `longhaul set \
+                                    --only PORT` for different ports"
+                    .to_owned()
+            }
+            error => format!("note: the command reaches only localhost; {error}"),
+        })
     }
 
     pub fn warning(&self) -> Option<String> {

@@ -3,16 +3,20 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use nix::sys::stat::{fstat, stat};
 
 use super::selection::{ServerSelection, service_of};
+use longhaul_agent::lab_link;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::sanitize::OneLine;
-use longhaul_shaping::{ProtocolPorts, Row};
+use longhaul_network::intended::Rules;
+use longhaul_shaping::{ProtocolPorts, Row, TransportProtocol};
 use longhaul_tc::line::loopback::{BridgeActivity, ServerAddress};
+use longhaul_testbed::evidence::FaultRecord;
 use longhaul_testbed::lateness::LatenessReport;
 use longhaul_testbed::phrases::first_items;
 
@@ -24,6 +28,8 @@ pub struct WrapSummary {
     pub carried: u64,
     /// The impaired ports with their numbers of packets, the busiest first.
     pub busiest: Vec<(ProtocolPorts, u64)>,
+    /// The ports whose TCP ends at a relay, instead of the server.
+    pub relayed: BTreeSet<ProtocolPorts>,
     /// The ports that `--only` or `--except` has spared.
     pub spared: BTreeSet<ProtocolPorts>,
     /// Packets that the emulation sent late or lost by mistake.
@@ -33,14 +39,12 @@ pub struct WrapSummary {
 }
 
 impl WrapSummary {
-    /// `servers` are all to which the command has sent packets, and `named` the services of the
-    /// rules in force.
+    /// `servers` are all to which the command has sent packets.
     pub(super) fn new(
         statuses: &[NodeStatus],
         activity: &BridgeActivity,
         selection: &ServerSelection,
         servers: &[ServerAddress],
-        named: &[ProtocolPorts],
     ) -> Self {
         let [client, router] = [0, 1].map(|node| statuses[node].traffic.unwrap_or_default());
         let mut report = LatenessReport::from_statuses(statuses);
@@ -54,10 +58,10 @@ impl WrapSummary {
                 *carried.entry(service_of(*address)).or_default() += packets;
             }
         }
-        let mut unused = selection.unused(servers);
-        unused.extend(unused_rules(named, &carried));
+        let unused = selection.unused(servers);
         let mut busiest = Vec::from_iter(carried);
-        if !named.is_empty() {
+        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
+        if !rules.named_services().is_empty() {
             busiest.retain(|(service, _)| {
                 statuses.iter().any(|status| impairs(&status.row, *service))
             });
@@ -71,6 +75,12 @@ impl WrapSummary {
             }),
             carried: activity.carried,
             busiest,
+            relayed: tcp_services(activity.packets.keys().filter(|server| {
+                server.host.is_loopback()
+                    && server
+                        .port
+                        .is_some_and(|port| activity.relayed.contains(&port))
+            })),
             spared: servers
                 .iter()
                 .copied()
@@ -84,6 +94,22 @@ impl WrapSummary {
                 .collect(),
         }
     }
+
+    /// Marks the TCP ports of the `servers` on other hosts as relayed.
+    pub(super) fn mark_other_hosts(&mut self, servers: &[ServerAddress]) {
+        let own = lab_link::addresses(0).ipv4;
+        let others = servers.iter().filter(
+            |server| matches!(server.host, IpAddr::V4(host) if !host.is_loopback() && host != own),
+        );
+        self.relayed.extend(tcp_services(others));
+    }
+}
+
+fn tcp_services<'a>(servers: impl Iterator<Item = &'a ServerAddress>) -> BTreeSet<ProtocolPorts> {
+    servers
+        .filter(|server| matches!(server.port, Some((TransportProtocol::Tcp, _))))
+        .map(|server| service_of(*server))
+        .collect()
 }
 
 fn impairs(row: &Row, service: ProtocolPorts) -> bool {
@@ -96,19 +122,16 @@ fn impairs(row: &Row, service: ProtocolPorts) -> bool {
                 .any(|selector| selector.service == service)
 }
 
-/// Names the rules of `set` and `partition` whose port has had neither TCP nor UDP packets.
-fn unused_rules(named: &[ProtocolPorts], carried: &BTreeMap<ProtocolPorts, u64>) -> Vec<String> {
-    let mut rules: BTreeMap<String, bool> = BTreeMap::new();
-    for service in named {
-        let name = if let ProtocolPorts::Port(_, ports) = service {
-            format!("the rule for port {ports}")
-        } else {
-            format!("the rule for {service}")
-        };
-        *rules.entry(name).or_default() |= carried.keys().any(|used| service.covers(used));
-    }
-    rules.retain(|_, is_used| !*is_used);
-    rules.into_keys().collect()
+/// Returns a warning for each fault that has affected nothing.
+pub(super) fn idle_faults(faults: &[FaultRecord]) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    faults
+        .iter()
+        .filter(|record| record.affected == 0 && seen.insert(&record.fault))
+        .map(|record| {
+            format!("{record}; check that the command uses this server while the fault lasts")
+        })
+        .collect()
 }
 
 fn file_identity(file: &Path) -> Option<(libc::dev_t, libc::ino_t)> {

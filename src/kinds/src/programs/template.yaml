@@ -3,6 +3,7 @@ apiVersion: longhaul/v1
 name: programs                     # names the run directory
 question: How long does a download take when the server is 50 ms away?
 testbed: lab
+tcp: {congestion: cubic}           # choose that of your servers
 repetitions: 3                     # intervals need at least two
 topologies: [{name: far, uniform: {nodes: 2, delay: 50ms}}]    # n1 and n2
 strategies:

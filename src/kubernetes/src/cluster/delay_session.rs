@@ -122,7 +122,12 @@ impl DelaySession {
         row: &Row,
         choice: BackendChoice,
     ) -> anyhow::Result<Option<Backend>> {
-        if row.paths.is_empty() && row.as_applied().paths.is_empty() && self.pod.is_none() {
+        let has_own_rules = row
+            .rules
+            .as_ref()
+            .is_some_and(|rules| rules.schedule.is_some());
+        let has_paths = !row.paths.is_empty() || !row.as_applied().paths.is_empty();
+        if !has_paths && !has_own_rules && self.pod.is_none() {
             self.release();
             return Ok(None);
         }

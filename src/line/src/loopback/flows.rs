@@ -15,7 +15,7 @@ const UDP: u8 = 17;
 /// The protocol number and type of an echo request in ICMP and in ICMP for IPv6.
 const ECHO_REQUESTS: [(u8, u16); 2] = [(1, 8), (58, 128)];
 const SYN: u8 = 0x02;
-pub(super) const ACK: u8 = 0x10;
+const ACK: u8 = 0x10;
 
 /// The way of a packet between the two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,7 +140,7 @@ impl Leg {
 }
 
 /// Returns the TCP header of a frame, followed by its data.
-pub(super) fn tcp_header(frame: &[u8]) -> Option<&[u8]> {
+fn tcp_header(frame: &[u8]) -> Option<&[u8]> {
     let flow = frame_parser::flow(frame, LinkLayer::Ethernet)?;
     let ip_length = if flow.source.is_ipv4() { 20 } else { 40 };
     let segment = frame.get(LinkLayer::Ethernet.header_length() + ip_length..)?;

@@ -14,13 +14,12 @@ mod flows;
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::Mutex;
-use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{LinkAddr, MsgFlags, sendmsg};
 
-pub use self::activity::{BridgeActivity, ServerAddress, delivery_timeout};
+pub use self::activity::{BridgeActivity, CarriedClass, ServerAddress};
 pub use self::flows::Endpoints;
 use self::flows::{FlowTable, Leg};
 use crate::capture::{CaptureSockets, ReceiveBuffers};
@@ -121,11 +120,12 @@ pub struct LoopbackBridge {
 }
 
 impl LoopbackBridge {
-    /// Carries frames until `stop` is readable. `is_relayed` tells whether a server is on the
-    /// second node. Unless a server `is_selected`, its frames are delivered without the path.
+    /// Carries frames until the pipe `control` is closed; a byte on it counts as a wakeup.
+    /// `is_relayed` tells whether a server is on the second node. Unless a server `is_selected`,
+    /// its frames are delivered without the path.
     pub fn run(
         &self,
-        stop: BorrowedFd<'_>,
+        control: BorrowedFd<'_>,
         activity: &Mutex<BridgeActivity>,
         mut is_relayed: impl FnMut(Endpoints) -> bool,
         is_selected: impl Fn(ServerAddress) -> bool,
@@ -149,11 +149,12 @@ impl LoopbackBridge {
             .iter()
             .map(|(.., source, position)| source.sockets[*position].as_fd());
         let mut files: Vec<PollFd> = files
-            .chain([stop])
+            .chain([control])
             .map(|fd| PollFd::new(fd, PollFlags::POLLIN))
             .collect();
         let mut frames = Vec::new();
-        while files.last().and_then(PollFd::any) != Some(true) {
+        let mut is_stopped = false;
+        while !is_stopped {
             match poll(&mut files, PollTimeout::NONE) {
                 Err(Errno::EINTR) => continue,
                 result => result?,
@@ -195,12 +196,21 @@ impl LoopbackBridge {
                         },
                     };
                     let server = activity.count(packet.frame(), leg.is_upstream);
-                    self.depart(&packet, leg, server.is_none_or(&is_selected), &mut activity)
+                    if server.is_none_or(&is_selected) {
+                        activity.carry(server, leg);
+                        self.depart(&packet, leg)
+                    } else {
+                        self.deliver(&packet, leg)
+                    }
                 } else {
                     self.arrive(&packet, side, &mut activity)
                 };
                 activity.dropped += u64::from(sent.is_err());
                 pool.recycle(packet);
+            }
+            if files.last().and_then(PollFd::any) == Some(true) {
+                is_stopped = nix::unistd::read(control, &mut [0])? == 0;
+                activity.wakeups += 1;
             }
             drop(activity);
             priority.yield_to_other_lines();
@@ -215,22 +225,7 @@ impl LoopbackBridge {
         Ok(())
     }
 
-    fn depart(
-        &self,
-        packet: &Packet,
-        leg: Leg,
-        is_selected: bool,
-        activity: &mut BridgeActivity,
-    ) -> nix::Result<()> {
-        if leg.is_relayed && leg.is_upstream {
-            activity.sent_to_relay(packet.frame(), Instant::now());
-        } else if leg.is_relayed {
-            activity.sent_by_relay(packet.frame());
-        }
-        if !is_selected {
-            return self.deliver(packet, leg, activity);
-        }
-        activity.carried += 1;
+    fn depart(&self, packet: &Packet, leg: Leg) -> nix::Result<()> {
         let [first, second] = &self.ends;
         let (from, to) = if leg.is_upstream {
             (first, second)
@@ -267,15 +262,11 @@ impl LoopbackBridge {
                 is_upstream,
                 is_relayed,
             },
-            activity,
         )
     }
 
-    fn deliver(&self, packet: &Packet, leg: Leg, activity: &mut BridgeActivity) -> nix::Result<()> {
+    fn deliver(&self, packet: &Packet, leg: Leg) -> nix::Result<()> {
         let is_for_relay = leg.is_upstream && leg.is_relayed;
-        if is_for_relay {
-            activity.arrived_at_relay(packet.frame(), Instant::now());
-        }
         let end = &self.ends[usize::from(is_for_relay)];
         send(
             &end.loopback,

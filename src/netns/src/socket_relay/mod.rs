@@ -6,6 +6,7 @@
 mod outbound;
 mod syn_packet;
 mod tcp;
+mod transfers;
 mod udp;
 
 use std::os::fd::OwnedFd;
@@ -17,7 +18,9 @@ use nix::sys::resource::{Resource, getrlimit};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use self::tcp::{TargetChoice, TcpRoute, Transfers, listen};
+pub(crate) use self::outbound::open_sender;
+pub use self::tcp::{TargetChoice, TcpRoute, listen};
+pub use self::transfers::{SenderPorts, Transfers};
 use self::udp::UdpClients;
 
 /// Descriptors that are left to listeners and to the rest of the process.
@@ -74,6 +77,14 @@ impl RelayLoop {
 
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
+    }
+
+    /// Returns once the loop has finished the step that it is in.
+    pub fn synchronise(&self) {
+        let (done, is_done) = std::sync::mpsc::channel::<()>();
+        self.spawn(async move { drop(done) });
+        // The task sends nothing, so this always ends with an error.
+        let _ = is_done.recv();
     }
 
     /// Reserves descriptors, if necessary those of the least recently used UDP clients.

@@ -54,7 +54,7 @@ struct OutboundRelay {
 }
 
 impl RelayLoop {
-    /// Takes over the TCP connections through the gateway that the calling thread is in.
+    /// Takes over the TCP connections and large datagrams through the gateway that the calling thread is in.
     pub fn serve_outbound(
         &self,
         uploads: Arc<Transfers>,
@@ -81,7 +81,8 @@ impl RelayLoop {
         self.spawn(Arc::clone(&relay).accept_all(listener));
         let event_loop = self.clone();
         std::thread::Builder::new().spawn(move || relay.open_all(&event_loop))?;
-        divert_openings(group)
+        divert_openings(group)?;
+        crate::large_datagrams::serve()
     }
 }
 
@@ -102,8 +103,13 @@ fn open_loopback() -> io::Result<OwnedFd> {
             "0",
         )?;
     }
+    Ok(open_sender("lo")?.0)
+}
+
+/// Returns a socket that sends frames on an interface, and the interface's hardware address.
+pub(crate) fn open_sender(name: &str) -> io::Result<(OwnedFd, [u8; 6])> {
     let address = getifaddrs()?
-        .filter(|interface| interface.interface_name == "lo")
+        .filter(|interface| interface.interface_name == name)
         .find_map(|interface| interface.address?.as_link_addr().copied())
         .ok_or(ErrorKind::NotFound)?;
     let sender = socket(
@@ -113,7 +119,7 @@ fn open_loopback() -> io::Result<OwnedFd> {
         None,
     )?;
     bind(sender.as_raw_fd(), &address)?;
-    Ok(sender)
+    Ok((sender, address.addr().unwrap_or_default()))
 }
 
 fn divert_openings(group: u16) -> io::Result<()> {
@@ -169,7 +175,8 @@ impl OutboundRelay {
         let downloads = Transfers::default();
         let result = match opened {
             Ok(Some((mut client, mut server))) => {
-                copy_both_ways(&mut client, &mut server, &self.uploads, &downloads).await
+                let uploads = (&*self.uploads, [syn.client.port(), syn.server.port()]);
+                copy_both_ways(&mut client, &mut server, uploads, &downloads).await
             }
             Ok(None) => Ok(()),
             Err(error) => Err(error),

@@ -3,16 +3,16 @@
 use std::io::{self, ErrorKind};
 use std::net::{self, SocketAddr};
 use std::os::fd::OwnedFd;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use socket2::SockRef;
 use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use super::{ErrorSink, RelayError, RelayLoop, lock, run_in_node};
+use super::{ErrorSink, RelayError, RelayLoop, SenderPorts, Transfers, run_in_node};
 use longhaul_core::log::OrLog;
 use longhaul_shaping::TransportProtocol;
 use longhaul_tc::tcp_sockets::TcpSockets;
@@ -50,46 +50,6 @@ pub struct TcpRoute {
     pub uploads: Arc<Transfers>,
     pub downloads: Arc<Transfers>,
     pub on_error: ErrorSink,
-}
-
-/// The progress of one direction of a set of connections.
-#[derive(Default)]
-pub struct Transfers {
-    open: AtomicUsize,
-    writing: AtomicUsize,
-    last_write: Mutex<Option<Instant>>,
-}
-
-impl Transfers {
-    /// Returns `true` if a sender has not closed its connection.
-    pub fn is_open(&self) -> bool {
-        self.open.load(Ordering::SeqCst) > 0
-    }
-
-    /// Returns `true` if the relay holds data that a receiver has not taken.
-    pub fn is_writing(&self) -> bool {
-        self.writing.load(Ordering::SeqCst) > 0
-    }
-
-    pub fn last_write(&self) -> Option<Instant> {
-        *lock(&self.last_write)
-    }
-}
-
-/// Adds one to a counter until it is dropped.
-struct CountGuard<'a>(&'a AtomicUsize);
-
-impl<'a> CountGuard<'a> {
-    fn new(counter: &'a AtomicUsize) -> Self {
-        counter.fetch_add(1, Ordering::SeqCst);
-        Self(counter)
-    }
-}
-
-impl Drop for CountGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
-    }
 }
 
 impl RelayLoop {
@@ -133,12 +93,13 @@ impl RelayLoop {
 impl TcpRoute {
     /// Connects to the server, and copies data in both directions until both end.
     async fn relay(&self, client: &mut TcpStream) -> Result<(), RelayError> {
+        let ports = sender_ports(client);
         let mut server = {
             // The client may have sent its data and exited already.
-            let _writing = CountGuard::new(&self.uploads.writing);
+            let _writing = self.uploads.begin_write();
             self.connect().await?
         };
-        copy_both_ways(client, &mut server, &self.uploads, &self.downloads).await
+        copy_both_ways(client, &mut server, (&self.uploads, ports), &self.downloads).await
     }
 
     async fn connect(&self) -> Result<TcpStream, RelayError> {
@@ -174,20 +135,31 @@ impl TcpRoute {
     }
 }
 
+/// Returns the ports of the other end of `stream`, or zeros if that has reset it.
+fn sender_ports(stream: &TcpStream) -> SenderPorts {
+    [stream.peer_addr(), stream.local_addr()].map(|end| end.map_or(0, |end| end.port()))
+}
+
 pub(super) async fn copy_both_ways(
     client: &mut TcpStream,
     server: &mut TcpStream,
-    uploads: &Transfers,
+    (uploads, client_ports): (&Transfers, SenderPorts),
     downloads: &Transfers,
 ) -> Result<(), RelayError> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
+    let server_ports = sender_ports(server);
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
     let is_broken = AtomicBool::new(false);
     let copied = tokio::try_join!(
-        copy(from_client, to_server, &is_broken, uploads),
-        copy(from_server, to_client, &is_broken, downloads),
+        copy(from_client, to_server, &is_broken, (uploads, client_ports)),
+        copy(
+            from_server,
+            to_client,
+            &is_broken,
+            (downloads, server_ports)
+        ),
     );
     copied.or_log("passing on the reset of a connection");
     Ok(())
@@ -209,26 +181,50 @@ async fn copy(
     from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
     is_broken: &AtomicBool,
+    (transfers, sender): (&Transfers, SenderPorts),
+) -> io::Result<()> {
+    // The receiver must not take a part of the data for all, even if this process is killed.
+    reset_on_close(to.as_ref());
+    let mut end = transfers.subscribe(sender);
+    let is_complete = tokio::select! {
+        result = copy_to_end(&from, &mut to, is_broken, transfers) => return result,
+        is_complete = end.is_complete() => is_complete,
+    };
+
+    if is_complete {
+        close(&mut to).await;
+        return Ok(());
+    }
+    Err(ErrorKind::ConnectionAborted.into())
+}
+
+async fn close(to: &mut WriteHalf<'_>) {
+    SockRef::from(to.as_ref())
+        .set_linger(None)
+        .or_log("cannot keep the last data of a connection");
+    to.shutdown()
+        .await
+        .or_log("cannot pass on the end of a connection");
+}
+
+async fn copy_to_end(
+    from: &ReadHalf<'_>,
+    to: &mut WriteHalf<'_>,
+    is_broken: &AtomicBool,
     transfers: &Transfers,
 ) -> io::Result<()> {
-    let _open = CountGuard::new(&transfers.open);
     loop {
         from.readable().await?;
-        let _writing = CountGuard::new(&transfers.writing);
+        let _writing = transfers.begin_write();
         // An idle connection holds no buffer.
         let mut buffer = Vec::<u8>::with_capacity(BUFFER_SIZE);
         match from.try_read_buf(&mut buffer) {
             Ok(0) if !is_broken.load(Ordering::SeqCst) => {
-                to.shutdown()
-                    .await
-                    .or_log("cannot pass on the end of a connection");
+                close(to).await;
                 return Ok(());
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
-            Ok(0) | Err(_) => {
-                reset_on_close(to.as_ref());
-                return Err(ErrorKind::ConnectionReset.into());
-            }
+            Ok(0) | Err(_) => return Err(ErrorKind::ConnectionReset.into()),
             Ok(_) => {}
         }
         if to.write_all(&buffer).await.is_err() {
@@ -237,7 +233,6 @@ async fn copy(
             is_broken.store(true, Ordering::SeqCst);
             return Ok(());
         }
-        *lock(&transfers.last_write) = Some(Instant::now());
     }
 }
 

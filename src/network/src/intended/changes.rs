@@ -25,6 +25,7 @@ pub struct NetworkState {
     /// The network beneath the partitions, which hide the settings of their paths.
     network: NetworkImpairments,
     partitions: BTreeSet<String>,
+    rejections: BTreeSet<String>,
     cut: BTreeSet<NodePair>,
     overrides: BTreeSet<String>,
 }
@@ -59,6 +60,7 @@ impl NetworkState {
             network,
             cut,
             partitions: rules.partition_names().collect(),
+            rejections: rules.rejections().map(|rule| rule.description).collect(),
             overrides: rules.overrides().into_iter().collect(),
         }
     }
@@ -229,6 +231,7 @@ impl NetworkChanges {
         }
         changes.compare_named("link", states.map(NetworkState::links));
         changes.compare_named("partition", states.map(|state| keys(&state.partitions)));
+        changes.compare_named("rejection", states.map(|state| keys(&state.rejections)));
         changes.compare_named(
             "manual override",
             states.map(|state| keys(&state.overrides)),

@@ -67,8 +67,9 @@ pub use row_edits::RowChanges;
 pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
 pub use rules::{
-    ActiveFault, AffectedServices, Expiry, FaultCommand, NameScope, NodeRules, PacketClass,
-    Partition, PortFilter, RuleChange, RuleError, Rules,
+    ActiveFault, ActiveRejection, AffectedServices, Expiry, FaultCommand, NameScope, NodeRejection,
+    NodeRules, PacketClass, Partition, PortFilter, Rejection, RejectionSettings, RuleChange,
+    RuleError, Rules, ServerFilter,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]

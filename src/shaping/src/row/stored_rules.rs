@@ -15,10 +15,13 @@ pub struct StoredRules {
     /// True if an agent before protocol 10 would apply a rule for some ports to all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_port_filters: bool,
+    /// True if there are rejections or an end of the network, which earlier agents would ignore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_protocol_11: bool,
     /// The testbed's nodes, if the agent is to apply the rules to the steps of a replay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,
-    /// The testbed's nodes, if the agent is to end some of the rules at their times.
+    /// The testbed's nodes, if the agent is to end rules at their times, or to reject connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
 }

@@ -10,9 +10,12 @@ mod system_settings;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::{fmt, fs, io};
 
 use nix::errno::Errno;
+use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, unshare};
 
 pub use diagnosis::{Diagnosis, diagnose};
@@ -146,4 +149,14 @@ pub fn enter_user_namespace(uid: u32, gid: u32) -> Result<(), NamespaceSetupErro
             .map_err(|error| NamespaceSetupError::from_io(SetupStep::MapIds, &error))?;
     }
     Ok(())
+}
+
+/// Returns the addresses of the calling thread's network namespace.
+pub fn own_addresses() -> io::Result<BTreeSet<IpAddr>> {
+    let addresses = getifaddrs()?.filter_map(|interface| {
+        let address = interface.address?;
+        let ipv4 = address.as_sockaddr_in().map(|address| address.ip().into());
+        ipv4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
+    });
+    Ok(addresses.collect())
 }

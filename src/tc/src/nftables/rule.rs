@@ -4,10 +4,12 @@ mod packet_field;
 
 use std::net::{IpAddr, SocketAddr};
 
+use ipnet::IpNet;
+
 pub use self::packet_field::PacketField;
 use super::COUNTER;
 use crate::netlink::raw_socket::{attribute, nested, number, text};
-use longhaul_shaping::TransportProtocol;
+use longhaul_shaping::{PortRange, TransportProtocol};
 
 /// Registers.
 const VERDICT: u32 = 0;
@@ -19,6 +21,7 @@ const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 
 const ARPHRD_ETHER: u16 = 1;
+const META_MARK: u32 = 3;
 const META_INPUT_TYPE: u32 = 8;
 const META_FAMILY: u32 = 15;
 const META_TRANSPORT: u32 = 16;
@@ -31,8 +34,12 @@ const ORIGINAL_DIRECTION: u8 = 0;
 const SOURCE_NAT: u32 = 0;
 const DESTINATION_NAT: u32 = 1;
 const EQUAL: u32 = 0;
+const AT_MOST: u32 = 3;
+const AT_LEAST: u32 = 5;
 const JUMP: i32 = -3;
 const TCP_RESET: u32 = 1;
+
+const MORE_FRAGMENTS: u8 = 0x20;
 
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
@@ -74,6 +81,36 @@ impl Rule {
         let offset = if address.is_ipv4() { 12 } else { 8 };
         self.meta(META_FAMILY, &[family(address)])
             .header(NETWORK_HEADER, offset, &octets(address))
+    }
+
+    pub fn source_in(self, network: IpNet) -> Self {
+        self.address_in(network, if network.addr().is_ipv4() { 12 } else { 8 })
+    }
+
+    pub fn destination_in(self, network: IpNet) -> Self {
+        self.address_in(network, if network.addr().is_ipv4() { 16 } else { 24 })
+    }
+
+    pub fn destination_ports(self, ports: PortRange) -> Self {
+        self.load(TRANSPORT_HEADER, 2, 2)
+            .compare(AT_LEAST, &ports.first().to_be_bytes())
+            .compare(AT_MOST, &ports.last().to_be_bytes())
+    }
+
+    /// Matches all fragments but the last, in a table for IPv4.
+    pub fn more_fragments(self) -> Self {
+        self.load(NETWORK_HEADER, 6, 1)
+            .mask(&[MORE_FRAGMENTS])
+            .equals(&[MORE_FRAGMENTS])
+    }
+
+    pub fn marked(self, mark: u32) -> Self {
+        self.meta(META_MARK, &mark.to_ne_bytes())
+    }
+
+    pub fn set_mark(self, mark: u32) -> Self {
+        self.set(FIRST, &mark.to_ne_bytes())
+            .with("meta", &[number(2, META_MARK), number(3, FIRST)])
     }
 
     /// Matches the first bytes of the payload of an ICMP echo message.
@@ -160,6 +197,14 @@ impl Rule {
         self.set(FIRST, &zone.to_ne_bytes()).with("ct", &store)
     }
 
+    fn address_in(self, network: IpNet, offset: u32) -> Self {
+        let mask = octets(network.netmask());
+        self.meta(META_FAMILY, &[family(network.addr())])
+            .load(NETWORK_HEADER, offset, length(&mask))
+            .mask(&mask)
+            .equals(&octets(network.network()))
+    }
+
     fn tcp_flags(self, mask: u8, flags: u8) -> Self {
         self.load(TRANSPORT_HEADER, 13, 1)
             .mask(&[mask])
@@ -202,7 +247,14 @@ impl Rule {
     }
 
     fn equals(self, value: &[u8]) -> Self {
-        self.with("cmp", &[number(1, FIRST), number(2, EQUAL), data(3, value)])
+        self.compare(EQUAL, value)
+    }
+
+    fn compare(self, operator: u32, value: &[u8]) -> Self {
+        self.with(
+            "cmp",
+            &[number(1, FIRST), number(2, operator), data(3, value)],
+        )
     }
 
     fn set(self, register: u32, value: &[u8]) -> Self {

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 
 use super::{FaultMeter, PacketCounter};
-use crate::network_namespace::{own_addresses, run_in};
+use crate::network_namespace::run_in;
 use crate::port::ProgramLauncher;
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_tc::namespaces::own_addresses;
 use longhaul_tc::nftables::TableLifetime;
 
 /// The packet counters of a trial's nodes.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::FaultRecord;
+use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::{ActiveFault, AffectedServices, FaultCommand, PacketClass};
 
@@ -18,6 +19,8 @@ struct OpenRecord {
 pub(super) struct FaultLedger {
     records: Vec<FaultRecord>,
     open: Vec<OpenRecord>,
+    /// The record of each rejection by its key, with the connections that each server has counted.
+    rejections: BTreeMap<String, (usize, BTreeMap<usize, u64>)>,
 }
 
 impl FaultLedger {
@@ -61,15 +64,16 @@ impl FaultLedger {
         }
     }
 
-    /// Takes the rejections that are in force, and ends all others.
-    pub(super) fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
-        for known in &mut self.records {
-            if known.command == FaultCommand::Reject {
-                known.is_active &= active.iter().any(|record| record.fault == known.fault);
-            }
-        }
-        for record in active {
-            self.enter(record);
+    pub(super) fn count_rejection(&mut self, server: usize, tally: &RejectionTally) {
+        let Some((index, servers)) = self.rejections.get_mut(&tally.key) else {
+            return;
+        };
+        let known = servers.entry(server).or_default();
+        let record = &mut self.records[*index];
+        record.add(tally.total.saturating_sub(*known));
+        *known = tally.total.max(*known);
+        if tally.uncounted.is_some() {
+            record.uncounted.clone_from(&tally.uncounted);
         }
     }
 
@@ -97,9 +101,14 @@ impl FaultLedger {
                     .any(|open| open.rules.contains(&identify(fault)))
             })
             .collect();
-        for group in
-            new.chunk_by(|a, b| a.command == b.command && a.command != FaultCommand::Timeline)
-        {
+        for group in new.chunk_by(|a, b| {
+            a.command == b.command
+                && !matches!(a.command, FaultCommand::Timeline | FaultCommand::Reject)
+        }) {
+            if group[0].command == FaultCommand::Reject {
+                let entry = (self.records.len(), BTreeMap::new());
+                self.rejections.insert(group[0].key.clone(), entry);
+            }
             let record = FaultRecord::new(group[0].command, &describe(group), 0);
             // A timeline may return to its faults any number of times.
             let earlier = self.records.iter().position(|known| {

@@ -4,7 +4,6 @@
 //! through which all changes pass reads these counters at each change, and credits the new packets
 //! to the faults that were in force for them.
 
-mod connection_tally;
 mod lab_paths;
 mod ledger;
 mod packet_counter;
@@ -16,14 +15,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::connection_tally::ConnectionTally;
 pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
 pub use self::packet_counter::PacketCounter;
 pub use self::record::WireRecord;
 pub use self::record::{EffectUnit, FaultRecord};
+use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::ActiveFault;
+use longhaul_network::intended::{ActiveFault, PacketClass};
 
 /// The evidence of a job so far.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -108,8 +107,23 @@ impl FaultMeter {
         self.ledger.enter(record);
     }
 
-    pub fn switch_rejections(&mut self, active: Vec<FaultRecord>) {
-        self.ledger.switch_rejections(active);
+    /// Takes the tallies from the status of the node with this ID.
+    pub fn count_rejections(&mut self, id: usize, tallies: &[RejectionTally]) {
+        for tally in tallies {
+            self.ledger.count_rejection(id, tally);
+        }
+    }
+
+    /// Credits packets that the nodes' counters do not see.
+    pub fn credit(&mut self, path: (NodeIndex, NodeIndex), class: PacketClass, packets: u64) {
+        *self.packets.entry(path).or_default() += packets;
+        self.ledger.add(path, class, packets);
+    }
+
+    /// Notes that some packets of `sender` could not be counted.
+    pub fn mark_uncounted(&mut self, sender: NodeIndex, why: &str) {
+        self.has_failed = true;
+        self.ledger.mark_uncounted(sender, why);
     }
 
     pub fn evidence(&self) -> TrafficEvidence {

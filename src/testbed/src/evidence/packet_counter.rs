@@ -56,6 +56,16 @@ impl PacketCounter {
         )
     }
 
+    /// Like [`on_node`](Self::on_node), but only for the packets that leave through `interface`.
+    pub fn on_interface(interface: &str) -> io::Result<Self> {
+        let index = nix::net::if_::if_nametoindex(interface)?;
+        Self::start(
+            &[("own", Hook::Output), ("forwarded", Hook::Forward)],
+            vec![Rule::default().unless(OutputInterface, &index.to_ne_bytes())],
+            TableLifetime::WithNamespace,
+        )
+    }
+
     /// Counts what this machine sends, but not what its bridges forward. A packet to a port that is
     /// published on 127.0.0.1 still has the loopback interface here.
     pub fn on_machine() -> io::Result<Self> {

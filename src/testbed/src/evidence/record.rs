@@ -87,7 +87,7 @@ impl fmt::Display for FaultRecord {
         match (self.affected, &self.uncounted) {
             (0, Some(why)) => write!(
                 f,
-                "may have met no {missing}, as nftables could not count it ({why})"
+                "may have met no {missing}, as it could not be counted ({why})"
             ),
             (0, None) => write!(f, "met no {missing}"),
             (1, None) => write!(f, "affected 1 {noun}"),

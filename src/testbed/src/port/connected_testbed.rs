@@ -252,7 +252,7 @@ impl ConnectedTestbed {
     }
 
     pub fn evidence(&mut self) -> Result<Option<super::TrafficEvidence>, TestbedError> {
-        self.adapter.evidence()
+        self.adapter.evidence(&mut *self.testbed)
     }
 
     /// Lists all nodes that match the selection. A node that lacks its delays is listed as

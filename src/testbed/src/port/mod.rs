@@ -10,7 +10,7 @@
 //! 4. `clear` and `panic` remove everything that affects the nodes, or list what remains.
 //! 5. A path that is meant to lose everything, and does, passes.
 //! 6. Only the network namespace that has the node's addresses is changed.
-//! 7. `set` and `partition` hold through timelines and restarts, in any order.
+//! 7. `set`, `partition` and `reject` hold through timelines and restarts, in any order.
 
 mod connected_testbed;
 mod delay_check;
@@ -20,6 +20,7 @@ mod network_partition;
 pub mod node_matching;
 pub mod program_launcher;
 mod proof;
+mod rejection;
 mod replay_store;
 pub(crate) mod rule_edit;
 pub mod testbed_lock;
@@ -43,6 +44,7 @@ pub use self::node_matching::{
 };
 pub use self::program_launcher::{FixedNodesAdapter, LaunchCommand, ProgramLauncher, TrialNodes};
 pub use self::proof::{CutState, PartitionCheck, PathCutCheck, prove_cut};
+pub use self::rejection::RejectOutcome;
 pub use self::replay_store::{ReplayStorage, ReplayStore};
 pub use self::rule_edit::{RuleEdit, RuleEditOutcome, change_rules};
 pub use self::testbed_lock::{
@@ -54,7 +56,6 @@ pub use longhaul_agent::hold_request::DelayHolder;
 use crate::effective_tcp::EffectiveTcpSettings;
 use crate::evidence::TrafficEvidence;
 use crate::link_counters::SharedLinks;
-use crate::rejection::{RejectOutcome, RejectRequest, RejectRule};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::topology::{Node, NodeName};
@@ -74,14 +75,6 @@ pub trait TestbedSelection {
     /// Connects through the command that holds the testbed, if that knows more of its state.
     fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
         Ok(None)
-    }
-
-    /// Starts or ends a rejection. This may move the single-threaded caller into a node.
-    fn reject(&self, _request: &RejectRequest) -> Result<RejectOutcome, TestbedError> {
-        Err(TestbedError::new(
-            ErrorKind::Unsupported,
-            "`reject` works only in labs and Compose projects; use `longhaul partition`",
-        ))
     }
 
     /// Connects to one node for each of the `names` of a plan's topology, in that order.
@@ -210,13 +203,11 @@ pub trait TestbedAdapter: Send {
         Ok(AdapterStatus::default())
     }
 
-    /// Returns the rejections in force.
-    fn rejections(&self) -> Result<Vec<RejectRule>, TestbedError> {
-        Ok(Vec::new())
-    }
-
     /// Returns the packets that each fault has affected, if the testbed belongs to a test.
-    fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+    fn evidence(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
         Ok(None)
     }
 
@@ -260,7 +251,7 @@ pub trait TestbedAdapter: Send {
         }
     }
 
-    /// Returns the `set` rules and partitions in force.
+    /// Returns the rules in force.
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
         let statuses = testbed.statuses()?;
         Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
@@ -465,8 +456,6 @@ pub struct AdapterStatus {
     pub kept: Vec<String>,
     /// True if one of the processes or objects in `kept` reports a failure.
     pub has_failed: bool,
-    /// The connections that the nodes of a lab refuse.
-    pub rejections: Vec<RejectRule>,
 }
 
 /// The result of removing all longhaul state.

@@ -121,6 +121,9 @@ impl<'a> RuleEdit<'a> {
                 return Ok((before.to_vec(), Vec::new()));
             }
             RuleChange::Partition(_)
+            | RuleChange::Reject(_)
+            | RuleChange::Undo(_)
+            | RuleChange::EndNetwork(_)
             | RuleChange::Heal(Some(_))
             | RuleChange::Profile { .. }
             | RuleChange::Several { .. }

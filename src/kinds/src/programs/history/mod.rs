@@ -186,7 +186,7 @@ pub enum ConsistencyViolation {
     FailedLastRead { read: usize },
     #[error("a cas succeeded although the register had another value")]
     WrongCas { cas: usize, newer: Option<usize> },
-    #[error("the history is empty; clients must write history.jsonl into {{results}}")]
+    #[error("the history is empty")]
     Empty,
     #[error("the history has no acknowledged write; there is nothing to check")]
     NoWrite,

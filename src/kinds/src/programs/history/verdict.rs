@@ -65,6 +65,15 @@ impl HistoryVerdict {
             .is_some_and(|(_, first)| first.is_undecided())
     }
 
+    /// Names the check that has failed, if no operation contradicts consistency.
+    pub fn failed_precondition(&self) -> Option<&'static str> {
+        match self.0.first()?.1.rank() {
+            1 => Some("recovery"),
+            2 => Some("completeness"),
+            _ => None,
+        }
+    }
+
     /// Returns `true` if nodes lack writes, which they may still receive, and nothing else is
     /// wrong.
     pub(in crate::programs) fn may_converge(&self) -> bool {
@@ -348,7 +357,15 @@ impl History {
         } else {
             "failed"
         };
-        let mut text = format!("check {check} {outcome}: {first}");
+        // Stored runs compare the reasons of their trials, which therefore keep the check's name.
+        let name = match verdict.failed_precondition() {
+            Some(precondition) if self.start.is_none() => precondition.to_owned(),
+            _ => check.to_string(),
+        };
+        let mut text = format!("check {name} {outcome}: {first}");
+        if self.start.is_some() && matches!(first, ConsistencyViolation::Empty) {
+            text.push_str("; clients must write history.jsonl into {results}");
+        }
         // Writing to a string cannot fail.
         if let Some(offending) = first.offending() {
             let _ = write!(text, "\n  {}", self.describe_operation(offending));

@@ -23,7 +23,7 @@ pub enum FaultCommand {
     Restart,
 }
 
-/// A partition, or one effect of a `set` command.
+/// A partition, a rejection, or one effect of a `set` command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveFault {
     pub command: FaultCommand,
@@ -75,7 +75,7 @@ impl Rules {
             });
         }
         faults.extend(self.link_faults(scope, &current));
-        for cut in &self.cuts {
+        for cut in self.lossy_cuts() {
             let paths: BTreeMap<_, _> = paths_cut_by(std::slice::from_ref(cut), scope)
                 .into_iter()
                 .map(|path| (path, AffectedServices::filtered(&cut.ports)))
@@ -94,6 +94,13 @@ impl Rules {
                 paths,
             });
         }
+        faults.extend(self.rejections().map(|rejection| ActiveFault {
+            command: FaultCommand::Reject,
+            key: rejection.key,
+            target: rejection.description,
+            effect: None,
+            paths: BTreeMap::new(),
+        }));
         faults
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameScope, Partition, PortFilter, Rules, serialization};
+use super::{NameScope, Partition, PortFilter, Rejection, Rules, serialization};
 use crate::intended::{AccessProfile, PathRule, Regions};
 
 /// A command that changes the rules.
@@ -21,8 +21,13 @@ pub enum RuleChange {
         peers: Option<Vec<String>>,
     },
     Partition(Partition),
-    /// Ends the partition with these sides, or all partitions.
+    Reject(Rejection),
+    /// Ends the partitions with these sides, or else such rejections. `None` ends all of both.
     Heal(Option<Partition>),
+    /// Ends exactly the partition or rejection that this change starts.
+    Undo(Box<Self>),
+    /// Makes the agents remove the applied network at this time.
+    EndNetwork(Expiry),
     /// Makes routes take notice of the failure or repair of these links.
     Converge(Vec<String>),
     /// Makes all of these changes or none.
@@ -81,10 +86,17 @@ impl RuleChange {
         match self {
             Self::Set(rule) => rule.puts_back(),
             Self::Several { changes, .. } => changes.iter().all(Self::only_removes),
-            Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => true,
-            Self::Profile { .. } | Self::Partition(_) | Self::Tagged(..) | Self::Selected(..) => {
-                false
-            }
+            Self::Heal(_)
+            | Self::Undo(_)
+            | Self::Converge(_)
+            | Self::Expire(_)
+            | Self::RemoveTagged(_) => true,
+            Self::Profile { .. }
+            | Self::Partition(_)
+            | Self::Reject(_)
+            | Self::EndNetwork(_)
+            | Self::Tagged(..)
+            | Self::Selected(..) => false,
         }
     }
 
@@ -93,6 +105,11 @@ impl RuleChange {
         match self {
             Self::Set(rule) => rule.0.names().concat(),
             Self::Profile { nodes, peers, .. }
+            | Self::Reject(Rejection {
+                servers: nodes,
+                clients: peers,
+                ..
+            })
             | Self::Partition(Partition {
                 a: nodes, b: peers, ..
             }) => nodes
@@ -103,10 +120,14 @@ impl RuleChange {
             Self::Several { changes, .. } => {
                 changes.iter().flat_map(Self::required_names).collect()
             }
-            Self::Tagged(_, change) | Self::Selected(_, change) => change.required_names(),
-            Self::Heal(_) | Self::Converge(_) | Self::Expire(_) | Self::RemoveTagged(_) => {
-                Vec::new()
+            Self::Tagged(_, change) | Self::Selected(_, change) | Self::Undo(change) => {
+                change.required_names()
             }
+            Self::Heal(_)
+            | Self::EndNetwork(_)
+            | Self::Converge(_)
+            | Self::Expire(_)
+            | Self::RemoveTagged(_) => Vec::new(),
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
                 && old.paths == new.paths
                 && new.replaces_profile(old))
         }),
-        SettingEffect::Reset => settings.retain(|old| !new.paths.covers(&old.paths)),
+        SettingEffect::Reset => settings.retain(|old| !new.paths.undoes(&old.paths)),
         SettingEffect::Delay(_) => settings.retain(|old| {
             !(matches!(
                 old.effect,

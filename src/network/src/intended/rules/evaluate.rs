@@ -72,8 +72,7 @@ impl Rules {
                 set_path(&mut row, scope, (from, to), &intent);
             }
             let cuts: Vec<&PortFilter> = self
-                .cuts
-                .iter()
+                .lossy_cuts()
                 .filter(|cut| cut.paths.separates(scope, (from, to)))
                 .map(|cut| &cut.ports)
                 .collect();

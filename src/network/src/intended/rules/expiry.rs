@@ -39,6 +39,11 @@ impl Rules {
         self.links.converge(links);
     }
 
+    /// Returns the time at which the agents remove the applied network.
+    pub const fn network_end(&self) -> Option<Expiry> {
+        self.network_end
+    }
+
     /// Keeps only the rules that outlast the applied network: those of paths with their own end.
     pub fn end_network(&mut self) {
         self.settings
@@ -46,6 +51,7 @@ impl Rules {
         self.cuts.retain(|cut| cut.until.is_some());
         self.links = LinkRules::default();
         self.profiles.clear();
+        self.network_end = None;
         self.is_standalone = true;
     }
 }

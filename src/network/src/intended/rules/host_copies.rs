@@ -64,10 +64,7 @@ impl Rules {
             .settings
             .iter()
             .map(|setting| (format!("rule {}", setting.paths), &setting.paths));
-        let cuts = self
-            .cuts
-            .iter()
-            .map(|cut| (format!("partition {}", cut.stated), &cut.paths));
+        let cuts = self.cuts.iter().map(|cut| (cut.label(), &cut.paths));
         settings
             .chain(cuts)
             .filter_map(|(rule, paths)| {
@@ -84,7 +81,7 @@ impl Rules {
             .collect()
     }
 
-    /// Returns the paths of the partitions that `earlier` has, but these rules lack.
+    /// Returns the paths of the partitions and rejections that `earlier` has, but these rules lack.
     pub fn healed_paths(&self, earlier: &Self, scope: &NameScope) -> Vec<NodePair> {
         let mut healed = earlier.cuts.clone();
         healed.retain(|cut| !self.cuts.contains(cut));

@@ -59,8 +59,10 @@ struct Entry {
 pub(super) enum Operation {
     Set(PathSetting),
     Cut(ResolvedPartition),
-    /// Ends the partition that was stated like this, or all.
+    /// Ends the partition that was stated like this, or all partitions and rejections.
     Heal(Option<Partition>),
+    /// Ends the partitions or rejections that have the same effect as this one.
+    Undo(ResolvedPartition),
     Links(LinkRules),
 }
 
@@ -82,7 +84,8 @@ impl Journal {
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
                 Operation::Set(PathSetting { paths, .. })
-                | Operation::Cut(ResolvedPartition { paths, .. }) => Some(paths),
+                | Operation::Cut(ResolvedPartition { paths, .. })
+                | Operation::Undo(ResolvedPartition { paths, .. }) => Some(paths),
                 Operation::Heal(_) | Operation::Links(_) => None,
             })
             .chain(saved)
@@ -93,7 +96,7 @@ impl Journal {
         self.entries
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
-                Operation::Cut(cut) => Some(&mut cut.stated),
+                Operation::Cut(cut) | Operation::Undo(cut) => Some(&mut cut.stated),
                 Operation::Heal(stated) => stated.as_mut(),
                 Operation::Set(_) | Operation::Links(_) => None,
             })
@@ -106,7 +109,7 @@ impl Operation {
     fn replaces(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Set(new), Self::Set(old)) => {
-                new.effect == SettingEffect::Reset && new.paths.covers(&old.paths)
+                new.effect == SettingEffect::Reset && new.paths.undoes(&old.paths)
                     || new.has_same_ports(old)
                         && new.paths == old.paths
                         && new.until.is_none()
@@ -118,13 +121,11 @@ impl Operation {
                             )
                         )
             }
-            (Self::Heal(None), Self::Heal(_) | Self::Cut(_)) | (Self::Links(_), Self::Links(_)) => {
-                true
-            }
-            (
-                Self::Heal(Some(new)),
-                Self::Heal(Some(old)) | Self::Cut(ResolvedPartition { stated: old, .. }),
-            ) => new.is_same(old),
+            (Self::Heal(None), Self::Heal(_) | Self::Cut(_) | Self::Undo(_))
+            | (Self::Links(_), Self::Links(_)) => true,
+            (Self::Heal(Some(new)), Self::Heal(Some(old))) => new.is_same(old),
+            (Self::Heal(Some(new)), Self::Cut(old)) => old.is_partition(new),
+            (Self::Undo(new), Self::Cut(old) | Self::Undo(old)) => new.has_same_effect(old),
             _ => false,
         }
     }
@@ -197,9 +198,11 @@ impl Rules {
         self.journal.as_ref()?.kept_until
     }
 
-    /// Returns the ends of the rules, and that of the changes which are kept for absent peers.
+    /// Returns the ends of the rules, the network, and the changes that are kept for absent peers.
     pub fn deadlines(&self) -> impl Iterator<Item = Expiry> {
-        self.expiries().chain(self.kept_until())
+        self.expiries()
+            .chain(self.kept_until())
+            .chain(self.network_end)
     }
 
     fn checkpoint(&self) -> Option<&Checkpoint> {
@@ -256,7 +259,7 @@ impl Rules {
                     && !self.settings.contains(setting)
             }
             Operation::Cut(cut) => cut.until.is_some() && !self.cuts.contains(cut),
-            Operation::Heal(_) | Operation::Links(_) => false,
+            Operation::Heal(_) | Operation::Undo(_) | Operation::Links(_) => false,
         }
     }
 
@@ -322,7 +325,8 @@ impl Rules {
                 self.cuts.push(cut);
             }
             // Overlapping lists of hosts may each have stated it.
-            Operation::Heal(Some(stated)) => self.cuts.retain(|cut| !cut.stated.is_same(&stated)),
+            Operation::Heal(Some(stated)) => self.cuts.retain(|cut| !cut.is_partition(&stated)),
+            Operation::Undo(undone) => self.cuts.retain(|cut| !cut.has_same_effect(&undone)),
             Operation::Heal(None) => self.cuts.clear(),
             Operation::Links(links) => self.links = links,
         }

@@ -11,6 +11,7 @@ mod affected_services;
 mod apply_to_network;
 mod change;
 mod compaction;
+mod cuts;
 mod evaluate;
 mod expiry;
 mod host_copies;
@@ -21,6 +22,7 @@ mod node_selection;
 mod partition;
 mod port_filter;
 mod profiles;
+mod rejection;
 mod serialization;
 mod setting;
 mod tags;
@@ -36,6 +38,7 @@ pub use self::active_faults::{ActiveFault, FaultCommand};
 pub use self::affected_services::{AffectedServices, PacketClass};
 use self::change::until_suffix;
 pub use self::change::{Expiry, RuleChange};
+use self::cuts::paths_cut_by;
 use self::journal::{Journal, Operation};
 use self::link_rules::{LinkRules, rerouted_paths};
 pub use self::node_selection::NameScope;
@@ -43,6 +46,9 @@ use self::node_selection::{PathSelection, RuleEndpoint};
 pub use self::partition::Partition;
 use self::partition::ResolvedPartition;
 pub use self::port_filter::PortFilter;
+pub use self::rejection::{
+    ActiveRejection, NodeRejection, Rejection, RejectionSettings, ServerFilter,
+};
 pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
@@ -59,8 +65,12 @@ pub enum RuleError {
     CutsNothing(Partition),
     #[error("a link carries all ports; remove --only and --except, or limit a path with --rate")]
     NotForPorts,
-    #[error("the partition {0} exists already and lasts longer; end it with `longhaul heal` first")]
-    LastsLonger(Partition),
+    #[error("connections within `{0}` cannot be rejected; choose another node with --client")]
+    RejectsNothing(String),
+    #[error("the {0} exists already and lasts longer; end it with `longhaul heal` first")]
+    LastsLonger(String),
+    #[error("only a partition or a rejection can be undone by itself")]
+    NotUndoable,
     #[error("there is no partition {0}; {known}", known = list(.1))]
     NoSuchPartition(Partition, Vec<Partition>),
     #[error(
@@ -70,7 +80,7 @@ pub enum RuleError {
     Unreadable(#[from] serde_json::Error),
 }
 
-/// The `set` rules and partitions of a testbed.
+/// The `set` rules, partitions and rejections of a testbed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rules {
@@ -93,6 +103,8 @@ pub struct Rules {
     members: BTreeSet<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     journal: Option<Journal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network_end: Option<Expiry>,
 }
 
 fn list(partitions: &[Partition]) -> String {
@@ -147,7 +159,7 @@ impl Rules {
         self.settings.is_empty() && self.cuts.is_empty() && self.links.is_empty()
     }
 
-    /// Removes all `set` rules and partitions.
+    /// Removes all `set` rules, partitions and rejections.
     pub fn clear(&mut self) {
         self.settings.clear();
         self.cuts.clear();
@@ -161,12 +173,13 @@ impl Rules {
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
-        self.cuts.iter().map(|cut| &cut.stated)
+        self.lossy_cuts().map(|cut| &cut.stated)
     }
 
     /// Describes each partition, with its end if it has one.
     pub fn partition_list(&self) -> impl Iterator<Item = String> {
-        (self.cuts.iter()).map(|cut| format!("{cut}{}", until_suffix(cut.until)))
+        self.lossy_cuts()
+            .map(|cut| format!("{cut}{}", until_suffix(cut.until)))
     }
 
     /// Returns `true` if no network is applied beneath the rules.
@@ -206,7 +219,7 @@ impl Rules {
     /// Returns the paths between the nodes of `scope` that partitions cut for all ports.
     pub fn cut_paths(&self, scope: &NameScope) -> Vec<NodePair> {
         let mut whole = self.cuts.clone();
-        whole.retain(|cut| cut.ports.is_empty());
+        whole.retain(|cut| cut.loses_packets() && cut.ports.is_empty());
         paths_cut_by(&whole, scope)
     }
 
@@ -312,14 +325,12 @@ impl Rules {
             RuleChange::Partition(partition) => {
                 self.partition(partition, ports, until, scope, regions)?
             }
-            RuleChange::Heal(partition) => {
-                let stated = partition
-                    .as_ref()
-                    .map(|partition| self.as_stated(partition, scope, regions))
-                    .transpose()?;
-                let earlier = self.clone();
-                self.perform(Operation::Heal(stated));
-                self.healed_paths(&earlier, scope)
+            RuleChange::Reject(rejection) => self.reject(rejection, until, scope, regions)?,
+            RuleChange::Heal(partition) => self.heal(partition.as_ref(), scope, regions)?,
+            RuleChange::Undo(change) => self.undo(change, scope, regions)?,
+            RuleChange::EndNetwork(end) => {
+                self.network_end = Some(*end);
+                Vec::new()
             }
         };
         if let Some((before, base)) = links_before.zip(topology).filter(|_| paths.is_empty()) {
@@ -348,7 +359,21 @@ impl Rules {
             among: None,
         };
         let paths = self.confined(paths, scope);
-        let selected = select(&paths, scope)?;
+        let mut selected = select(&paths, scope)?;
+        if rule.puts_back() {
+            let undone: Vec<_> = self
+                .settings
+                .iter()
+                .filter(|old| paths.undoes(&old.paths))
+                .collect();
+            selected = scope
+                .paths()
+                .filter(|path| {
+                    paths.contains(scope, *path)
+                        || undone.iter().any(|old| old.paths.contains(scope, *path))
+                })
+                .collect();
+        }
         let own = rule.0.service.map(|service| service.value);
         for service in ports.services(own) {
             let mut narrowed = rule.clone();
@@ -359,54 +384,6 @@ impl Rules {
             self.add_settings(&paths, ports, own, &effect, until);
         }
         Ok(selected)
-    }
-
-    fn partition(
-        &mut self,
-        partition: &Partition,
-        ports: &PortFilter,
-        until: Option<Expiry>,
-        scope: &NameScope,
-        regions: &Regions,
-    ) -> Result<Vec<NodePair>, RuleError> {
-        let paths = self.sides(partition, scope, regions)?;
-        let may_cut_later = paths.from != paths.to && scope.may_gain(&paths);
-        let cut = ResolvedPartition {
-            stated: partition.clone(),
-            ports: ports.clone(),
-            paths,
-            until,
-        };
-        let selected = paths_cut_by(std::slice::from_ref(&cut), scope);
-        if selected.is_empty() && !may_cut_later {
-            return Err(RuleError::CutsNothing(cut.stated));
-        }
-        self.check_length(&cut)?;
-        self.perform(Operation::Cut(cut));
-        Ok(selected)
-    }
-
-    /// Fails if a temporary partition would end one that was meant to last longer.
-    fn check_length(&self, cut: &ResolvedPartition) -> Result<(), RuleError> {
-        let outlasts = |known: &ResolvedPartition| {
-            known.is_same(cut) && cut.until.is_some_and(|until| until.spares(known.until))
-        };
-        if self.concerns_holder(&cut.paths) && self.cuts.iter().any(outlasts) {
-            return Err(RuleError::LastsLonger(cut.stated.clone()));
-        }
-        Ok(())
-    }
-
-    fn sides(
-        &self,
-        partition: &Partition,
-        scope: &NameScope,
-        regions: &Regions,
-    ) -> Result<PathSelection, ImpairmentFileErrorKind> {
-        Ok(PathSelection {
-            both_ways: !partition.one_way,
-            ..self.both_ways(&partition.a, partition.b.as_deref(), scope, regions)?
-        })
     }
 
     /// Selects the paths between `nodes` and `peers`, which default to all nodes.
@@ -428,39 +405,6 @@ impl Rules {
         };
         Ok(self.confined(paths, scope))
     }
-
-    /// Finds `partition`, whose sides may be spelled differently.
-    fn as_stated(
-        &self,
-        partition: &Partition,
-        scope: &NameScope,
-        regions: &Regions,
-    ) -> Result<Partition, RuleError> {
-        let as_stated = self.partitions().position(|known| known.is_same(partition));
-        let index = as_stated.or_else(|| {
-            let sides = self.sides(partition, scope, regions).ok()?;
-            let mut known = self.cuts.iter().map(|cut| &cut.paths);
-            known.position(|known| {
-                known.both_ways == sides.both_ways && known.covers(&sides) && sides.covers(known)
-            })
-        });
-        let Some(index) = index else {
-            let known = self.partitions().cloned().collect();
-            return Err(RuleError::NoSuchPartition(partition.clone(), known));
-        };
-        Ok(self.cuts[index].stated.clone())
-    }
-}
-
-fn paths_cut_by(partitions: &[ResolvedPartition], scope: &NameScope) -> Vec<NodePair> {
-    scope
-        .paths()
-        .filter(|path| {
-            partitions
-                .iter()
-                .any(|cut| cut.paths.separates(scope, *path))
-        })
-        .collect()
 }
 
 /// Lists the selected paths of `scope`. Fails if there are none, and none can follow.

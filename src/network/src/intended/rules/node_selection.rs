@@ -314,6 +314,17 @@ impl PathSelection {
         forward != reverse && (forward || self.both_ways)
     }
 
+    /// Returns `true` if a reset of these paths removes a setting of `other`. That of all paths from
+    /// a node also removes the node's own settings for both directions, such as its profile.
+    pub(super) fn undoes(&self, other: &Self) -> bool {
+        let is_of_node = self.to.is_everyone() && other.both_ways && other.to.is_everyone();
+        let outgoing = Self {
+            both_ways: other.both_ways && !is_of_node,
+            ..other.clone()
+        };
+        self.covers(other) || self.covers(&outgoing)
+    }
+
     /// Returns `true` if these paths include those of `other` for any set of nodes.
     pub(super) fn covers(&self, other: &Self) -> bool {
         if let Some(among) = &self.among

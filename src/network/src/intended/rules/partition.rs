@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::node_selection::PathSelection;
-use super::{Expiry, PortFilter};
+use super::{Expiry, PortFilter, RejectionSettings};
 use longhaul_core::sanitize::OneLine;
 
 /// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
@@ -54,7 +54,7 @@ impl fmt::Display for Partition {
     }
 }
 
-/// A partition with its names resolved.
+/// A partition or rejection with its names resolved. The paths of a rejection start at its servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ResolvedPartition {
     pub(super) stated: Partition,
@@ -63,18 +63,45 @@ pub(super) struct ResolvedPartition {
     pub(super) ports: PortFilter,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) until: Option<Expiry>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) rejection: Option<RejectionSettings>,
 }
 
 impl ResolvedPartition {
+    pub(super) const fn loses_packets(&self) -> bool {
+        self.rejection.is_none()
+    }
+
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.stated.is_same(&other.stated)
-            && self.paths.among == other.paths.among
-            && self.ports == other.ports
+        self.has_same_effect(other) && self.paths.among == other.paths.among
+    }
+
+    /// Like [`is_same`](Self::is_same), but among whichever hosts.
+    pub(super) fn has_same_effect(&self, other: &Self) -> bool {
+        let is_same_partition =
+            other.loses_packets() && self.is_partition(&other.stated) && self.ports == other.ports;
+        is_same_partition || self.rejects_same(other)
+    }
+
+    pub(super) fn is_partition(&self, stated: &Partition) -> bool {
+        self.loses_packets() && self.stated.is_same(stated)
+    }
+
+    /// Describes the rule with its kind, as in `partition between a and b`.
+    pub(super) fn label(&self) -> String {
+        if self.loses_packets() {
+            format!("partition {self}")
+        } else {
+            format!("rejection of {self}")
+        }
     }
 }
 
 impl fmt::Display for ResolvedPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.stated, self.ports)
+        match &self.rejection {
+            Some(settings) => self.fmt_rejection(settings, f),
+            None => write!(f, "{}{}", self.stated, self.ports),
+        }
     }
 }

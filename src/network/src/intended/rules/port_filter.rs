@@ -157,28 +157,26 @@ impl Rules {
             .iter()
             .flat_map(|setting| setting.service.iter().chain(&setting.except));
         let cut = self
-            .cuts
-            .iter()
+            .lossy_cuts()
             .flat_map(|cut| cut.ports.only.iter().chain(&cut.ports.except));
         set.chain(cut).copied().collect()
     }
 
     /// Describes each partition as JSON.
     pub fn partition_documents(&self) -> Vec<serde_json::Value> {
-        self.cuts
-            .iter()
+        self.lossy_cuts()
             .map(|cut| cut.stated.document(&cut.ports))
             .collect()
     }
 
     /// Describes each partition without its end.
     pub(crate) fn partition_names(&self) -> impl Iterator<Item = String> {
-        self.cuts.iter().map(ToString::to_string)
+        self.lossy_cuts().map(ToString::to_string)
     }
 
     /// Returns `true` if an agent that ignores filters would widen a rule.
     pub(crate) fn has_port_filters(&self) -> bool {
-        self.cuts.iter().any(|cut| !cut.ports.is_empty())
+        self.lossy_cuts().any(|cut| !cut.ports.is_empty())
             || self.settings.iter().any(|setting| {
                 let is_profile = matches!(setting.effect, SettingEffect::Profile(_));
                 !setting.except.is_empty() || is_profile && setting.service.is_some()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use super::{Expiry, NameScope, RuleError, Rules};
+use super::{Expiry, NameScope, NodeRejection, RuleError, Rules};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Row, StoredRules};
 
@@ -53,7 +53,7 @@ impl Rules {
         (*self != Self::default()).then(|| Box::new(self.encode()))
     }
 
-    /// Adds what the agent of node `from` needs to end temporary rules.
+    /// Adds what the agent of node `from` needs to end temporary rules, and to reject connections.
     pub(super) fn scheduled(
         &self,
         stored: Option<Box<StoredRules>>,
@@ -61,7 +61,10 @@ impl Rules {
         from: NodeIndex,
     ) -> Option<Box<StoredRules>> {
         let mut stored = stored?;
-        if self.deadlines().next().is_some() || self.links.converging().next().is_some() {
+        if self.deadlines().next().is_some()
+            || self.links.converging().next().is_some()
+            || self.rejects_on(scope, from)
+        {
             stored.schedule = Some(serde_json::json!((scope, from)).to_string());
         }
         Some(stored)
@@ -73,6 +76,10 @@ impl Rules {
     }
 
     fn decode(json: &str) -> Result<Self, RuleError> {
+        if json.starts_with(r#"["","#) {
+            let (_, _, rules): (String, String, Self) = longhaul_core::json::from_str(json)?;
+            return Ok(rules);
+        }
         if json.starts_with('[') {
             let (_, rules): (String, Self) = longhaul_core::json::from_str(json)?;
             return Ok(rules);
@@ -81,8 +88,11 @@ impl Rules {
     }
 
     fn encode(&self) -> StoredRules {
-        // An older version would skip the filters. It fails on this form, and quotes the text.
-        let json = if self.has_port_filters() {
+        // An older version would skip the new fields. It fails on these forms, and quotes the text.
+        let needs_protocol_11 = self.has_rejections() || self.network_end.is_some();
+        let json = if needs_protocol_11 {
+            serde_json::json!(("", "these rules need a newer longhaul", self))
+        } else if self.has_port_filters() {
             serde_json::json!(("rules for single ports need a newer longhaul", self))
         } else {
             serde_json::json!(self)
@@ -92,6 +102,7 @@ impl Rules {
             json: json.to_string(),
             is_required: !self.cuts.is_empty() || !self.links.is_empty(),
             has_port_filters: self.has_port_filters(),
+            needs_protocol_11,
             scope: None,
             schedule: None,
         }
@@ -126,7 +137,7 @@ impl NodeRules {
         }
     }
 
-    /// Like [`read`](Self::read), but also for a row with temporary rules.
+    /// Like [`read`](Self::read), but also for a row with temporary rules or rejections.
     pub fn read_any(row: &Row) -> Result<Option<Self>, RuleError> {
         let Some(StoredRules {
             json,
@@ -147,6 +158,10 @@ impl NodeRules {
         }
         let rules = Rules::decode(json)?;
         Ok(Some(Self { rules, scope, from }))
+    }
+
+    pub fn rejections(&self) -> Vec<NodeRejection> {
+        self.rules.rejections_on(&self.scope, self.from)
     }
 
     pub fn on(&self, step: &Row) -> Row {

@@ -1,13 +1,13 @@
 //! Conditions and actions on the fields of packets, also in tables for bridges.
 
 use super::{
-    FIRST, LINK_HEADER, META_TRANSPORT, NETWORK_HEADER, Rule, TRANSPORT_HEADER, VERDICT, data,
+    FIRST, LINK_HEADER, META_MARK, META_TRANSPORT, NETWORK_HEADER, Rule, TRANSPORT_HEADER, VERDICT,
+    data,
 };
 use crate::netlink::raw_socket::{attribute, nested, number, text};
 use longhaul_shaping::IpFamily;
 
 const META_ETHER_TYPE: u32 = 1;
-const META_MARK: u32 = 3;
 const META_TIME: u32 = 30;
 const META_INPUT: u32 = 4;
 const META_OUTPUT: u32 = 5;

@@ -36,7 +36,6 @@ impl ConnectedTestbed {
                 "{names} may still hold delays or rules; repeat this command with them in the list"
             )
         });
-        let rejections = self.rejection_notes()?;
         let operations = self
             .testbed
             .clear()
@@ -53,18 +52,7 @@ impl ConnectedTestbed {
             (None, Some(removed)) => report.lines.insert(0, format!("removed: {removed}")),
             (None, None) => {}
         }
-        report
-            .lines
-            .extend(rejections.iter().map(|note| format!("note: {note}")));
         Ok(report)
-    }
-
-    /// Returns a note for each rejection, as those outlast `heal` and `clear`.
-    pub fn rejection_notes(&self) -> Result<Vec<String>, TestbedError> {
-        let rules = self.adapter.rejections()?.into_iter();
-        Ok(rules
-            .map(|rule| format!("still rejecting {rule}; repeat that `reject` with --clear"))
-            .collect())
     }
 
     /// Ends this command's use of the nodes: removes the delays of those that respond, and reports

@@ -17,6 +17,8 @@ struct Entry {
     paths: Vec<NodePair>,
     effect: Effect,
     until: Option<Expiry>,
+    /// The side that the entry names, if it is for all their paths in both directions.
+    owner: Option<&'static str>,
 }
 
 #[derive(Default)]
@@ -25,6 +27,8 @@ struct Model {
     profile_in_base: u64,
     entries: Vec<Entry>,
     cuts: Vec<(Partition, Vec<NodePair>, Option<Expiry>)>,
+    /// The paths from servers to their clients, and the end, by the names of both sides.
+    rejections: BTreeMap<[&'static str; 2], (Vec<NodePair>, Option<Expiry>)>,
 }
 
 impl Model {
@@ -66,9 +70,10 @@ impl Model {
         let mut paths = all();
         paths.retain(|&(x, y)| leads(x, y) || both_ways && leads(y, x));
         let mut until = rng.pick(&[None, None, Some(Expiry(now + 3)), Some(Expiry(now + 20))]);
-        let change = match rng.below(14) {
+        let change = match rng.below(16) {
             0 => {
                 self.cuts.clear();
+                self.rejections.clear();
                 return Some(RuleChange::Heal(None));
             }
             1 if !self.cuts.is_empty() => {
@@ -79,6 +84,7 @@ impl Model {
                 let lasts = |until: Option<Expiry>| until.is_none_or(|until| until.0 > now);
                 self.entries.retain(|entry| lasts(entry.until));
                 self.cuts.retain(|(.., until)| lasts(*until));
+                self.rejections.retain(|_, (_, until)| lasts(*until));
                 return Some(RuleChange::Expire(Expiry(now)));
             }
             5 | 6 if a != b => {
@@ -92,6 +98,15 @@ impl Model {
                 self.cuts.push((new.clone(), paths, until));
                 RuleChange::Partition(new)
             }
+            8 => {
+                let (sides, _) = self.rejections.pop_first()?;
+                return Some(RuleChange::Undo(rejection(sides, now).into()));
+            }
+            9 if !self.rejections.contains_key(&[a, b]) => {
+                paths.retain(|&(x, y)| leads(x, y));
+                self.rejections.insert([a, b], (paths, until));
+                rejection([a, b], now)
+            }
             7 => {
                 let (name, more) = rng.pick(&PROFILES);
                 paths = all();
@@ -101,6 +116,7 @@ impl Model {
                     paths,
                     effect,
                     until,
+                    owner: Some(a),
                 });
                 RuleChange::Profile {
                     profile: name.parse().unwrap(),
@@ -111,11 +127,16 @@ impl Model {
             _ => {
                 let fields = rng.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
                 until = until.filter(|_| !fields.is_empty());
+                if fields.is_empty() && b == "*" {
+                    self.entries
+                        .retain(|entry| !entry.owner.is_some_and(|owner| includes(a, owner)));
+                }
                 let effect = Effect::Fields(fields);
                 self.entries.push(Entry {
                     paths,
                     effect,
                     until,
+                    owner: (both_ways && b == "*" && !fields.is_empty()).then_some(a),
                 });
                 RuleChange::Set(rule([a, b], both_ways, fields))
             }
@@ -129,6 +150,34 @@ impl Model {
             },
         })
     }
+}
+
+fn includes(side: &str, other: &str) -> bool {
+    side == "*" || side == other
+}
+
+fn rejection([servers, clients]: [&str; 2], now: u64) -> RuleChange {
+    let stated = partition(servers, Some(clients), true);
+    RuleChange::Reject(Rejection {
+        servers: stated.a,
+        clients: stated.b,
+        ports: PortFilter::default(),
+        settings: RejectionSettings {
+            drops_open: false,
+            started: Expiry(now),
+            stated: Expiry(now),
+            wrapped: None,
+        },
+    })
+}
+
+/// Returns `true` if the agent that gets `row` rejects the connections of `client`.
+fn rejects(row: &Row, client: &Node) -> bool {
+    let rules = NodeRules::read_any(row).unwrap();
+    rules.iter().flat_map(NodeRules::rejections).any(|rule| {
+        rule.clients
+            .is_none_or(|clients| clients.contains(&client.prefixes()[0]))
+    })
 }
 
 #[test]
@@ -162,6 +211,14 @@ fn seeded_sequences_agree_with_model() {
                     actual.delay == delay(expected).delay
                         && (actual.expected_loss() - loss).abs() < 1e-6,
                     "seed {seed}, step {step}, {ends:?}: {actual} instead of {expected}ms, {loss}, after {change:?}"
+                );
+                assert_eq!(
+                    rejects(&rows[from], &now.nodes[to]),
+                    model
+                        .rejections
+                        .values()
+                        .any(|(paths, _)| paths.contains(&ends)),
+                    "seed {seed}, step {step}, {ends:?}, after {change:?}"
                 );
             }
             assert!(rows.is_empty() || Rules::newest(&rows).unwrap() == rules);

@@ -1,0 +1,154 @@
+//! The packets and connections that a rejection selects on a node. Performs no I/O.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
+
+use ipnet::IpNet;
+
+use crate::lab_link::LabLink;
+use longhaul_network::intended::NodeRejection;
+use longhaul_shaping::{PacketSelector, PortRange, PortSide, ProtocolPorts, TransportProtocol};
+use longhaul_tc::nftables::Rule;
+
+#[derive(Clone, Copy)]
+pub(super) struct NodeSurroundings<'a> {
+    pub(super) link: Option<&'a LabLink>,
+    /// The packets that the node sends on longhaul's own ssh connections.
+    pub(super) control: &'a BTreeSet<PacketSelector>,
+}
+
+/// The facts by which a node tells the two ends of a connection apart.
+pub(super) struct LocalEnds {
+    pub(super) addresses: BTreeSet<IpAddr>,
+    pub(super) listening: BTreeSet<u16>,
+    /// The ports that the kernel gives to outgoing connections.
+    pub(super) ephemeral: RangeInclusive<u16>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct RejectedTraffic<'a> {
+    pub(super) rejection: &'a NodeRejection,
+    pub(super) surroundings: NodeSurroundings<'a>,
+}
+
+impl RejectedTraffic<'_> {
+    /// Returns the conditions for the opening segments that must pass.
+    pub(super) fn spared_openings(self) -> Vec<Rule> {
+        let servers = self.rejection.servers.except.iter().filter_map(openings_to);
+        let logins = self
+            .logins()
+            .map(|(client, ports)| openings().source_in(client).destination_ports(ports));
+        servers.chain(logins).collect()
+    }
+
+    /// Returns the conditions for the opening segments to refuse.
+    pub(super) fn refused_openings(self) -> Vec<Rule> {
+        let servers = self.rejection.servers.only.iter().filter_map(openings_to);
+        servers
+            .flat_map(|rule| self.for_each_client(rule))
+            .collect()
+    }
+
+    fn for_each_client(self, rule: Rule) -> Vec<Rule> {
+        let Some(clients) = &self.rejection.clients else {
+            if self.rejection.is_wrapped {
+                return vec![rule];
+            }
+            return vec![rule.ethernet()];
+        };
+
+        let Some(link) = self.surroundings.link else {
+            let rules = clients.iter().map(|client| rule.clone().source_in(*client));
+            return rules.collect();
+        };
+        // The hardware address also covers the addresses that a client adds.
+        link.neighbours
+            .iter()
+            .filter(|peer| clients.contains(&IpAddr::V4(peer.ipv4).into()))
+            .map(|peer| rule.clone().ethernet().hardware_source(peer.hardware))
+            .collect()
+    }
+
+    /// Returns the clients and ports of the ssh connections by which longhaul reaches this node.
+    fn logins(self) -> impl Iterator<Item = (IpNet, PortRange)> {
+        self.surroundings.control.iter().filter_map(|selector| {
+            let ports = tcp_ports(selector.service)?;
+            ports
+                .matches_on(PortSide::Source)
+                .then_some((selector.prefix, ports))
+        })
+    }
+
+    /// Returns `true` if the rejection covers the connection of the socket at `local`.
+    pub(super) fn selects(self, local: SocketAddr, peer: SocketAddr, ends: &LocalEnds) -> bool {
+        let is_within_node = peer.ip().is_loopback() || ends.addresses.contains(&peer.ip());
+        if self.rejection.is_wrapped {
+            // The socket of another host's server is out of reach.
+            if !is_within_node {
+                return self.selects_server(peer);
+            }
+            return self.is_server(local, ends) && self.selects_server(local);
+        }
+
+        let is_client = self
+            .rejection
+            .clients
+            .as_ref()
+            .is_none_or(|clients| clients.iter().any(|client| client.contains(&peer.ip())));
+        let is_login = self
+            .logins()
+            .any(|(client, ports)| client.contains(&peer.ip()) && ports.contains(local.port()));
+        !is_within_node
+            && is_client
+            && !is_login
+            && self.is_server(local, ends)
+            && self.selects_server(local)
+    }
+
+    /// Guesses whether `local` has accepted its connection, as the kernel does not tell.
+    fn is_server(self, local: SocketAddr, ends: &LocalEnds) -> bool {
+        let port = local.port();
+        let is_named = self.rejection.servers.only.iter().any(|selector| {
+            tcp_ports(selector.service)
+                .is_some_and(|ports| ports.is_single() && ports.contains(port))
+        });
+        is_named || ends.listening.contains(&port) || !ends.ephemeral.contains(&port)
+    }
+
+    fn selects_server(self, server: SocketAddr) -> bool {
+        let servers = &self.rejection.servers;
+        has_server(&servers.only, server) && !has_server(&servers.except, server)
+    }
+}
+
+fn has_server(selectors: &[PacketSelector], server: SocketAddr) -> bool {
+    selectors.iter().any(|selector| {
+        selector.prefix.contains(&server.ip())
+            && tcp_ports(selector.service).is_some_and(|ports| ports.contains(server.port()))
+    })
+}
+
+/// Returns the TCP ports of a service, or `None` for another protocol.
+fn tcp_ports(service: ProtocolPorts) -> Option<PortRange> {
+    if let ProtocolPorts::Port(TransportProtocol::Tcp, ports) = service {
+        return Some(ports);
+    }
+    let all = PortRange::new(1, u16::MAX)?;
+    service
+        .covers(&ProtocolPorts::Port(TransportProtocol::Tcp, all))
+        .then_some(all)
+}
+
+fn openings() -> Rule {
+    Rule::default().transport(TransportProtocol::Tcp).opening()
+}
+
+fn openings_to(server: &PacketSelector) -> Option<Rule> {
+    let ports = tcp_ports(server.service)?;
+    Some(
+        openings()
+            .destination_in(server.prefix)
+            .destination_ports(ports),
+    )
+}

@@ -1,0 +1,272 @@
+//! Enforces the rejections among a node's rules.
+//!
+//! Each is an nftables table that answers the first segment of a connection with a reset. That
+//! segment and the reset take the emulated paths like any packet. The kernel removes the table when
+//! the agent exits.
+
+use std::collections::VecDeque;
+use std::{fs, io};
+
+use super::error::NodeError;
+use super::rejected_traffic::{LocalEnds, NodeSurroundings, RejectedTraffic};
+use crate::protocol::RejectionTally;
+use longhaul_network::intended::NodeRejection;
+use longhaul_shaping::TransportProtocol;
+use longhaul_tc::namespaces::own_addresses;
+use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
+use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
+
+const INPUT: &str = "input";
+const FORWARD: &str = "forward";
+const OUTPUT: &str = "output";
+const REFUSED: &str = "refused";
+
+/// Number of ended rejections that the status still lists.
+const KEPT_TALLIES: usize = 64;
+
+/// Keeps a batch within the default send buffer of a netlink socket.
+const EDITS_PER_BATCH: usize = 128;
+
+#[derive(Default)]
+pub(super) struct Rejections {
+    active: Vec<EnforcedRejection>,
+    ended: VecDeque<RejectionTally>,
+    /// The number of tables so far.
+    tables: u64,
+}
+
+struct EnforcedRejection {
+    rejection: NodeRejection,
+    table: Table,
+    has_counter: bool,
+    /// The connections that were open at the last command, and at all commands.
+    last_open: u64,
+    open: u64,
+}
+
+impl Rejections {
+    pub(super) fn len(&self) -> usize {
+        self.active.len()
+    }
+
+    pub(super) fn tallies(&self) -> Vec<RejectionTally> {
+        let active = self.active.iter().map(EnforcedRejection::tally);
+        self.ended.iter().cloned().chain(active).collect()
+    }
+
+    /// Makes `wanted` the rejections in force.
+    pub(super) fn switch(
+        &mut self,
+        wanted: Vec<NodeRejection>,
+        surroundings: NodeSurroundings<'_>,
+    ) -> Result<(), NodeError> {
+        while let Some(index) = self
+            .active
+            .iter()
+            .position(|known| wanted.iter().all(|own| own.key != known.rejection.key))
+        {
+            self.end(index)?;
+        }
+
+        for rejection in wanted {
+            let known = self
+                .active
+                .iter_mut()
+                .find(|known| known.rejection.key == rejection.key);
+            match known {
+                Some(known) => known.update(rejection, surroundings)?,
+                None => self.start(rejection, surroundings)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn start(
+        &mut self,
+        rejection: NodeRejection,
+        surroundings: NodeSurroundings<'_>,
+    ) -> Result<(), NodeError> {
+        tracing::debug!("rejecting {}", rejection.key);
+        self.tables += 1;
+        let name = format!("longhaul-reject-{}-{}", std::process::id(), self.tables);
+        let table = create_table(&name, &rejection, surroundings).map_err(NodeError::Firewall)?;
+
+        let mut enforced = EnforcedRejection {
+            rejection,
+            table,
+            has_counter: true,
+            last_open: 0,
+            open: 0,
+        };
+        let outcome = enforced.enforce(surroundings);
+        // The rollback of a failed change removes the table.
+        self.active.push(enforced);
+        outcome
+    }
+
+    fn end(&mut self, index: usize) -> Result<(), NodeError> {
+        let tally = self.active[index].tally();
+        tracing::debug!("no longer rejecting {}", tally.key);
+        match self.active[index].table.commit(&[TableEdit::DeleteTable]) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(NodeError::Firewall(error));
+            }
+            _ => self.active.remove(index),
+        };
+
+        if self.ended.len() == KEPT_TALLIES {
+            self.ended.pop_front();
+        }
+        self.ended.push_back(tally);
+        Ok(())
+    }
+}
+
+fn create_table(
+    name: &str,
+    rejection: &NodeRejection,
+    surroundings: NodeSurroundings<'_>,
+) -> io::Result<Table> {
+    let table = Table::open(TableFamily::Inet, name)?;
+    let created = table.commit(&[TableEdit::AddTable(TableLifetime::WithSocket)]);
+    if created.is_err() && surroundings.link.is_some() {
+        tracing::debug!("this kernel has no tables with owners, so {name} ends with the lab");
+        table.commit(&[TableEdit::AddTable(TableLifetime::WithNamespace)])?;
+    } else {
+        created?;
+    }
+
+    let mut chains = vec![TableEdit::AddChain(INPUT, Some(Hook::Input))];
+    if rejection.drops_open {
+        chains.push(TableEdit::AddChain(OUTPUT, Some(Hook::Output)));
+    } else if rejection.is_wrapped {
+        chains.push(TableEdit::AddChain(FORWARD, Some(Hook::Forward)));
+    }
+    table.commit(&chains)?;
+    Ok(table)
+}
+
+impl EnforcedRejection {
+    fn tally(&self) -> RejectionTally {
+        let refused = if self.rejection.drops_open {
+            Ok(0)
+        } else {
+            self.count_refused()
+        };
+        RejectionTally {
+            key: self.rejection.key.clone(),
+            last_open: self.last_open,
+            total: self.open + refused.as_ref().copied().unwrap_or(0),
+            uncounted: refused.err().map(|error| error.to_string()),
+        }
+    }
+
+    fn count_refused(&self) -> io::Result<u64> {
+        match self.table.counters()?.get(REFUSED) {
+            Some(count) if self.has_counter => Ok(*count),
+            _ => Err(io::Error::other("the node's firewall has no counter")),
+        }
+    }
+
+    /// Follows a repeated command, or a change of the clients.
+    fn update(
+        &mut self,
+        rejection: NodeRejection,
+        surroundings: NodeSurroundings<'_>,
+    ) -> Result<(), NodeError> {
+        let is_repeated = rejection.stated != self.rejection.stated;
+        // Connections that were opened after `--drop-open` must keep working.
+        let has_new_clients = rejection != self.rejection && !rejection.drops_open;
+        self.rejection = rejection;
+        if is_repeated {
+            self.last_open = 0;
+        }
+        if is_repeated || has_new_clients {
+            self.enforce(surroundings)?;
+        }
+        Ok(())
+    }
+
+    fn enforce(&mut self, surroundings: NodeSurroundings<'_>) -> Result<(), NodeError> {
+        let traffic = RejectedTraffic {
+            rejection: &self.rejection,
+            surroundings,
+        };
+        let sockets = TcpSockets::open().map_err(NodeError::Reset)?;
+        let ends = local_ends(&sockets).map_err(NodeError::Reset)?;
+
+        let count = if self.rejection.drops_open {
+            let mut open = sockets.connections().map_err(NodeError::Reset)?;
+            open.retain(|socket| traffic.selects(socket.local, socket.peer, &ends));
+            let edits: Vec<_> = open.iter().flat_map(dropping_rules).collect();
+            self.commit(&edits)?;
+            open.len()
+        } else {
+            // A kernel without named counters still rejects, and the tally says so.
+            self.has_counter = self.commit(&refusing_rules(traffic, true)).is_ok();
+            if !self.has_counter {
+                self.commit(&refusing_rules(traffic, false))?;
+            }
+            sockets
+                .reset(|socket| traffic.selects(socket.local, socket.peer, &ends))
+                .map_err(NodeError::Reset)?
+        };
+        self.last_open += count as u64;
+        self.open += count as u64;
+        Ok(())
+    }
+
+    fn commit(&self, edits: &[TableEdit]) -> Result<(), NodeError> {
+        edits
+            .chunks(EDITS_PER_BATCH)
+            .try_for_each(|batch| self.table.commit(batch))
+            .map_err(NodeError::Firewall)
+    }
+}
+
+fn refusing_rules(traffic: RejectedTraffic<'_>, is_counted: bool) -> Vec<TableEdit> {
+    let mut edits = vec![TableEdit::DeleteRules];
+    let mut refused = traffic.refused_openings();
+    if is_counted {
+        edits.push(TableEdit::AddCounter(REFUSED.to_owned()));
+        refused = refused
+            .into_iter()
+            .map(|rule| rule.count(REFUSED))
+            .collect();
+    }
+
+    let spared = traffic.spared_openings().into_iter().map(Rule::accept);
+    for rule in spared.chain(refused.into_iter().map(Rule::reset)) {
+        if traffic.rejection.is_wrapped {
+            edits.push(TableEdit::AddRule(FORWARD, rule.clone()));
+        }
+        edits.push(TableEdit::AddRule(INPUT, rule));
+    }
+    edits
+}
+
+fn dropping_rules(TcpSocket { local, peer, .. }: &TcpSocket) -> [TableEdit; 2] {
+    [(INPUT, peer, local), (OUTPUT, local, peer)].map(|(chain, from, to)| {
+        let rule = Rule::default()
+            .transport(TransportProtocol::Tcp)
+            .source_port(from.port())
+            .destination_port(to.port())
+            .source(from.ip())
+            .destination(to.ip());
+        TableEdit::AddRule(chain, rule.discard())
+    })
+}
+
+fn local_ends(sockets: &TcpSockets) -> io::Result<LocalEnds> {
+    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")?;
+    let mut ports = range.split_whitespace().flat_map(str::parse);
+    let (first, last) = ports
+        .next()
+        .zip(ports.next())
+        .ok_or(io::ErrorKind::InvalidData)?;
+    Ok(LocalEnds {
+        addresses: own_addresses()?,
+        listening: sockets.listening_ports()?,
+        ephemeral: first..=last,
+    })
+}

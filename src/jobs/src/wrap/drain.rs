@@ -1,0 +1,275 @@
+//! Waits for the data that a wrapped command has left on its way, by asking the kernel for it.
+
+use std::collections::HashSet;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::WrappedNetwork;
+use super::selection::service_of;
+use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::log::OrLog;
+use longhaul_netns::exec::SignalForwarder;
+use longhaul_netns::socket_relay::{SenderPorts, lock};
+use longhaul_network::intended::Rules;
+use longhaul_shaping::{ProtocolPorts, TransportProtocol};
+use longhaul_tc::line::loopback::ServerAddress;
+use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
+use longhaul_testbed::error::system;
+use longhaul_testbed::membership::is_replaying;
+use longhaul_testbed::network_namespace::run_in;
+use longhaul_testbed::{Testbed, TestbedError};
+
+const MAX_WAIT: Duration = Duration::from_secs(30);
+const SILENT_WAIT: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(5);
+/// Time by which the delay line has taken the command's last packet.
+const LINE_TIME: Duration = Duration::from_millis(100);
+/// Time in which another host can answer a reset whose sequence number it does not expect.
+const RESET_TIME: Duration = Duration::from_millis(500);
+const NO_SOCKETS: &str = "cannot list the command's connections";
+
+/// The sockets of the namespaces that a command's data passes.
+pub(super) struct LabSockets {
+    client: TcpSockets,
+    /// The relays of the machine's servers.
+    server: TcpSockets,
+    /// The relays of other hosts.
+    gateway: Option<TcpSockets>,
+    published: HashSet<u16>,
+}
+
+impl LabSockets {
+    pub(super) fn open(
+        [client, server]: [&OwnedFd; 2],
+        gateway: Option<&OwnedFd>,
+        published: HashSet<u16>,
+    ) -> Result<Self, TestbedError> {
+        Ok(Self {
+            client: open_in(client)?,
+            server: open_in(server)?,
+            gateway: gateway.map(open_in).transpose()?,
+            published,
+        })
+    }
+
+    /// Returns the command's sockets, even closed ones, whose data for a program outside has not
+    /// been acknowledged.
+    fn senders(&self) -> io::Result<Vec<TcpSocket>> {
+        let mut sockets = self.client.connections()?;
+        let relayed = self.server.listening_ports()?;
+        let ends: HashSet<_> = sockets.iter().map(|own| (own.local, own.peer)).collect();
+        sockets.retain(|socket| {
+            let leads_outside = if ends.contains(&(socket.peer, socket.local)) {
+                self.published.contains(&socket.local.port())
+            } else {
+                is_other_host(socket) || relayed.contains(&socket.peer.port())
+            };
+            socket.unacknowledged > 0 && leads_outside
+        });
+        Ok(sockets)
+    }
+
+    /// Returns `true` if a relay has received data that it has not read.
+    fn have_unread_data(&self) -> io::Result<bool> {
+        let mut relays = self.client.connections()?;
+        relays.retain(|socket| {
+            !is_other_host(socket) && self.published.contains(&socket.peer.port())
+        });
+        relays.extend(self.server.connections()?);
+        if let Some(gateway) = &self.gateway {
+            relays.extend(gateway.connections()?);
+        }
+        Ok(relays.iter().any(|socket| socket.unread > 0) || self.server.has_unread_datagrams()?)
+    }
+
+    /// Returns the command's sockets whose data has all been acknowledged. One that has reset its
+    /// connection is gone, even if the reset was lost.
+    fn complete_senders(&self) -> io::Result<HashSet<SenderPorts>> {
+        let sockets = self.client.connections()?;
+        Ok(sockets
+            .iter()
+            .filter(|socket| socket.unacknowledged == 0)
+            .map(|socket| [socket.local.port(), socket.peer.port()])
+            .collect())
+    }
+}
+
+fn open_in(network: &OwnedFd) -> Result<TcpSockets, TestbedError> {
+    run_in(network, TcpSockets::open).map_err(system(NO_SOCKETS))
+}
+
+fn is_other_host(socket: &TcpSocket) -> bool {
+    let host = socket.peer.ip();
+    !host.is_loopback() && host != socket.local.ip()
+}
+
+/// The reason for which data is lost.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+enum GiveUp {
+    #[error("interrupted; data that was still on its way is lost")]
+    Interrupted,
+    #[error("data that was still on its way {} s after the command ended is lost", MAX_WAIT.as_secs())]
+    TimedOut,
+    #[error("the command has left data behind a partition that never ends, so it is lost")]
+    Cut,
+}
+
+/// The state of a lab after its command's data has arrived, or has been given up.
+pub(super) struct Drained {
+    pub(super) statuses: Vec<NodeStatus>,
+    pub(super) warning: Option<String>,
+}
+
+impl WrappedNetwork {
+    /// Waits for the data to programs that outlive the command. If that takes long,
+    /// `on_long_wait` is called once with the limit of the wait.
+    pub(super) fn drain(
+        &self,
+        lab: &mut dyn Testbed,
+        signals: &SignalForwarder,
+        on_long_wait: impl FnOnce(Duration),
+    ) -> Result<Drained, TestbedError> {
+        let mut on_long_wait = Some(on_long_wait);
+        let started = Instant::now();
+        let mut last_packet = 0;
+        let mut was_idle = false;
+        loop {
+            // The checks follow the data. A second idle round covers the time between two of them.
+            let senders = self.sockets.senders().map_err(system(NO_SOCKETS))?;
+            self.synchronise_bridge()?;
+            let statuses = lab.status()?;
+            let traffic = statuses[0].traffic.unwrap_or_default();
+            // Later packets are the kernel's answers to servers, which may never end.
+            if last_packet == 0 || started.elapsed() < LINE_TIME {
+                last_packet = traffic.impaired;
+            }
+            let has_left = traffic.impaired.saturating_sub(traffic.held) > last_packet;
+            let is_on_path = !has_left && traffic.held > 0 && self.needs_packets(&statuses);
+            self.synchronise_bridge()?;
+            let is_in_relay = self
+                .sockets
+                .have_unread_data()
+                .map_err(system(NO_SOCKETS))?
+                || self.relays.is_writing();
+
+            let is_idle = !is_on_path && !is_in_relay && self.are_cut(&senders, &statuses);
+            let reason = if is_idle && was_idle {
+                (!senders.is_empty()).then_some(GiveUp::Cut)
+            } else if signals.is_interrupted() && !is_idle {
+                Some(GiveUp::Interrupted)
+            } else if started.elapsed() > MAX_WAIT {
+                Some(GiveUp::TimedOut)
+            } else {
+                if let Some(notify) = on_long_wait.take_if(|_| started.elapsed() > SILENT_WAIT) {
+                    notify(MAX_WAIT);
+                }
+                was_idle = is_idle;
+                thread::sleep(POLL);
+                continue;
+            };
+
+            self.end_transfers(is_in_relay)?;
+            let warning = reason.map(|reason| describe_loss(reason, &senders));
+            return Ok(Drained { statuses, warning });
+        }
+    }
+
+    /// Returns `true` if packets may be on the path that no socket would send again.
+    fn needs_packets(&self, statuses: &[NodeStatus]) -> bool {
+        let activity = lock(&self.activity);
+        let traffic = statuses.iter().filter_map(|status| status.traffic);
+        let has_other_hosts = traffic.map(|own| own.impaired).sum::<u64>() > activity.carried;
+        has_other_hosts
+            || activity
+                .relayed
+                .iter()
+                .any(|(transport, _)| *transport == TransportProtocol::Udp)
+    }
+
+    /// Returns `true` if the packets of all `senders` are lost, and no timer will change that.
+    fn are_cut(&self, senders: &[TcpSocket], statuses: &[NodeStatus]) -> bool {
+        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
+        let is_final = rules.deadlines().next().is_none() && !statuses.iter().any(is_replaying);
+        senders.iter().all(|socket| {
+            let is_published = self.sockets.published.contains(&socket.local.port());
+            let server = if is_published {
+                socket.local
+            } else {
+                socket.peer
+            };
+            let server = ServerAddress {
+                host: server.ip(),
+                port: Some((TransportProtocol::Tcp, server.port())),
+            };
+            is_final && self.selection.selects(server) && loses_all(statuses, service_of(server))
+        })
+    }
+
+    /// Closes the relayed connections, with a reset if data is missing.
+    fn end_transfers(&self, is_in_relay: bool) -> Result<(), TestbedError> {
+        let mut complete = HashSet::new();
+        if !is_in_relay {
+            complete = self
+                .sockets
+                .complete_senders()
+                .map_err(system(NO_SOCKETS))?;
+        }
+        self.relays.end(&complete);
+        Ok(())
+    }
+
+    /// Resets the unfinished connections that the kernel forwards to other hosts.
+    pub(super) fn reset_forwarded(&self, lab: &mut dyn Testbed) -> Result<(), TestbedError> {
+        let senders = self.sockets.senders().map_err(system(NO_SOCKETS))?;
+        if self.relays_other_hosts() || !senders.iter().any(is_other_host) {
+            return Ok(());
+        }
+
+        lab.clear()?;
+        self.sockets
+            .client
+            .reset(|socket| socket.unacknowledged > 0 && is_other_host(socket))
+            .or_log("cannot reset the connections to other hosts");
+        thread::sleep(RESET_TIME);
+        Ok(())
+    }
+}
+
+/// Returns `true` if either direction loses all packets of a service.
+fn loses_all(statuses: &[NodeStatus], service: ProtocolPorts) -> bool {
+    let nodes = super::nodes();
+    statuses
+        .iter()
+        .zip(nodes.iter().rev())
+        .any(|(status, receiver)| {
+            let is_exempt = status
+                .row
+                .exclusions
+                .iter()
+                .any(|selector| selector.service.covers(&service));
+            let path = status.row.to_node(receiver);
+            let own = path.ports.iter().find(|(wider, _)| wider.covers(&service));
+            let impairment = own.map_or(&path.all, |(_, impairment)| impairment);
+            !is_exempt && impairment.expected_loss() >= 1.0
+        })
+}
+
+fn describe_loss(reason: GiveUp, senders: &[TcpSocket]) -> String {
+    let bytes: u64 = senders
+        .iter()
+        .map(|socket| u64::from(socket.unacknowledged))
+        .sum();
+    match senders {
+        [] => reason.to_string(),
+        [socket] => format!(
+            "{reason}; {} gets a reset instead of {bytes} bytes",
+            socket.peer
+        ),
+        _ => format!(
+            "{reason}; {} connections get a reset instead of {bytes} bytes",
+            senders.len()
+        ),
+    }
+}
