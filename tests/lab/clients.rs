@@ -110,7 +110,7 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
             .arg(user.folder().join("tmp"))
             .env("PYTHONPATH", &site),
     );
-    assert_shown("docs/guides/test-runners.md", "pytest", &printed);
+    assert_shown("docs/guides/test-runners.md", "pytest -q", &printed);
     check_example_under_wrap(&site);
 }
 
@@ -122,10 +122,10 @@ as_user() { unshare --map-user=1000 --map-group=1000 "$@"; }
 redis-server --save '' > /dev/null &
 trap 'kill $!' EXIT
 until redis-cli ping > /dev/null 2>&1; do sleep 0.05; done
-run() { as_user longhaul wrap --only 6379,6397 --rtt 20ms -- "$0" -q -p no:cacheprovider --longhaul-require-traffic "$1"; }
-run wrap/test_cache.py 2> /dev/null
+run() { as_user longhaul wrap --only "$1" --rtt 20ms -- "$0" -q -p no:cacheprovider --longhaul-require-traffic "$2"; }
+run 6379 wrap/test_cache.py 2>&1
 printf 'def test_typo(lab):\n    lab.partition(only=6397).end()\n' > test_typo.py
-! run test_typo.py >&2
+! run 6379,6397 test_typo.py >&2
 "#;
     let user = User::all().remove(0);
     let mut command = in_copy(&user, "python", Path::new("unshare"));
@@ -143,7 +143,9 @@ printf 'def test_typo(lab):\n    lab.partition(only=6397).end()\n' > test_typo.p
     assert!(output.status.success(), "{}", describe(&output));
 
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(printed.contains("3 passed"), "{printed}");
+    assert_shown("docs/guides/test-runners.md", "longhaul wrap", &printed);
+    let page = include_str!("../../docs/guides/test-runners.md");
+    assert!(page.contains(include_str!("../../clients/python/wrap/test_cache.py")));
     let idle = "`partition between client and all others for tcp:6397,udp:6397` met no traffic";
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(said.contains("1 failed"), "{said}");
