@@ -61,7 +61,7 @@ claims:
   - id: T6
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.2"}
     says: "all paths are measured within a few seconds, with about 0.2 MiB per agent"
-    notTestable: "the paper measures its own agents; docs/testbeds/hosts.md has the time and memory of longhaul's"
+    notTestable: "the paper measures its own agents; docs/reference/performance.md has the time and memory of longhaul's"
   - id: T9
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.3.1"}
     says: "the target is the latency at the knee of the load curve"

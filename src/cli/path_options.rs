@@ -23,10 +23,10 @@ pub(super) struct PathOptions {
         allow_hyphen_values = true
     )]
     rtt: Option<DelayChange>,
-    /// Uplink bandwidth of FROM, shared by all its paths, or `none`
+    /// Bandwidth for all that FROM sends, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     up: Option<RateOrNone>,
-    /// Downlink bandwidth of FROM, shared by all its paths, or `none`
+    /// Bandwidth for all that FROM receives, or `none`
     #[arg(long, value_name = "RATE", group = "change")]
     down: Option<RateOrNone>,
     #[command(flatten)]

@@ -55,7 +55,8 @@ impl SelectorOptions {
                  {options}`; start `wrap` with options that select it"
             );
         }
-        if self.only.is_empty() {
+        let mut services = self.only.iter().flat_map(|selector| &selector.services);
+        if self.only.is_empty() || !services.all(|service| selection.includes(*service)) {
             output::eprint([format!(
                 "note: this affects only the servers that `wrap {options}` selects"
             )]);

@@ -40,11 +40,11 @@ use longhaul_verify::judgement::queue_note_of;
 #[command(after_help = "\
 Examples:
   longhaul set paris tokyo --delay 60ms --loss 1%
+  longhaul set paris --up 5mbit --down 20mbit         # the node's bandwidth
   longhaul set --hosts web1,db1 web1 db1 --delay 50ms --for 10m
   longhaul set paris tokyo --only 5432 --rtt 80ms     # one port
   longhaul set paris --profile lte                    # a typical mobile link
   longhaul set paris oslo,tokyo --delay +20ms --both  # 20 ms more, both ways
-  longhaul set paris --up 5mbit --down 20mbit         # the node's bandwidth
   longhaul set 'par*' '*' --rate 10mbit               # a pattern, each path
   longhaul set eu overseas --loss 5% --region-file net.yaml
   longhaul set paris tokyo --clear                    # undo the overrides
@@ -86,7 +86,7 @@ pub(super) struct SetArgs {
     /// Bring a failed link, node or router back up
     #[arg(long, group = "change", conflicts_with_all = ["clear", "stay"])]
     repair: bool,
-    /// Undo the changes made with `longhaul set`, and restore the values from the applied file
+    /// Undo `longhaul set` on these paths
     #[arg(long, group = "change", conflicts_with_all = RULE_FIELDS.iter().map(|field| field.name).chain(["up", "down", "rtt", "profile", "stay"]))]
     clear: bool,
     /// Marks a change of a client, which `--clear` with the same tag then undoes alone.

@@ -16,7 +16,7 @@ const OVERDUE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub(super) struct ChangeDurationArgs {
-    /// Undo the change after this time, such as 10s or 2h; the command returns at once
+    /// Return at once, and undo it after this time, as in 10s
     #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_stay)]
     stay: Option<Duration>,
 }

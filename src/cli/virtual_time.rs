@@ -180,7 +180,7 @@ Examples:
 The build takes 10 to 20 minutes of CPU time, and needs gcc, make, flex, bison, bc, perl and xz, but
 no root.")]
     Build {
-        /// Source archive of Linux 7.3 [default: downloaded from kernel.org, or else from Debian]
+        /// Source archive of Linux 7.3 [default: downloaded from Debian, or else from kernel.org]
         #[arg(long, value_name = "FILE")]
         source: Option<PathBuf>,
     },

@@ -11,7 +11,7 @@ const FETCH: &str = include_str!("../../dist/kernel/fetch");
 /// named after suites list their versions.
 const STAND_INS: &str = r#"
 sha256=ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad
-keyring=$PWD/stable installed=$PWD/missing root=$PWD
+keyring=$PWD/stable installed=$PWD/missing root=$PWD url=file://$PWD/v7.x/linux-7.3.tar.xz
 apt-get() { [ "$1" = indextargets ] || grep -q 'signed-by=.* http://deb.debian.org/' sources.list; }
 apt-cache() { printf 'linux-source-%s\n' $(cat "$root/$(awk '{ print $(NF-1) }' sources.list)"); }
 dpkg-deb() { :; }
@@ -30,10 +30,7 @@ fn fetch(upstream: Option<&str>, backports: &str, stable: &str) -> (Option<Strin
     let (settings, rest) = FETCH.split_once("\n\n").unwrap();
     let output = Command::new("bash")
         .args(["-c", &[settings, STAND_INS, rest].concat(), "fetch", "work"])
-        .env(
-            "LONGHAUL_KERNEL_MIRROR",
-            format!("file://{}", folder.display()),
-        )
+        .env_remove("LONGHAUL_KERNEL_MIRROR")
         .current_dir(folder)
         .output()
         .unwrap();
@@ -54,7 +51,7 @@ fn takes_the_upstream_archive_only_with_its_checksum() {
     if programs::find_or_skip("curl").is_none() {
         return;
     }
-    assert_eq!(fetch(Some("abc"), "7.3", "").0.unwrap(), "linux-7.3.tar.xz");
+    assert_eq!(fetch(Some("abc"), "7.4", "").0.unwrap(), "linux-7.3.tar.xz");
     let (name, errors) = fetch(Some("abd"), "", "");
     assert_eq!(name, None);
     for text in ["has the SHA-256", "linux-7.3.tar.xz elsewhere"] {
@@ -63,13 +60,15 @@ fn takes_the_upstream_archive_only_with_its_checksum() {
 }
 
 #[test]
-fn falls_back_to_the_closest_version_of_debian() {
+fn prefers_the_tested_source_and_falls_back_to_the_closest_version() {
     if programs::find_or_skip("curl").is_none() {
         return;
     }
     if programs::find_or_skip("dpkg").is_none() {
         return;
     }
+    let (name, errors) = fetch(Some("abc"), "7.3", "");
+    assert_eq!(name.unwrap(), "linux-source-7.3.tar.xz", "{errors}");
     for (backports, stable, version) in [
         ("7.4 7.3 7.2", "6.12", Some("7.3")),
         ("7.10 7.9 8.0", "6.12", Some("7.9")),

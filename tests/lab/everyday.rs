@@ -203,14 +203,29 @@ fn clear_names_changes_that_remain_in_the_other_direction() {
     let user = &User::all()[0];
     user.write("net.csv", "0,1\n1,0\n");
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
-    user.succeed(&["set", "n1", "--profile", "3g"]);
-    for (node, remains) in [("n1", true), ("n2", false)] {
-        let output = user.command(&["set", node, "--clear"]).output().unwrap();
+    user.succeed(&["set", "n1", "n2", "--rtt", "9ms"]);
+    for (ends, remains) in [(["n1", "n2"], true), (["n2", "n1"], false)] {
+        let output = user
+            .command(&["set", ends[0], ends[1], "--clear"])
+            .output()
+            .unwrap();
         assert!(output.status.success());
         assert_eq!(
             String::from_utf8_lossy(&output.stderr).contains("other direction"),
             remains
         );
     }
+
+    user.succeed(&["set", "n1", "--profile", "3g", "--rtt", "9ms"]);
+    user.succeed(&["set", "n1", "--clear"]);
+    let status = user.succeed(&["status"]);
+    assert!(!status.contains("manual overrides"), "{status}");
+
+    user.succeed(&["set", "n2", "--down", "1mbit"]);
+    let said = user.succeed(&["set", "n1", "n2", "--rate", "20mbit"]);
+    assert!(
+        said.contains("1mbit in effect, from the downlink of n2"),
+        "{said}"
+    );
     user.succeed(&["lab", "down"]);
 }

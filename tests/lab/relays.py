@@ -166,7 +166,7 @@ def publish():
     with listen(FIRST):
         refused = wrap("--publish 8001")
         notes = refused.communicate()[1]
-        assert refused.returncode == 2 and "choose another port" in notes, notes
+        assert refused.returncode == 2 and "start it inside" in notes, notes
     wrapped = wrap("--rtt 100ms --publish 9001:8001 --publish 8002 --publish 8003")
     assert wrapped.stdout.readline(), finish(wrapped)
     assert_raises(ConnectionResetError, fetch, SECOND)

@@ -333,13 +333,13 @@ fn selectors_spare_other_servers() {
                     "",
                     "./longhaul set --only 8080 --rtt 20ms",
                     20.0,
-                    "busiest: tcp:8080, udp:8080",
+                    "busiest: tcp:8080 (relayed), udp:8080",
                 ),
                 (
                     "",
                     "./longhaul partition --only 9",
                     0.0,
-                    "the rule for port 9 met no packet",
+                    "for tcp:9,udp:9` met no traffic",
                 ),
                 (
                     "",

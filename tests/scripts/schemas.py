@@ -42,8 +42,8 @@ NAMED = """
 TABLES = [
     ("network/impairments.md", "impairments", ["", "paths"]),
     ("network/links.md", "impairments", ["?", "links.*", "routing"]),
-    ("testbeds/hosts.md", "inventory", ["", "hosts", "defaults"]),
-    ("testbeds/labs.md", "impairments", ["tcp"]),
+    ("reference/hosts.md", "inventory", ["", "hosts", "defaults"]),
+    ("reference/labs.md", "impairments", ["tcp"]),
     ("testbeds/virtual-time.md", "plan", ["virtual"]),
     ("experiments/plans.md", "plan", ["?", "claims"]),
     ("experiments/programs.md", "plan", ["programs.metrics"]),

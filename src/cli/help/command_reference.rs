@@ -18,7 +18,7 @@ const INTRODUCTION: &str = "\
 # Commands
 
 This page is generated from the help, and describes each option once. `longhaul COMMAND --help` adds
-examples, details and exit codes. [Conventions](conventions.md) lists the environment variables.
+details and exit codes. [Conventions](conventions.md) lists the environment variables.
 Every command takes [`-q`/`--quiet` and `-v`/`--verbose`](conventions.md#output).
 ";
 
@@ -84,7 +84,28 @@ struct CommandSection {
     group: &'static str,
     name: String,
     about: String,
+    usage: String,
+    examples: Vec<String>,
     entries: Vec<Entry>,
+}
+
+fn usage(command: &Command) -> String {
+    let text = command.clone().render_usage().to_string();
+    let lines = text.trim_start_matches("Usage:").lines().map(str::trim);
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the lines of the help's first paragraph of examples.
+fn examples(command: &Command) -> Vec<String> {
+    let notes = command.get_after_help().map(ToString::to_string);
+    notes
+        .unwrap_or_default()
+        .lines()
+        .skip_while(|line| !line.starts_with("Example"))
+        .skip(1)
+        .map_while(|line| line.strip_prefix("  "))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn collect(
@@ -114,6 +135,8 @@ fn collect(
             group,
             name: name.clone(),
             about,
+            usage: usage(command),
+            examples: examples(command),
             entries,
         });
     }
@@ -157,6 +180,15 @@ impl CommandSection {
     /// Writes the section. An option of an `earlier` command is linked instead of repeated.
     fn write(&self, text: &mut String, shared: &SharedOptions, earlier: &[Self]) {
         let _ = writeln!(text, "\n### {}\n\n{}.\n", self.name, escape(&self.about));
+        let _ = writeln!(text, "```text\n{}\n```\n", self.usage);
+        if !self.examples.is_empty() {
+            let _ = writeln!(
+                text,
+                "Examples:\n\n```text\n{}\n```\n",
+                self.examples.join("\n")
+            );
+        }
+
         for entry in &self.entries {
             if shared.values().flatten().any(|one| one.line == entry.line) {
                 continue;

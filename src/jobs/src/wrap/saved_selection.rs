@@ -89,6 +89,16 @@ impl SavedSelection {
         Ok(servers)
     }
 
+    /// Returns `true` if all packets of the service take the impaired path, on whichever host.
+    pub fn includes(&self, service: ProtocolPorts) -> bool {
+        let ServerFilter { only, except } = &self.servers;
+        only.iter()
+            .any(|own| own.prefix.prefix_len() == 0 && own.service.covers(&service))
+            && except
+                .iter()
+                .all(|own| common_ports(own.service, service).is_none())
+    }
+
     /// Returns `true` if no packet of the service takes the impaired path.
     pub fn bypasses(&self, service: ProtocolPorts) -> bool {
         let ServerFilter { only, except } = &self.servers;
