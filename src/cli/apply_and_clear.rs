@@ -147,7 +147,10 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if let Some(stay) = args.stay.time().filter(|_| keeps_delays) {
         let end = RuleChange::EndNetwork(Expiry::at(SystemTime::now() + stay));
         testbed.change(&end, &Regions::default())?;
-        ending = format!("; ends after {}", humantime::format_duration(stay));
+        ending = format!(
+            "; all delays are cleared after {}",
+            humantime::format_duration(stay)
+        );
     }
     hold::print_events(note);
     output::eprint(changes.notes(false));

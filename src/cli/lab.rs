@@ -93,7 +93,7 @@ to them. Forwarding continues until Ctrl-C, or until the lab stops.")]
     Forward(ForwardArgs),
     /// The former name of `longhaul reject`.
     #[command(hide = true)]
-    Reject(super::reject::RejectArgs),
+    Reject(Box<super::reject::RejectArgs>),
     /// List the programs from the lab file, with their log files
     #[command(after_help = "\
 Examples:

@@ -141,8 +141,11 @@ pub(super) fn rates_in_effect(
     let lines = paths.iter().filter_map(|path| {
         let [from, to] = [path.from, path.to].map(|node| &nodes[node].name);
         let uplink = path.now.all.uplink.map(|link| (link.rate, "up", from));
-        let downlink = rows[path.to].1.downlink.as_ref();
-        let downlink = downlink.map(|own| (own.link.rate, "down", to));
+        let (_, receiver) = &rows[path.to];
+        let downlink = receiver
+            .downlink
+            .as_ref()
+            .map(|own| (own.link.rate, "down", to));
         let (rate, direction, node) = uplink.into_iter().chain(downlink).min()?;
 
         let services = path.now.ports.iter().map(|(_, impairment)| impairment);

@@ -109,7 +109,7 @@ impl RejectArgs {
         let ports = self.ports(port)?;
 
         let mut wrapped = None;
-        if let Some(selection) = SavedSelection::of(testbed)? {
+        if let Some(selection) = SavedSelection::load(testbed)? {
             ensure!(
                 self.from.as_deref().is_none_or(|from| from == CLIENT),
                 "inside `wrap`, the command is the only client; remove --client"

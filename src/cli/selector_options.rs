@@ -40,7 +40,7 @@ impl SelectorOptions {
 
     /// Refuses ports that bypass the network of a `wrap`, and notes that others do.
     pub(super) fn check_bypass(&self, testbed: &ConnectedTestbed) -> anyhow::Result<()> {
-        let selection = SavedSelection::of(testbed)?;
+        let selection = SavedSelection::load(testbed)?;
         let Some(selection) = selection.filter(|saved| !saved.options.is_empty()) else {
             return Ok(());
         };

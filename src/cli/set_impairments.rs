@@ -296,10 +296,12 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
             "note: the links of `{end}` stay down until `longhaul set {end} --repair`"
         )]);
     }
-    if let (Some(from), Some(to)) = (&args.from, &args.to)
+    if let Some(from) = &args.from
         && args.clear
+        && args.link.is_none()
         && keeps_reverse_changes(outcome)
     {
+        let to = args.to.as_deref().unwrap_or("*");
         output::eprint([format!(
             "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
         )]);

@@ -130,14 +130,26 @@ fn closing_line(summary: &WrapSummary) -> String {
         );
     };
     let total = up + down;
-    if total == 0 {
+    let mut items = Vec::new();
+    if total > 0 {
+        items.push(format!(
+            "impaired packets: {total} ({up} from clients, {down} from servers)"
+        ));
+    }
+    if summary.queue_drops > 0 {
+        items.push(format!("dropped by full queues: {}", summary.queue_drops));
+    }
+    if summary.rejected > 0 {
+        items.push(format!("rejected connections: {}", summary.rejected));
+    }
+    if items.is_empty() {
         return format!(
             "warning: no packet was impaired; {}",
             why_unimpaired(summary)
         );
     }
-    let counts =
-        format!("longhaul: impaired packets: {total} ({up} from clients, {down} from servers)");
+
+    let counts = format!("longhaul: {}", items.join("; "));
     if summary.busiest.is_empty() {
         return counts;
     }

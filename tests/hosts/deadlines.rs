@@ -85,31 +85,32 @@ fn partition_ends_while_operator_is_offline_and_a_host_is_down() {
     });
 }
 
+/// Returns `true` if `host` can connect to the ssh server of h2, which stands in for a database.
+fn connects_from(site: &Site, host: usize) -> bool {
+    let mut bash = site.fixture.command_on(host, "bash");
+    bash.args(["-c", &format!(": < /dev/tcp/{}/22", by_v4(1))]);
+    bash.output().unwrap().status.success()
+}
+
 #[test]
 fn rejection_spares_other_hosts_and_ends_by_itself() {
     in_own_namespaces(|| {
         let site = Site::new(Layout::Flat, 3);
-        // The ssh server of h2 stands in for a database.
-        let connects_from = |host| {
-            let mut bash = site.fixture.command_on(host, "bash");
-            bash.args(["-c", &format!(": < /dev/tcp/{}/22", by_v4(1))]);
-            bash.output().unwrap().status.success()
-        };
-        assert!(connects_from(0));
+        assert!(connects_from(&site, 0));
 
         let deadline = Deadline::start(&site, "reject h2:22 --hosts h1,h2", 6);
-        assert!(!connects_from(0) && connects_from(2));
+        assert!(!connects_from(&site, 0) && connects_from(&site, 2));
         assert_line(
             &site.run("status --hosts h1,h2", 0),
             &["rejecting connections to h2:22", "until"],
         );
-        deadline.assert_met(|| connects_from(0));
+        deadline.assert_met(|| connects_from(&site, 0));
         site.wait_until_clean();
 
         site.run("reject h2:22 --hosts h1,h2,h3", 0);
-        assert!(!connects_from(0) && !connects_from(2));
+        assert!(!connects_from(&site, 0) && !connects_from(&site, 2));
         site.run("heal --hosts h1,h2,h3", 0);
-        assert!(connects_from(0));
+        assert!(connects_from(&site, 0));
     });
 }
 

@@ -177,21 +177,28 @@ def compare(place, seed):
 
 def give_up(host, port):
     """The server must not take the first part of an upload for all of it."""
-    script = f"""
-import socket, struct, subprocess
+    start = f"""
+import os, socket, struct, subprocess, time
 connection = socket.create_connection(({host!r}, {port}))
 connection.sendall(struct.pack('!II', 0, 2000))
 connection.recv(1)
 connection.sendall(bytes(2000))
 connection.recv(1)
-subprocess.run(['./longhaul', 'partition'], check=True)
-connection.sendall(bytes(8000))"""
+"""
+    faults = "subprocess.run('./longhaul {}'.split(), check=True); connection.sendall(bytes(8000))"
+    lost = "does not end in time, so it is lost; {}:{} gets a reset instead of up to 8000 bytes"
+    endings = {
+        faults.format("partition --for 60s"): lost.format(host, port),
+        faults.format(f"reject {port} --drop-open"): lost.format(host, port),
+        "if os.fork() == 0: os.closerange(1, 3); time.sleep(5)": "left processes behind",
+    }
     wait(Path(f"ready-{port}").exists)
-    argv = ["./longhaul", "wrap", "--rtt", "20ms", "--", sys.executable, "-c", script]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=100)
-    wait(lambda: seen(port))
-    assert "gets a reset instead of 8000 bytes" in done.stderr, done.stderr
-    assert seen(port) == [[0, 2000, "reset"]], (host, seen(port))
+    for count, (ending, warning) in enumerate(endings.items(), 1):
+        argv = ["./longhaul", "wrap", "--rtt", "20ms", "--", sys.executable, "-c", start + ending]
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=100)
+        wait(lambda count=count: len(seen(port)) == count)
+        assert warning in done.stderr, done.stderr
+        assert seen(port) == [[0, 2000, "reset"]] * count, (host, ending, seen(port))
 
 
 match sys.argv[1:]:

@@ -376,6 +376,25 @@ fn selectors_without_effect_are_reported_at_once() {
 }
 
 #[test]
+fn closing_line_counts_rejections_and_full_queues() {
+    on_own_machine(|user| {
+        let script = "./longhaul reject 81; ! bash -c ': < /dev/tcp/127.0.0.1/81'";
+        let (_, notes) = outputs(wrap(user, "--only 81", &["sh", "-c", script]));
+        assert!(
+            notes.contains("longhaul: rejected connections: 1"),
+            "{notes}"
+        );
+
+        let script = "import socket
+socket.socket(type=socket.SOCK_DGRAM).sendto(bytes(60000), ('127.0.0.1', 81))
+import time; time.sleep(0.2)";
+        let (_, notes) = outputs(wrap(user, "--up 1mbit", &[PYTHON, "-c", script]));
+        assert!(notes.contains("up 1mbit; TCP "), "{notes}");
+        assert!(notes.contains("dropped by full queues"), "{notes}");
+    });
+}
+
+#[test]
 fn second_terminal_cuts_one_port_of_the_only_wrap() {
     on_own_machine(|user| {
         let script = "echo ready; read go

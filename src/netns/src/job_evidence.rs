@@ -1,4 +1,4 @@
-//! The evidence that the holder of a test's or `wrap`'s lab collects: packets by fault, and Unix connections.
+//! The evidence that a lab's holder collects: the effect of each fault, and Unix connections.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -68,7 +68,7 @@ pub(super) enum EvidenceScope {
 }
 
 impl EvidenceScope {
-    pub(super) const fn of(options: &LabOptions) -> Option<Self> {
+    pub(super) const fn from_options(options: &LabOptions) -> Option<Self> {
         if options.is_wrapper {
             Some(Self::Wrapper)
         } else if options.is_for_test {

@@ -318,7 +318,7 @@ impl InnerLabProcess<'_> {
         let client = client
             .try_clone()
             .map_err(system("cannot duplicate the client's socket"))?;
-        let evidence = EvidenceScope::of(&self.config.options)
+        let evidence = EvidenceScope::from_options(&self.config.options)
             .map(|scope| EvidenceCollector::start(self.folder, nodes, &networks, scope));
         let evidence = evidence
             .transpose()

@@ -36,6 +36,10 @@ pub struct TcpSocket {
     pub unread: u32,
     /// Bytes of data that were written to a connection and have not been acknowledged.
     pub unacknowledged: u32,
+    /// True if the program has closed the connection, or at least its own direction.
+    pub is_closing: bool,
+    /// The number of timeouts since the last acknowledgement.
+    pub retransmissions: u8,
     family: u8,
     id: SocketId,
 }
@@ -164,7 +168,9 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
     const TIME_WAIT_TIMER: u8 = 3;
     /// `SYN_SENT`, `FIN_WAIT1`, `LAST_ACK` and `CLOSING`, in which a flag counts as a byte.
     const FLAG_PENDING: [u8; 4] = [2, 4, 9, 11];
-    let [family, state, timer] = field(body, 0)?;
+    /// `FIN_WAIT1`, `FIN_WAIT2`, `LAST_ACK` and `CLOSING`.
+    const CLOSING: [u8; 4] = [4, 5, 9, 11];
+    let [family, state, timer, retransmissions] = field(body, 0)?;
     let id: SocketId = field(body, 4).filter(|_| timer != TIME_WAIT_TIMER)?;
     let [local, peer] = [(0, 4), (2, 20)].map(|(port, address)| {
         let address = match family {
@@ -182,6 +188,8 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
         unread: u32::from_ne_bytes(field(body, 56)?),
         unacknowledged: u32::from_ne_bytes(field(body, 60)?)
             .saturating_sub(u32::from(FLAG_PENDING.contains(&state))),
+        is_closing: CLOSING.contains(&state),
+        retransmissions,
         family,
         id,
     })

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::WrappedNetwork;
 use super::selection::service_of;
@@ -28,6 +28,7 @@ const POLL: Duration = Duration::from_millis(5);
 const LINE_TIME: Duration = Duration::from_millis(100);
 /// Time in which another host can answer a reset whose sequence number it does not expect.
 const RESET_TIME: Duration = Duration::from_millis(500);
+const DROPPED_RETRANSMISSIONS: u8 = 3;
 const NO_SOCKETS: &str = "cannot list the command's connections";
 
 /// The sockets of the namespaces that a command's data passes.
@@ -84,13 +85,13 @@ impl LabSockets {
         Ok(relays.iter().any(|socket| socket.unread > 0) || self.server.has_unread_datagrams()?)
     }
 
-    /// Returns the command's sockets whose data has all been acknowledged. One that has reset its
+    /// Returns the command's closed sockets whose data has all been acknowledged. One that has reset its
     /// connection is gone, even if the reset was lost.
     fn complete_senders(&self) -> io::Result<HashSet<SenderPorts>> {
         let sockets = self.client.connections()?;
         Ok(sockets
             .iter()
-            .filter(|socket| socket.unacknowledged == 0)
+            .filter(|socket| socket.is_closing && socket.unacknowledged == 0)
             .map(|socket| [socket.local.port(), socket.peer.port()])
             .collect())
     }
@@ -112,7 +113,7 @@ enum GiveUp {
     Interrupted,
     #[error("data that was still on its way {} s after the command ended is lost", MAX_WAIT.as_secs())]
     TimedOut,
-    #[error("the command has left data behind a partition that never ends, so it is lost")]
+    #[error("the command has left data behind a fault that does not end in time, so it is lost")]
     Cut,
 }
 
@@ -188,10 +189,13 @@ impl WrappedNetwork {
                 .any(|(transport, _)| *transport == TransportProtocol::Udp)
     }
 
-    /// Returns `true` if the packets of all `senders` are lost, and no timer will change that.
+    /// Returns `true` if the packets of all `senders` are lost for longer than the wait can last.
     fn are_cut(&self, senders: &[TcpSocket], statuses: &[NodeStatus]) -> bool {
         let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
-        let is_final = rules.deadlines().next().is_none() && !statuses.iter().any(is_replaying);
+        let limit = SystemTime::now() + MAX_WAIT;
+        let is_final =
+            rules.deadlines().all(|end| end.time() > limit) && !statuses.iter().any(is_replaying);
+        let drops_open = rules.rejections().any(|rule| rule.drops_open);
         senders.iter().all(|socket| {
             let is_published = self.sockets.published.contains(&socket.local.port());
             let server = if is_published {
@@ -203,7 +207,11 @@ impl WrappedNetwork {
                 host: server.ip(),
                 port: Some((TransportProtocol::Tcp, server.port())),
             };
-            is_final && self.selection.selects(server) && loses_all(statuses, service_of(server))
+            // Only its timeouts tell a connection that `--drop-open` has cut from a later one.
+            let is_dropped = drops_open && socket.retransmissions >= DROPPED_RETRANSMISSIONS;
+            is_final
+                && self.selection.selects(server)
+                && (is_dropped || loses_all(statuses, service_of(server)))
         })
     }
 
@@ -264,11 +272,11 @@ fn describe_loss(reason: GiveUp, senders: &[TcpSocket]) -> String {
     match senders {
         [] => reason.to_string(),
         [socket] => format!(
-            "{reason}; {} gets a reset instead of {bytes} bytes",
+            "{reason}; {} gets a reset instead of up to {bytes} bytes",
             socket.peer
         ),
         _ => format!(
-            "{reason}; {} connections get a reset instead of {bytes} bytes",
+            "{reason}; {} connections get a reset instead of up to {bytes} bytes",
             senders.len()
         ),
     }

@@ -38,7 +38,7 @@ impl SavedSelection {
     }
 
     /// Returns `None` unless the testbed is the network of a `wrap`.
-    pub fn of(testbed: &ConnectedTestbed) -> Result<Option<Self>, TestbedError> {
+    pub fn load(testbed: &ConnectedTestbed) -> Result<Option<Self>, TestbedError> {
         if testbed.identity.kind != "lab" || !is_wrapper(testbed.nodes()) {
             return Ok(None);
         }

@@ -1,9 +1,12 @@
 //! Starts the lab of a wrapped command, with outside access if this machine allows it.
 
 use std::fs;
+use std::net::Ipv4Addr;
 
 use super::nodes;
 use longhaul_agent::entry_points::wrap_environment;
+use longhaul_agent::lab_link::IPV4_NETWORK;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
 use longhaul_netns::uplink_choice::{UplinkChoice, kernel_forwards};
 use longhaul_netns::uplink_error::UplinkError;
@@ -53,6 +56,19 @@ impl Reach {
     }
 }
 
+/// Returns a warning if this machine has a route to addresses that the lab uses itself.
+fn overlap_warning() -> Option<String> {
+    let routes = fs::read_to_string("/proc/thread-self/net/route")
+        .or_log("cannot read this machine's routes")?;
+    let mut destinations = routes.lines().filter_map(|line| {
+        let number = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
+        Some(Ipv4Addr::from(number.to_ne_bytes()))
+    });
+    destinations
+        .any(|destination| IPV4_NETWORK.contains(&destination))
+        .then(|| format!("warning: the command cannot reach your hosts in {IPV4_NETWORK}, which `wrap` uses itself"))
+}
+
 /// Fails if an uplink would lead nowhere.
 fn check_routes() -> Result<(), UplinkError> {
     let routes = fs::read_to_string("/proc/thread-self/net/route")
@@ -93,7 +109,7 @@ fn start_connected(
     check_routes()?;
     let lab = start(name, environment, Some(HostNetworkAccess::detect()?))?;
     let warning = uplink::start(name)?;
-    Ok((lab, Reach(Ok(warning))))
+    Ok((lab, Reach(Ok(warning.or_else(overlap_warning)))))
 }
 
 fn start(

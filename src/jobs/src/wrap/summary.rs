@@ -26,6 +26,10 @@ pub struct WrapSummary {
     pub impaired: Option<[u64; 2]>,
     /// Packets on loopback that took the path, impaired or not.
     pub carried: u64,
+    /// Connections that `reject` has reset, dropped or refused.
+    pub rejected: u64,
+    /// Packets that found the queue of a rate full.
+    pub queue_drops: u64,
     /// The impaired ports with their numbers of packets, the busiest first.
     pub busiest: Vec<(ProtocolPorts, u64)>,
     /// The ports whose TCP ends at a relay, instead of the server.
@@ -74,6 +78,12 @@ impl WrapSummary {
                     .map(|(from, to)| from.impaired.max(to.impaired_incoming))
             }),
             carried: activity.carried,
+            rejected: statuses
+                .iter()
+                .flat_map(|status| &status.rejections)
+                .map(|tally| tally.total)
+                .sum(),
+            queue_drops: client.queue_drops + router.queue_drops,
             busiest,
             relayed: tcp_services(activity.packets.keys().filter(|server| {
                 server.host.is_loopback()

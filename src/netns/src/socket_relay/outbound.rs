@@ -54,7 +54,7 @@ struct OutboundRelay {
 }
 
 impl RelayLoop {
-    /// Takes over the TCP connections and large datagrams through the gateway that the calling thread is in.
+    /// Takes over the TCP connections and large datagrams through the calling thread's gateway.
     pub fn serve_outbound(
         &self,
         uploads: Arc<Transfers>,

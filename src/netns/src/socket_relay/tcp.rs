@@ -187,6 +187,7 @@ async fn copy(
     reset_on_close(to.as_ref());
     let mut end = transfers.subscribe(sender);
     let is_complete = tokio::select! {
+        biased;
         result = copy_to_end(&from, &mut to, is_broken, transfers) => return result,
         is_complete = end.is_complete() => is_complete,
     };

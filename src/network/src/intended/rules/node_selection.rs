@@ -314,8 +314,8 @@ impl PathSelection {
         forward != reverse && (forward || self.both_ways)
     }
 
-    /// Returns `true` if a reset of these paths removes a setting of `other`. That of all paths from
-    /// a node also removes the node's own settings for both directions, such as its profile.
+    /// Returns `true` if a reset of these paths removes a setting of `other`. That of all paths
+    /// from a node also removes the node's own settings for both directions, such as its profile.
     pub(super) fn undoes(&self, other: &Self) -> bool {
         let is_of_node = self.to.is_everyone() && other.both_ways && other.to.is_everyone();
         let outgoing = Self {

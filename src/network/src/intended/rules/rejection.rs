@@ -208,6 +208,7 @@ impl ResolvedPartition {
 pub struct ActiveRejection {
     pub key: String,
     pub stated: Expiry,
+    pub drops_open: bool,
     /// The connections in words, such as `connections to db:5432 from app`.
     pub description: String,
     pub document: Value,
@@ -227,6 +228,7 @@ impl Rules {
             Some(ActiveRejection {
                 key: cut.rejection_key()?,
                 stated: settings.stated,
+                drops_open: settings.drops_open,
                 description: cut.to_string(),
                 document: cut.document(settings),
                 until: cut.until,
