@@ -228,7 +228,7 @@ fn feature_lines(features: &LabFeatures) -> impl Iterator<Item = String> {
 fn limits(features: &LabFeatures) -> impl Iterator<Item = String> {
     let reset = features.reset_error.as_ref().map(|error| {
         format!(
-            "`lab reject` cannot reset open connections: {error}; it needs a kernel with \
+            "`reject` cannot reset open connections: {error}; it needs a kernel with \
              CONFIG_INET_DIAG_DESTROY"
         )
     });

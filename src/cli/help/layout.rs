@@ -211,7 +211,6 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "apply",
             "set",
             "partition",
-            "reject",
             "heal",
             "replay",
             "status",
@@ -219,7 +218,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
             "watch",
             "clear",
         ],
-        &["panic"],
+        &["reject", "panic"],
     ),
     (
         "Plans and reports",

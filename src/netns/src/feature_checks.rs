@@ -23,7 +23,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct LabFeatures {
     /// A node reaches another by name, over IPv4 first.
     pub name_error: Option<String>,
-    /// `lab reject` can reset open connections.
+    /// `reject` can reset open connections.
     pub reset_error: Option<String>,
     /// `ci` can count the undelayed packets of a compose project.
     pub bridge_table_error: Option<String>,

@@ -303,7 +303,7 @@ subjects:
         settings: MATRIX=abc-rtt.csv --split-rtt=halves
         samples: ["!--split-rtt MATRIX=abc-slow.csv", "!--split-rtt MATRIX=links.yaml --unshared", "!--split-rtt MATRIX=abc.csv --rows=receivers", "!--split-rtt --split-rtt=halves"]
         run: longhaul apply abc-slow.csv > /dev/null 2>&1; @ && longhaul status --json
-        keep: '^file .*|"(does|shared)": .*|the delays end at'
+        keep: '^file .*|"(does|shared)": .*|all delays are cleared after'
       hosts: {<<: *hosts, settings: MATRIX=abc.csv --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "MATRIX=abc.csv --containers=web,db"}
       compose: {<<: *compose, settings: MATRIX=abc.csv --compose=compose.yaml}
