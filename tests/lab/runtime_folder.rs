@@ -2,6 +2,8 @@
 
 use longhaul_harness::skip_without_namespaces;
 
+use super::user::{User, describe};
+
 #[test]
 fn login_and_cron_find_the_same_labs() {
     // Version 0.6.0 put the labs of a login into the folder that `former` gets here.
@@ -32,4 +34,21 @@ fn login_and_cron_find_the_same_labs() {
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
+}
+
+/// `wrap` enters the lab's user namespace, in which its user has the ID 0.
+#[test]
+fn wrap_finds_its_lab_without_the_variables_of_a_login() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    let output = user
+        .command_for("./longhaul")
+        .args(["wrap", "--rtt", "2ms", "--", "./longhaul", "reject", "6379"])
+        .env_remove("LONGHAUL_RUNTIME_DIR")
+        .output()
+        .unwrap();
+
+    assert!(output.status.success(), "{}", describe(&output));
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(notes.contains("port 6379` met no traffic"), "{notes}");
 }

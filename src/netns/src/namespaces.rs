@@ -194,6 +194,8 @@ pub fn enter_user(user: &OwnedFd) -> Result<(), TestbedError> {
     if is_current_user_namespace(user) {
         return Ok(());
     }
+
+    longhaul_testbed::runtime_folder::pin();
     join(user, CloneFlags::CLONE_NEWUSER, "user")
 }
 

@@ -7,6 +7,7 @@ use std::fs::{self};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 pub const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
@@ -18,16 +19,29 @@ const OWN_ROOT: u32 = 0o1700;
 /// How long to retry locking a lab's name. Processes that list labs may hold the lock briefly.
 pub const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The folders from before this process entered a user namespace.
+static PINNED: OnceLock<(PathBuf, Option<PathBuf>)> = OnceLock::new();
+
+/// Keeps the present folders for the rest of this process. Call it before entering a user namespace,
+/// in which the user has another ID.
+pub fn pin() {
+    PINNED.get_or_init(find_candidates);
+}
+
 /// Returns the folder for this user's new labs.
 pub fn root() -> PathBuf {
     candidates().0
+}
+
+fn candidates() -> (PathBuf, Option<PathBuf>) {
+    PINNED.get().cloned().unwrap_or_else(find_candidates)
 }
 
 /// Returns the folder for new labs, and the one that logins used up to version 0.6.0.
 ///
 /// The folder depends on the user ID, as cron and sudo lack a login's variables. A login's own
 /// folder would also vanish at logout.
-fn candidates() -> (PathBuf, Option<PathBuf>) {
+fn find_candidates() -> (PathBuf, Option<PathBuf>) {
     let enclosing = crate::node_marker::enclosing_folder().and_then(Path::parent);
     if let Some(path) = std::env::var_os(ROOT_VARIABLE) {
         return (path.into(), None);
