@@ -23,7 +23,7 @@ pub(super) struct DetachArgs {
     /// Exit after applying the delays, and leave them in place for the time given by --for
     #[arg(long, requires = "stay")]
     detach: bool,
-    /// Keep the delays for this long after exiting, such as 30s or 2h; implies --detach
+    /// Exit, and clear all delays after this time, such as 30s or 2h; implies --detach
     #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_stay)]
     stay: Option<Duration>,
 }

@@ -126,7 +126,7 @@ fn closing_line(summary: &WrapSummary) -> String {
     let sent = summary.carried;
     let Some([up, down]) = summary.impaired else {
         return format!(
-            "longhaul: packets on loopback: {sent}; `clear` has removed the count of impaired ones"
+            "longhaul: packets on loopback: {sent}; the delays were cleared before the command ended"
         );
     };
     let total = up + down;

@@ -69,6 +69,13 @@ fn gaps_and_crashes_fail_a_passing_test() {
             job.junit
         );
     }
+
+    // Ping watches for the end, as each longhaul command would ask the agents.
+    let expiry = "./longhaul apply net.csv --for 1s
+        until ping -4 -c 1 b | grep 'time=0'; do :; done";
+    let job = ci(&user, "net.csv --on a", expiry, 2);
+    assert!(job.stderr.contains("`apply --for`"), "{}", job.stderr);
+
     let job = ci(&user, "lab.yaml", CRASH, 2);
     assert_eq!(job.summary["gaps"], json!([]));
     assert!(

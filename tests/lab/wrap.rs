@@ -281,7 +281,7 @@ fn command_keeps_its_surroundings_and_exit_status() {
         for (script, expected) in [
             (
                 "ping -c 1 127.0.0.1; ./longhaul clear",
-                "`clear` has removed the count",
+                "the delays were cleared before",
             ),
             ("sleep 5 > /dev/null 2>&1 &", " (pid "),
             ("./longhaul wrap -- true", "inside another `wrap`"),

@@ -17,6 +17,8 @@ pub(super) struct DelayGapLog {
     gaps: Vec<DelayGap>,
     /// The nodes whose latest gap has not ended.
     failing: BTreeSet<NodeName>,
+    /// The nodes that have had delays.
+    delayed: BTreeSet<NodeName>,
 }
 
 impl DelayGapLog {
@@ -30,6 +32,11 @@ impl DelayGapLog {
             self.record(node, CLEARED.to_owned());
         } else if response.get("applied").is_some() {
             self.failing.remove(node);
+            self.delayed.insert(node.clone());
+        } else if self.delayed.contains(node) && lacks_delays(&response["status"]) {
+            // The agent ends such delays without a request.
+            let cause = "has lost its delays, as at the end of `apply --for`";
+            self.record(node, cause.to_owned());
         } else if let Some(difference) = leak(&response["status"]) {
             self.record(
                 node,
@@ -44,6 +51,10 @@ impl DelayGapLog {
             self.gaps.push(DelayGap::now(node.clone(), cause));
         }
     }
+}
+
+fn lacks_delays(status: &Value) -> bool {
+    status.is_object() && status["backend"].is_null() && status["replay"].is_null()
 }
 
 /// Returns a difference in `status` that may let packets pass undelayed. An interface that a test

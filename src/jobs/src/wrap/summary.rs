@@ -22,7 +22,7 @@ use longhaul_testbed::phrases::first_items;
 
 #[derive(Debug, Clone, Default)]
 pub struct WrapSummary {
-    /// Impaired packets from clients and from servers, or `None` if `clear` has removed the counts.
+    /// Impaired packets from clients and from servers, or `None` if the delays were cleared.
     pub impaired: Option<[u64; 2]>,
     /// Packets on loopback that took the path, impaired or not.
     pub carried: u64,
