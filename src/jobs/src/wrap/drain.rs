@@ -91,7 +91,7 @@ impl LabSockets {
         let sockets = self.client.connections()?;
         Ok(sockets
             .iter()
-            .filter(|socket| socket.is_closing && socket.unacknowledged == 0)
+            .filter(|socket| is_complete(socket))
             .map(|socket| [socket.local.port(), socket.peer.port()])
             .collect())
     }
@@ -99,6 +99,10 @@ impl LabSockets {
 
 fn open_in(network: &OwnedFd) -> Result<TcpSockets, TestbedError> {
     run_in(network, TcpSockets::open).map_err(system(NO_SOCKETS))
+}
+
+fn is_complete(socket: &TcpSocket) -> bool {
+    socket.is_closing && socket.unacknowledged == 0
 }
 
 fn is_other_host(socket: &TcpSocket) -> bool {
@@ -230,15 +234,16 @@ impl WrappedNetwork {
 
     /// Resets the unfinished connections that the kernel forwards to other hosts.
     pub(super) fn reset_forwarded(&self, lab: &mut dyn Testbed) -> Result<(), TestbedError> {
-        let senders = self.sockets.senders().map_err(system(NO_SOCKETS))?;
-        if self.relays_other_hosts() || !senders.iter().any(is_other_host) {
+        let is_unfinished = |socket: &TcpSocket| is_other_host(socket) && !is_complete(socket);
+        let client = &self.sockets.client;
+        let sockets = client.connections().map_err(system(NO_SOCKETS))?;
+        if self.relays_other_hosts() || !sockets.iter().any(is_unfinished) {
             return Ok(());
         }
 
         lab.clear()?;
-        self.sockets
-            .client
-            .reset(|socket| socket.unacknowledged > 0 && is_other_host(socket))
+        client
+            .reset(is_unfinished)
             .or_log("cannot reset the connections to other hosts");
         thread::sleep(RESET_TIME);
         Ok(())
