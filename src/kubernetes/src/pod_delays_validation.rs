@@ -171,6 +171,7 @@ impl ValidatedPodDelays {
         for network in ruled.iter_mut().chain([&mut base]) {
             route(network, pods, services);
         }
+        let rejections = self.rules.untimed_rejections();
         let wanted = pods.iter().enumerate().filter(|(_, pod)| is_wanted(pod));
         let rows = wanted.map(|(from, pod)| {
             let mut row = base.row(&scope.nodes, from);
@@ -179,6 +180,7 @@ impl ValidatedPodDelays {
                     .row(&scope.nodes, from)
                     .remembering(&row, &scope.nodes);
             }
+            rejections.store_in(&mut row, &scope, from);
             (pod.clone(), row)
         });
         rows.collect()

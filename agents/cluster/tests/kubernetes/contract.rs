@@ -197,6 +197,9 @@ fn timed_rules_end(cluster: &Cluster, subject: &impl Mesh, is_rejecting: impl Fn
     assert!(is_rejecting());
     run("heal");
     assert!(!is_rejecting());
+    run(&format!("reject {server}:7000 --for 15s"));
+    assert!(is_rejecting());
+    cluster.within(25, "the rejection ends", || !is_rejecting());
     run("clear");
 }
 

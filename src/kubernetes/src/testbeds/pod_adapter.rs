@@ -33,6 +33,9 @@ const ONE_SIDED_PORTS: u32 = 6;
 /// The protocol version of the first agents that read `spec.rules`.
 const RULES: u32 = 8;
 
+/// The protocol version of the first agents that can tell a rejection from a partition.
+const REJECTIONS: u32 = 11;
+
 /// Shortest pause between readings of the rules, and its least ratio to the time that one takes.
 const RULE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RULE_CHECK_RATIO: u32 = 10;
@@ -48,6 +51,7 @@ pub(super) struct PodTestbedAdapter {
     /// True if the agents can delay requests to Services.
     can_route: bool,
     can_keep_rules: bool,
+    can_reject: bool,
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<String>>>,
     new_nodes: NewNodeTracker,
@@ -62,12 +66,14 @@ impl PodTestbedAdapter {
         selected: SelectedPods,
         hosts: &HostTestbed,
     ) -> Self {
+        let all_speak = |protocol| {
+            (0..selected.pods.len()).all(|pod| hosts.speaks(pod, protocol) || hosts.is_lost(pod))
+        };
         Self {
             selection,
-            can_route: (0..selected.pods.len())
-                .all(|pod| hosts.speaks(pod, ONE_SIDED_PORTS) || hosts.is_lost(pod)),
-            can_keep_rules: (0..selected.pods.len())
-                .all(|pod| hosts.speaks(pod, RULES) || hosts.is_lost(pod)),
+            can_route: all_speak(ONE_SIDED_PORTS),
+            can_keep_rules: all_speak(RULES),
+            can_reject: all_speak(REJECTIONS),
             names: hosts.nodes().iter().map(|node| node.name.clone()).collect(),
             agents: selected
                 .pods
@@ -141,6 +147,9 @@ impl PodTestbedAdapter {
             _ if !self.can_keep_rules => return Err(outdated()),
             _ => {
                 let outcome = rules_after(&task, &self.pods, change, regions)?;
+                if outcome.rules.has_rejections() && !self.can_reject {
+                    return Err(outdated());
+                }
                 spec["rules"] = json!(json!(outcome.rules).to_string());
                 outcome
             }

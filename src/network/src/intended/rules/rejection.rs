@@ -240,6 +240,22 @@ impl Rules {
         self.cuts.iter().any(|cut| cut.rejection.is_some())
     }
 
+    /// Returns only the rejections, without their ends, for a caller that applies and ends all
+    /// rules itself.
+    #[must_use]
+    pub fn untimed_rejections(&self) -> Self {
+        let mut cuts = self.cuts.clone();
+        cuts.retain(|cut| cut.rejection.is_some());
+        for cut in &mut cuts {
+            cut.until = None;
+        }
+
+        Self {
+            cuts,
+            ..Self::default()
+        }
+    }
+
     pub fn rejections_on(&self, scope: &NameScope, node: NodeIndex) -> Vec<NodeRejection> {
         self.cuts
             .iter()
