@@ -36,6 +36,7 @@ mod rule_fields;
 mod rules;
 mod setting_warnings;
 mod shared_links;
+mod summary;
 mod tcp_settings;
 mod traffic_selector;
 pub(crate) mod unused_burst_length;
@@ -85,7 +86,7 @@ use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::{
     AccessLink, CorrelatedProbability, Impairment, LossModel, NetworkImpairments, PacketSelector,
-    PathImpairments, QueueConfig, Row, Topology, beyond_delay,
+    PathImpairments, QueueConfig, Row, Topology,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -429,47 +430,6 @@ impl IntendedNetwork {
             downlinks: self.downlinks.clone(),
             topology: self.topology.clone(),
         }
-    }
-
-    /// Summarises the impairments other than delay in one line, or returns `None` if there are
-    /// none.
-    pub fn beyond_delay(&self) -> Option<String> {
-        let mut parts: Vec<String> = Vec::new();
-        parts.extend(beyond_delay(
-            self.paths.values().map(|intent| intent.all.clone()),
-        ));
-        let services = self
-            .paths
-            .values()
-            .filter(|intent| !intent.ports.is_empty());
-        let except = self
-            .paths
-            .values()
-            .filter(|intent| !intent.except.is_empty());
-        for (what, count) in [
-            ("per-service rules", services.count()),
-            ("exceptions", except.count()),
-        ] {
-            match count {
-                0 => {}
-                1 => parts.push(format!("{what} on 1 path")),
-                _ => parts.push(format!("{what} on {count} paths")),
-            }
-        }
-        match self.downlinks.len() {
-            0 => {}
-            1 => parts.push("a downlink on 1 node".to_owned()),
-            count => parts.push(format!("a downlink on {count} nodes")),
-        }
-        if let Some(topology) = &self.topology {
-            let count = topology.link_names().len();
-            let shared = if topology.is_shared() { "shared " } else { "" };
-            parts.push(format!(
-                "{count} {shared}link{}",
-                if count == 1 { "" } else { "s" }
-            ));
-        }
-        (!parts.is_empty()).then(|| parts.join(", "))
     }
 
     /// Returns the outgoing impairments and the downlink of each of `nodes`, which must be in the
