@@ -318,7 +318,7 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
     }
 }
 
-/// Returns `true` if the reverse of a path that has just been restored is still changed.
+/// Returns `true` if the reverse of a selected path is still changed.
 fn keeps_reverse_changes(outcome: &RuleEditOutcome) -> bool {
     let selected: BTreeSet<_> = outcome
         .paths
@@ -328,7 +328,7 @@ fn keeps_reverse_changes(outcome: &RuleEditOutcome) -> bool {
     outcome
         .paths
         .iter()
-        .filter(|path| is_visible(path) && !selected.contains(&(path.to, path.from)))
+        .filter(|path| !selected.contains(&(path.to, path.from)))
         .any(|path| {
             let (_, row) = &outcome.rows[path.to];
             let sender = &outcome.nodes[path.from];

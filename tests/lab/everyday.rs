@@ -204,7 +204,12 @@ fn clear_names_changes_that_remain_in_the_other_direction() {
     user.write("net.csv", "0,1\n1,0\n");
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
     user.succeed(&["set", "n1", "n2", "--rtt", "9ms"]);
-    for (ends, remains) in [(["n1", "n2"], true), (["n2", "n1"], false)] {
+    // The second command has nothing to undo.
+    for (ends, remains) in [
+        (["n1", "n2"], true),
+        (["n1", "n2"], true),
+        (["n2", "n1"], false),
+    ] {
         let output = user
             .command(&["set", ends[0], ends[1], "--clear"])
             .output()
