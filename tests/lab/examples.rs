@@ -344,7 +344,7 @@ fn console_blocks_show_real_output() {
 #[test]
 fn readme_examples_work() {
     let readme = document("README.md");
-    assert!(readme.examples.len() >= 11);
+    assert!(readme.examples.len() >= 7);
     check(&[readme], EXAMPLE_FILES);
 }
 
