@@ -138,8 +138,8 @@ fn verify_judges_each_link_or_gives_the_reason() {
         &["verify", "-v", "links.yaml", "--virtual", "--out", "out"],
         0,
     );
-    // The rate counts whole packets, so its last digit depends on when the window starts.
-    let core = ["4.99mbit", "5mbit", "5.01mbit"].map(|rate| {
+    // Each of the two streams counts whole packets of 10 kbit, in its own window of a second.
+    let core = ["4.98mbit", "4.99mbit", "5mbit", "5.01mbit", "5.02mbit"].map(|rate| {
         format!("link core (s1 → s2): PASS: 2 senders get {rate} of 5mbit; queue delay is 10")
     });
     assert!(core.iter().any(|line| text.contains(line)), "{text}");
