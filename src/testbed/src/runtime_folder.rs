@@ -22,8 +22,8 @@ pub const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// The folders from before this process entered a user namespace.
 static PINNED: OnceLock<(PathBuf, Option<PathBuf>)> = OnceLock::new();
 
-/// Keeps the present folders for the rest of this process. Call it before entering a user namespace,
-/// in which the user has another ID.
+/// Keeps the present folders for the rest of this process. Call it before entering a user
+/// namespace, in which the user has another ID.
 pub fn pin() {
     PINNED.get_or_init(find_candidates);
 }

@@ -85,8 +85,8 @@ impl LabSockets {
         Ok(relays.iter().any(|socket| socket.unread > 0) || self.server.has_unread_datagrams()?)
     }
 
-    /// Returns the command's closed sockets whose data has all been acknowledged. One that has reset its
-    /// connection is gone, even if the reset was lost.
+    /// Returns the command's closed sockets whose data has all been acknowledged. One that has
+    /// reset its connection is gone, even if the reset was lost.
     fn complete_senders(&self) -> io::Result<HashSet<SenderPorts>> {
         let sockets = self.client.connections()?;
         Ok(sockets
