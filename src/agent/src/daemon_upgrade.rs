@@ -2,6 +2,7 @@
 //! interrupting the delays.
 
 use std::io::{self, BufRead, BufReader, Read};
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::net::UnixStream;
 use std::thread::sleep;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use super::keeper::{DaemonConfig, HostKernel};
 use super::line_io::write_json;
 use super::protocol::{RequestMessage, ResponseMessage};
 use crate::protocol::{ReplayPhase, Request, Response};
-use longhaul_shaping::Row;
-use longhaul_shaping::{Backend, BackendChoice};
+use longhaul_core::units::Delay;
+use longhaul_shaping::{Backend, BackendChoice, Impairment, Row, RowPath};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -117,7 +118,7 @@ fn replace(
 /// exit.
 ///
 /// The old keeper's filters see no packets once the interim process runs. Its capture program runs
-/// before the interim's filters, but lets packets pass once its row is empty.
+/// before the interim's filters, but lets packets pass once its row selects none.
 fn drain(
     config: &DaemonConfig,
     host: &mut dyn HostKernel,
@@ -126,11 +127,22 @@ fn drain(
 ) -> Result<(), UpgradeError> {
     sleep(interim.longest);
     BlockingSession::join(config, host)?.ask(Request::Apply {
-        row: Row::default(),
+        row: idle_row(),
         backend,
     })?;
     sleep(interim.longest);
     Ok(())
+}
+
+/// Returns a row that selects no packet. An empty one would end the delay line, which then sends
+/// its queued packets at once.
+fn idle_row() -> Row {
+    let nobody = IpAddr::V4(Ipv4Addr::UNSPECIFIED).into();
+    let impairment = Impairment::delay(Delay::from_millis(1));
+    Row {
+        paths: vec![RowPath::to(&[nobody], impairment)],
+        ..Row::default()
+    }
 }
 
 /// Returns the description of the interface's keeper, if there is one.

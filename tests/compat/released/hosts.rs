@@ -110,10 +110,11 @@ fn agent_daemon_upgrade_does_not_disturb_traffic() {
         fixture.inventory("edge.yaml", by_v4, |host| {
             format!("addresses: [{}]", v4(host))
         });
-        fixture.write("near.csv", "0,10\n10,0\n");
+        // The delay outlasts each step of the upgrade, so packets are queued during all of them.
+        fixture.write("far.csv", "0,100\n100,0\n");
         let (released, before) = (program::released(), fixture.network_state(0));
         install(&fixture, &released);
-        succeed(&fixture, &released, "apply near.csv --detach --for 1h");
+        succeed(&fixture, &released, "apply far.csv --detach --for 1h");
         let keepers = fixture.processes(0);
         let pings = fixture.begin_on(1, &format!("ping -n -i 0.004 -w 6 {}", v4(0)));
         // Replace the agent, as a command does when a host's keeper does not understand its
@@ -147,7 +148,7 @@ fn agent_daemon_upgrade_does_not_disturb_traffic() {
             .lines()
             .filter_map(|line| line.split_once("time=")?.1.split(' ').next()?.parse().ok())
             .collect();
-        let early = times.iter().filter(|ms| **ms < 20.0).count();
+        let early = times.iter().filter(|ms| **ms < 200.0).count();
         // Count up to the last reply, as later pings are still in flight when `ping` exits.
         let sent = printed
             .lines()
