@@ -31,9 +31,9 @@ fn delays_pass_verification_and_are_cleared_on_agent_exit() {
 fn all_paths_are_proved(cluster: &Cluster) {
     let matrix = root().join("matrices/trade.csv");
     let verified = cluster.verify("--map=sorted", &matrix);
-    let passes = verified.stdout.matches(" pass").count();
+    let verdict = format!("PASS: all {} paths are within", NODES * (NODES - 1));
     assert!(
-        verified.is_success() && passes == NODES * (NODES - 1),
+        verified.is_success() && verified.stdout.contains(&verdict),
         "{verified:?}"
     );
     let matrix = matrix.display();

@@ -94,9 +94,9 @@ fn pods_are_delayed_according_to_their_region() {
     let regions = file(REGIONS);
     let regions = regions.path();
     let verified = cluster.verify("--split-rtt halves --pods app=geth", regions);
-    let passes = verified.stdout.matches(" pass").count();
+    let verdict = format!("PASS: all {} paths are within", PODS * (PODS - 1));
     assert!(
-        verified.is_success() && passes == PODS * (PODS - 1),
+        verified.is_success() && verified.stdout.contains(&verdict),
         "{verified:?}"
     );
 
