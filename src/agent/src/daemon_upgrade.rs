@@ -137,10 +137,10 @@ fn drain(
 /// Returns a row that selects no packet. An empty one would end the delay line, which then sends
 /// its queued packets at once.
 fn idle_row() -> Row {
-    let nobody = IpAddr::V4(Ipv4Addr::UNSPECIFIED).into();
+    let unspecified = IpAddr::V4(Ipv4Addr::UNSPECIFIED).into();
     let impairment = Impairment::delay(Delay::from_millis(1));
     Row {
-        paths: vec![RowPath::to(&[nobody], impairment)],
+        paths: vec![RowPath::to(&[unspecified], impairment)],
         ..Row::default()
     }
 }

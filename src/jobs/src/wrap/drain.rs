@@ -105,6 +105,10 @@ fn is_complete(socket: &TcpSocket) -> bool {
     socket.is_closing && socket.unacknowledged == 0
 }
 
+fn is_open_to_other_host(socket: &TcpSocket) -> bool {
+    is_other_host(socket) && !is_complete(socket)
+}
+
 fn is_other_host(socket: &TcpSocket) -> bool {
     let host = socket.peer.ip();
     !host.is_loopback() && host != socket.local.ip()
@@ -234,16 +238,15 @@ impl WrappedNetwork {
 
     /// Resets the unfinished connections that the kernel forwards to other hosts.
     pub(super) fn reset_forwarded(&self, lab: &mut dyn Testbed) -> Result<(), TestbedError> {
-        let is_unfinished = |socket: &TcpSocket| is_other_host(socket) && !is_complete(socket);
         let client = &self.sockets.client;
         let sockets = client.connections().map_err(system(NO_SOCKETS))?;
-        if self.relays_other_hosts() || !sockets.iter().any(is_unfinished) {
+        if self.relays_other_hosts() || !sockets.iter().any(is_open_to_other_host) {
             return Ok(());
         }
 
         lab.clear()?;
         client
-            .reset(is_unfinished)
+            .reset(is_open_to_other_host)
             .or_log("cannot reset the connections to other hosts");
         thread::sleep(RESET_TIME);
         Ok(())
