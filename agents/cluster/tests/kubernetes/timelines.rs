@@ -138,7 +138,10 @@ fn page_leads_from_nothing_to_a_report() {
 
     run("kubectl -n longhaul-testbed delete pods --field-selector spec.nodeName=n2");
     wait_until_in_step(&cluster, "after an agent's restart");
-    assert!(run("kubectl get nodedelays n2").contains(".csv"));
+    // The agent applies the delays at once, but writes its status only after it has verified them.
+    cluster.eventually("the status names the step", || {
+        run("kubectl get nodedelays n2").contains(".csv")
+    });
 
     run("longhaul clear --kube");
     assert!(ping_ms(&cluster) < 9.0);
