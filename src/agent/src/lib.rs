@@ -24,6 +24,7 @@ pub mod awake;
 pub mod central_line;
 mod daemon_stop;
 mod daemon_upgrade;
+pub mod earlier_form;
 pub mod entry_points;
 mod handshake;
 pub mod heartbeat;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::program::version;
 
+use super::earlier_form;
 use super::protocol::{ApplyOutcome, Request, Response};
 pub use super::protocol_range::ProtocolRange;
 use super::request_failure::{FailureCode, RequestFailure};
@@ -51,7 +52,25 @@ impl Default for PeerVersion {
     }
 }
 
+/// A request in the form that its receiver reads.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum EncodedRequest<R> {
+    Current(R),
+    Earlier(serde_json::Value),
+}
+
 impl PeerVersion {
+    /// Returns `request` in the form that this program reads.
+    pub fn encode<R: Serialize>(&self, request: R) -> serde_json::Result<EncodedRequest<R>> {
+        if self.protocols.newest >= earlier_form::CURRENT_FORM {
+            return Ok(EncodedRequest::Current(request));
+        }
+        let mut value = serde_json::to_value(request)?;
+        earlier_form::convert(&mut value);
+        Ok(EncodedRequest::Earlier(value))
+    }
+
     pub fn own() -> Self {
         Self {
             version: version().to_owned(),

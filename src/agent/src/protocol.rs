@@ -473,7 +473,7 @@ pub struct ReplayResumption {
     pub gaps: Vec<ReplayGap>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayProgress {
     pub name: String,
     pub phase: ReplayPhase,

@@ -14,7 +14,7 @@ impl ProtocolRange {
     /// they can.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 11,
+        newest: 12,
     };
 
     /// The range assumed for a program that does not report one.

@@ -55,7 +55,7 @@ fn path_protocol(path: &Impairment) -> u32 {
     } else if path.has_outage() || has_long_tail {
         7
     } else if path.keep_order
-        || path.per_packet
+        || path.per_packet && path.queue.is_none()
         || path.deliveries.is_some()
         || queues.any(QueueConfig::is_managed)
     {

@@ -1,6 +1,7 @@
 //! The client of a lab: starts, finds and stops labs, and queries and enters their nodes.
 
-use std::collections::BTreeMap;
+mod interface;
+
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -9,6 +10,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::MsgFlags;
+use serde::Serialize;
 
 use super::addressing::{self, MAX_LAB_NODES};
 pub use super::control_protocol::HostNetworkAccess;
@@ -22,17 +24,16 @@ use super::preflight::{killed_by_seccomp, require_proc};
 use super::uplink_error::UplinkError;
 use super::{holder_error, registry, uplink};
 use longhaul_agent::line_io::write_json;
-use longhaul_agent::peer_version::{PeerVersion, with_caveat};
+use longhaul_agent::peer_version::{PeerVersion, ProtocolRange, with_caveat};
 use longhaul_agent::process_control::receive_files;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::child::{Child, Start};
-use longhaul_core::log::{self, OrLog, Verbosity};
-use longhaul_core::sanitize::excerpt;
+use longhaul_core::log::{self, Verbosity};
 use longhaul_core::topology::{Node, NodeIndex, NodeName, lookup};
 use longhaul_core::units::Span;
 use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_testbed::own_process::own_program;
-use longhaul_testbed::{ErrorKind, NodeResponses, Standalone, Testbed, TestbedError, WaitForEndFn};
+use longhaul_testbed::{ErrorKind, Standalone, TestbedError};
 
 /// How long the lab's holder (its supervising process) may be silent before it is pinged. After a
 /// second such period it counts as hung. The holder supervises the agents itself, so every request
@@ -211,7 +212,7 @@ impl Lab {
 
     /// Returns the namespaces of a node, for running a program in it.
     pub fn namespaces(&mut self, node: NodeIndex) -> Result<NodeNamespaces, TestbedError> {
-        let id = self.send(LabRequest::Enter { node })?;
+        let id = self.send(LabRequest::<()>::Enter { node })?;
         let (line, files) = receive_files(self.reader.get_ref().as_fd(), MsgFlags::empty())
             .map_err(|errno| lost(errno.into()))?;
         if line.is_empty() {
@@ -288,14 +289,19 @@ impl Lab {
         }
     }
 
-    fn send(&mut self, ask: LabRequest<&Request>) -> Result<u64, TestbedError> {
+    fn send(&mut self, ask: LabRequest<impl Serialize>) -> Result<u64, TestbedError> {
         self.next_id += 1;
         let id = self.next_id;
         let log = Verbosity::current();
         // A timeline is too long to be held as text.
         let mut output = BufWriter::new(self.reader.get_mut());
-        serde_json::to_writer(&mut output, &ClientMessage { id, ask, log })
-            .map_err(|error| lost(error.into()))?;
+        let message = ClientMessage {
+            id,
+            ask,
+            log,
+            protocol: ProtocolRange::OWN.newest,
+        };
+        serde_json::to_writer(&mut output, &message).map_err(|error| lost(error.into()))?;
         output.write_all(b"\n").map_err(lost)?;
         output.flush().map_err(lost)?;
         Ok(id)
@@ -323,7 +329,7 @@ impl Lab {
                     }
                     pinged = true;
                     // Ping the holder. The reply is ignored.
-                    self.send(LabRequest::Info)?;
+                    self.send(LabRequest::<()>::Info)?;
                 }
                 Err(error) => return Err(lost(error)),
             }
@@ -346,87 +352,6 @@ fn lease() -> Result<u64, TestbedError> {
         Err(_) => LEASE,
     };
     Ok((lease.as_nanos() / 1_000_000).max(100))
-}
-
-impl Testbed for Lab {
-    fn nodes(&self) -> &[Node] {
-        &self.info.nodes
-    }
-
-    fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<NodeResponses, TestbedError> {
-        let mut pending = BTreeMap::new();
-        let mut answers: Vec<Option<Result<Response, String>>> =
-            requests.iter().map(|_| None).collect();
-        for (index, (node, request)) in requests.iter().enumerate() {
-            if let Some(why) = self.info.program.refusal(request, UPGRADE_ADVICE) {
-                answers[index] = Some(Err(why));
-                continue;
-            }
-            tracing::trace!(node = %self.info.nodes[*node].name, request = %excerpt(&serde_json::to_string(request).unwrap_or_default()), "ask");
-            pending.insert(
-                self.send(LabRequest::Relay {
-                    node: *node,
-                    request,
-                })?,
-                index,
-            );
-        }
-        while !pending.is_empty() {
-            let line = self.receive()?;
-            let Some(index) = pending.remove(&line.id) else {
-                continue;
-            };
-            if let Some(node) = self.info.nodes.get(requests[index].0) {
-                log::show(node.name.as_str(), &line.log);
-            }
-            answers[index] = Some(match line.tell {
-                LabResponse::Relayed { response } => self.read(&requests[index].1, response),
-                LabResponse::Failed { message } => Err(message),
-                other => return Err(unexpected(other)),
-            });
-        }
-        Ok(answers.into_iter().flatten().collect())
-    }
-
-    fn reserve(&mut self) -> Result<(), TestbedError> {
-        match self.exchange(LabRequest::Reserve)? {
-            LabResponse::Done => Ok(()),
-            other => Err(unexpected(other)),
-        }
-    }
-
-    fn release(&mut self) {
-        // A holder that is gone has nothing to release.
-        self.exchange(LabRequest::Release)
-            .or_log("cannot release the lab");
-    }
-
-    fn standalone(&mut self) -> Option<&mut dyn Standalone> {
-        Some(self)
-    }
-}
-
-impl Standalone for Lab {
-    fn check_connection(&mut self) -> Result<(), TestbedError> {
-        self.check()
-    }
-
-    fn end_waiter(&self) -> Result<WaitForEndFn, TestbedError> {
-        // Use a separate, idle connection, on which the only event is the end of the lab.
-        let mut lab = Self::connect(&self.info.name)?;
-        Ok(Box::new(move || lab.wait_for_end()))
-    }
-
-    fn shut_down(&mut self) -> Result<(), TestbedError> {
-        let liveness = registry::LivenessHandle::open(&self.info.name);
-        self.send(LabRequest::Stop)?;
-        // The socket closes when the holder exits. Discard anything it still sends.
-        let _ = io::copy(&mut self.reader, &mut io::sink());
-        match self.holder.take() {
-            Some(mut holder) => holder.wait().map(|_| ()).map_err(lost),
-            None => liveness.map_or(Ok(()), |liveness| wait_until_gone(&liveness, &self.info)),
-        }
-    }
 }
 
 impl Drop for Lab {

@@ -17,6 +17,9 @@ pub(super) struct ClientMessage<R = Value> {
     /// Asks for the lines that an agent logs for a relayed request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Verbosity>,
+    /// The client's newest protocol. Clients before protocol 12 leave it out.
+    #[serde(default)]
+    pub protocol: u32,
 }
 
 /// Only the ID of a request, used to respond to a request that cannot be fully parsed.

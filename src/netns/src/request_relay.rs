@@ -21,6 +21,7 @@ use super::control_protocol::{
 use super::delay_gap_log::DelayGapLog;
 use super::job_evidence::EvidenceCollector;
 use super::lock_queue::LockQueue;
+use longhaul_agent::earlier_form;
 use longhaul_agent::lease::LeaseTime;
 use longhaul_agent::line_io::LineStream;
 use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
@@ -53,6 +54,8 @@ pub(super) struct RequestRelay<'a> {
     host: &'a dyn NodeOperations,
     listener: UnixListener,
     clients: BTreeMap<u64, LineStream>,
+    /// The clients that need the [`earlier_form`] of responses.
+    earlier_clients: BTreeSet<u64>,
     next_client: u64,
     /// The agent of each node; `None` after it has exited.
     agents: Vec<Option<SupervisedProcess>>,
@@ -122,6 +125,7 @@ impl<'a> RequestRelay<'a> {
             host,
             listener,
             clients,
+            earlier_clients: BTreeSet::new(),
             next_client: FIRST_CLIENT + 1,
             agents,
             exit_reasons: BTreeMap::new(),
@@ -242,6 +246,7 @@ impl<'a> RequestRelay<'a> {
 
     fn drop_client(&mut self, client: u64) {
         self.clients.remove(&client);
+        self.earlier_clients.remove(&client);
         self.is_out_of_files = false;
         self.lock_queue.leave(client, self.epoch.elapsed());
         self.grant_lock();
@@ -255,6 +260,10 @@ impl<'a> RequestRelay<'a> {
     }
 
     fn handle(&mut self, client: u64, line: ClientMessage) {
+        if line.protocol < earlier_form::CURRENT_FORM {
+            self.earlier_clients.insert(client);
+        }
+
         let response = match line.ask {
             LabRequest::Info => LabResponse::Info(self.info.clone()),
             LabRequest::Gaps => LabResponse::Gaps(self.gap_log.gaps().to_vec()),
@@ -340,7 +349,12 @@ impl<'a> RequestRelay<'a> {
                 evidence.observe_response(node, &line.response);
             }
             if let Some(PendingRequest { client, id, .. }) = self.pending.remove(&line.id) {
-                let ResponseMessage { response, log, .. } = line;
+                let ResponseMessage {
+                    mut response, log, ..
+                } = line;
+                if self.earlier_clients.contains(&client) {
+                    earlier_form::convert(&mut response);
+                }
                 let tell = LabResponse::Relayed { response };
                 self.send(client, &LabResponseMessage { id, tell, log });
             }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::observer::{finish_probes, ping};
 use super::session::SessionEvent;
 use super::{HostConnection, HostTestbed, TimedResponse};
+use longhaul_agent::peer_version::EncodedRequest;
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::sanitize::excerpt;
@@ -29,6 +30,10 @@ impl HostTestbed {
         self.last_id += 1;
         let id = self.last_id;
         let log = Verbosity::current();
+        let request = match &self.agent_versions[node] {
+            Some(agent) => agent.encode(request)?,
+            None => EncodedRequest::Current(request),
+        };
         let line = serde_json::to_string(&RequestMessage { id, request, log })?;
         let asked_ns = self.clock.now_ns();
         if let HostConnection::Up(session) = &self.connections[node] {
@@ -109,10 +114,14 @@ impl HostTestbed {
         }
         for (cancel, (index, node, _)) in waiting {
             let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
-            answers.insert(index, Err(why));
             if let HostConnection::Up(session) = &self.connections[node] {
                 session.send(serde_json::to_string(&CancelMessage { cancel })?);
             }
+            // Each further request would make the other hosts wait as long again.
+            if self.is_refreshing {
+                self.lose(node, &why);
+            }
+            answers.insert(index, Err(why));
         }
         if self.observer.interval.is_some() {
             self.start_logins();

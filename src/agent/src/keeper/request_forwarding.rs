@@ -6,11 +6,13 @@ use longhaul_core::log::{LogLine, OrLog, Verbosity};
 
 use super::saved_replay::continues_replay;
 use super::{AgentDaemon, LeaseTime};
+use crate::earlier_form::CURRENT_FORM;
 use crate::hold_request::HoldRequest;
 use crate::protocol::{
     CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
 };
 use crate::protocol::{ReplayRequest, ReplayResumption};
+use crate::protocol_range::ProtocolRange;
 use crate::request_failure::RequestFailure;
 use crate::session::request_id;
 
@@ -146,6 +148,8 @@ impl AgentDaemon<'_> {
         }
 
         match &mut request {
+            Request::Hello => self.note_protocols(session, ProtocolRange::FIRST),
+            Request::Handshake { protocols } => self.note_protocols(session, *protocols),
             Request::Detach { seconds } => {
                 let response = self.detach(session, Duration::from_secs(*seconds));
                 return self.answer(session, id, response);
@@ -173,6 +177,12 @@ impl AgentDaemon<'_> {
             request,
             log,
         );
+    }
+
+    fn note_protocols(&mut self, session: u64, client: ProtocolRange) {
+        if let Some(session) = self.sessions.get_mut(&session) {
+            session.needs_earlier_form = client.newest < CURRENT_FORM;
+        }
     }
 
     fn detach(&mut self, session: u64, stay: Duration) -> Response {

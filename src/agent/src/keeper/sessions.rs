@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::{AgentDaemon, FIRST_SESSION, LeaseTime};
+use crate::earlier_form;
 use crate::handshake::{CloseMessage, HandshakeReply, HandshakeRequest, InterfaceOwner, SUPPORTED};
 use crate::interface_lock::SocketPeer;
 use crate::line_io::LineStream;
@@ -29,6 +30,8 @@ pub(super) struct Session {
     pub(super) is_input_closed: bool,
     /// True if the session is waiting for the keeper to exit.
     awaits_exit: bool,
+    /// True if the client has announced a protocol that needs the [`earlier_form`].
+    pub(super) needs_earlier_form: bool,
 }
 
 /// Returns `true` for the testbed name of `--containers`. Such lists may overlap.
@@ -52,6 +55,7 @@ impl AgentDaemon<'_> {
                     joined: false,
                     is_input_closed: false,
                     awaits_exit: false,
+                    needs_earlier_form: false,
                 };
                 self.sessions.insert(self.next_session, session);
                 // Give the connection a lease, so that it is closed soon if it sends nothing.
@@ -291,7 +295,14 @@ impl AgentDaemon<'_> {
         let Some(session) = self.sessions.get_mut(&number) else {
             return;
         };
-        if session.lines.write_json(line).is_err() {
+        let written = if session.needs_earlier_form {
+            let mut line = serde_json::json!(line);
+            earlier_form::convert(&mut line);
+            session.lines.write_json(&line)
+        } else {
+            session.lines.write_json(line)
+        };
+        if written.is_err() {
             self.drop_session(number);
         }
     }

@@ -28,7 +28,7 @@ pub(super) struct ReplayLine {
 impl ReplayLine {
     /// Returns `None` for other requests, and for a layout that longhaul does not write.
     pub(super) fn parse(line: &[u8]) -> Option<Self> {
-        let ClientMessage { id, ask, log } =
+        let ClientMessage { id, ask, log, .. } =
             longhaul_core::json::from_slice::<ClientMessage<SkippedReplay>>(line).ok()?;
         let LabRequest::Relay { node, .. } = ask else {
             return None;
@@ -64,7 +64,13 @@ mod tests {
 
     fn client_line(request: &Value, log: Option<Verbosity>) -> Vec<u8> {
         let ask = LabRequest::Relay { node: 3, request };
-        serde_json::to_vec(&ClientMessage { id: 7, ask, log }).unwrap()
+        let message = ClientMessage {
+            id: 7,
+            ask,
+            log,
+            protocol: 12,
+        };
+        serde_json::to_vec(&message).unwrap()
     }
 
     #[test]

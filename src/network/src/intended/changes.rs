@@ -256,7 +256,9 @@ impl NetworkChanges {
         self.compare("corruption", Owner::Path, all.map(|path| path.corrupt));
         self.compare("reordering", Owner::Path, all.map(|path| path.reorder));
         self.compare("keepOrder", Owner::Path, all.map(|path| path.keep_order));
-        let splitting = all.map(|path| (path.per_packet, path.whole_segments));
+        // A queue implies `perPacket`, and earlier agents store only the queue.
+        let is_implied = all.iter().all(|path| path.queue.is_some());
+        let splitting = all.map(|path| (path.per_packet && !is_implied, path.whole_segments));
         self.compare("perPacket", Owner::Path, splitting);
         // A path that is not impaired is not stored, and neither is its seed.
         if all.iter().all(|path| **path != Impairment::default()) {

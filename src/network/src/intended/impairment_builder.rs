@@ -68,7 +68,6 @@ impl<'a> ImpairmentBuilder<'a> {
             bare.whole_segments = false;
             return Ok(bare);
         }
-        impairment = impairment.with_per_packet(self.impairment.per_packet);
         if self.has_outage {
             impairment.checked_with_outage()
         } else {

@@ -29,7 +29,8 @@ impl fmt::Display for Impairment {
         if self.keep_order {
             f.write_str(" in order")?;
         }
-        if self.per_packet {
+        // A queue implies the setting.
+        if self.per_packet && self.queue.is_none() {
             f.write_str(" per packet")?;
         } else if self.hits_whole_segments() {
             f.write_str(" per segment")?;

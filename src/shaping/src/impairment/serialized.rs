@@ -1,8 +1,8 @@
 //! The JSON form of an [`Impairment`], as agents, cluster objects and stored runs have it.
 //!
-//! Since protocol 6, the format expresses `keepOrder` as a value of `reorder`, and `perPacket` and
-//! delivery times as values of `queue`. `perPacket: false` is a field of `duplicate`, where
-//! versions up to 0.5.0 accept unknown fields. They can ignore it, as it asks for their behaviour.
+//! Since protocol 6, the format expresses `keepOrder` as a value of `reorder`, and delivery times
+//! as a value of `queue`. `perPacket: false` is a field of `duplicate`, where versions up to 0.5.0
+//! accept unknown fields. They can ignore it, as it asks for their behaviour.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,9 @@ const KEEP_ORDER: ReorderSettings = ReorderSettings {
     share: CorrelatedProbability::new(Probability::ZERO),
     gap: 0,
 };
-const PER_PACKET: SerializedQueue = SerializedQueue::Packets(u32::MAX);
+
+/// The queue that stands for `per_packet` up to protocol 11.
+const PER_PACKET_QUEUE: SerializedQueue = SerializedQueue::Packets(u32::MAX);
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "struct Impairment")]
@@ -35,6 +37,8 @@ pub(super) struct SerializedImpairment {
     rate: Option<Rate>,
     #[serde(default, skip_serializing_if = "is_default")]
     queue: Option<SerializedQueue>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    per_packet: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     uplink: Option<AccessLink>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -63,14 +67,14 @@ impl From<Impairment> for SerializedImpairment {
                 impairment.effective_queue(),
                 times,
             )),
-            (None, Some(queue)) => Some(queue.into()),
-            (None, None) => impairment.per_packet.then_some(PER_PACKET),
+            (None, queue) => queue.map(SerializedQueue::from),
         };
         Self {
             reorder: impairment
                 .reorder
                 .or(impairment.keep_order.then_some(KEEP_ORDER)),
             queue,
+            per_packet: impairment.per_packet,
             delay: impairment.delay,
             jitter: impairment.jitter,
             loss: impairment.loss,
@@ -95,10 +99,10 @@ impl TryFrom<SerializedImpairment> for Impairment {
 
     fn try_from(mut written: SerializedImpairment) -> Result<Self, Self::Error> {
         let keep_order = written.reorder.take_if(|reorder| *reorder == KEEP_ORDER);
-        let per_packet = written.queue.take_if(|queue| *queue == PER_PACKET);
+        let stand_in = written.queue.take_if(|queue| *queue == PER_PACKET_QUEUE);
         Ok(Self {
             keep_order: keep_order.is_some(),
-            per_packet: per_packet.is_some(),
+            per_packet: written.per_packet || stand_in.is_some(),
             reorder: written.reorder,
             deliveries: written.queue.as_ref().and_then(SerializedQueue::deliveries),
             queue: written.queue.map(QueueConfig::try_from).transpose()?,

@@ -92,12 +92,8 @@ impl Impairment {
         }
     }
 
-    /// Sets [`per_packet`](Self::per_packet), unless a queue implies it.
     #[must_use]
     pub fn with_per_packet(self, per_packet: bool) -> Self {
-        Self {
-            per_packet: per_packet && self.queue.is_none(),
-            ..self
-        }
+        Self { per_packet, ..self }
     }
 }

@@ -51,10 +51,7 @@ fn json_of_protocol_6_keeps_its_meaning() {
             path.clone().with_kept_order(true),
             r#""reorder":{"share":{"probability":0,"correlation":0},"gap":0}"#,
         ),
-        (
-            path.with_per_packet(true),
-            r#""queue":{"packets":4294967295}"#,
-        ),
+        (path.with_per_packet(true), r#""per_packet":true"#),
         (
             traced,
             concat!(
