@@ -39,6 +39,7 @@ fn released_options_are_still_accepted() {
         ("a64db269", 898),
         ("043886de", 979),
         ("b461295b", 1149),
+        ("40962d57", 1292),
     ] {
         let list = fs::read_to_string(fixtures().join(release).join("commands.txt")).unwrap();
         assert_eq!(list.lines().count(), count);

@@ -15,7 +15,7 @@ from types import ModuleType
 
 COMPAT = Path(__file__).resolve().parent
 PACKAGE = "pytest_longhaul"
-RELEASES = ("a64db269", "043886de", "b461295b")
+RELEASES = ("a64db269", "043886de", "b461295b", "40962d57")
 PROTOCOLS = ("__init__", "__enter__", "__exit__")
 Parameter = inspect.Parameter
 

@@ -19,7 +19,7 @@ use crate::v0_2::text;
 const RELEASE: &str = "b461295b";
 
 /// Asserts that `run` has the verdicts of the stored run, with all their fields.
-fn assert_verdicts(folder: &Folder, run: &str) {
+pub(crate) fn assert_verdicts(folder: &Folder, run: &str) {
     let released = read(&folder.stored("whole/verdicts.json"));
     let current = read(&folder.join(run).join("verdicts.json"));
     assert_eq!(missing(&released, &current), None);
@@ -103,7 +103,7 @@ fn recording_is_extended() {
 /// A request for the agent's worker, or for its keeper.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum AnyRequest {
+pub(crate) enum AnyRequest {
     Worker(Box<Request>),
     Keeper(HoldRequest),
 }

@@ -1,0 +1,122 @@
+//! Tests with files that release 0.7.0 (commit 40962d57) wrote or read. `fixtures/40962d57` holds
+//! them unchanged, without images, HTML pages and LaTeX tables.
+//!
+//! `pytest_api.py` compares the pytest plugin with the copy there, and
+//! `tests/hosts/released_files.rs` uses the files that need hosts.
+
+use std::fs;
+
+use longhaul_agent::earlier_form;
+use longhaul_agent::protocol::{RequestMessage, Response, ResponseMessage};
+use longhaul_harness::skip_without_namespaces;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::files::fixtures;
+use crate::recorded::missing;
+use crate::release_folder::{Folder, read};
+use crate::v0_2::text;
+use crate::v0_6::{AnyRequest, assert_verdicts};
+
+const RELEASE: &str = "40962d57";
+
+#[test]
+fn run_is_reported() {
+    let folder = Folder::with(RELEASE, &["whole"]);
+    folder.run(0, "report whole --output paper");
+    folder.assert_metrics("paper", "whole");
+    assert_verdicts(&folder, "paper");
+}
+
+#[test]
+fn run_is_a_baseline_for_new_runs() {
+    let folder = Folder::with(RELEASE, &["files", "whole"]);
+    folder.run(0, "run files/plan.yaml --shard 1/1 --output same");
+    folder.run(0, "compare whole same --metric meanTime --tolerance 5%");
+}
+
+#[test]
+fn interrupted_run_is_resumed() {
+    let folder = Folder::with(RELEASE, &["interrupted"]);
+    let printed = folder.resume(0, "interrupted", "");
+    assert!(printed.contains("\n3 trials run"), "{printed}");
+    // `decision` is a computing time.
+    folder.assert_metrics_except("interrupted", "whole", &["decision"]);
+    assert_verdicts(&folder, "interrupted");
+}
+
+#[test]
+fn report_of_a_recording_keeps_its_fields_and_incidents() {
+    let folder = Folder::with(RELEASE, &["files"]);
+    let current = folder.assert_fields("report files/week.csv.gz", "files/week.json");
+    let released = read(&folder.stored("files/week.json"));
+    assert_eq!(current["incidents"], released["incidents"]);
+}
+
+#[test]
+fn recording_of_targets_is_reported_and_replayed() {
+    let folder = Folder::with(RELEASE, &["files"]);
+    folder.run(0, "replay files/targets.csv --dry-run");
+
+    let report = folder.run(0, "report files/targets.csv");
+    assert!(report.contains("vm → localhost-8080: outage"), "{report}");
+}
+
+#[test]
+fn recording_of_targets_is_extended() {
+    skip_without_namespaces!();
+    let folder = Folder::with(RELEASE, &["files"]);
+    let _lab = folder.start_lab("files/net.csv");
+
+    let program = env!("CARGO_BIN_EXE_longhaul");
+    let measure = "measure --targets localhost,localhost:8080 --append files/targets.csv";
+    // Nothing listens on the port, so the verdict is negative.
+    let output = folder.output(&format!("lab exec paris -- {program} {measure}"));
+
+    let released = text(folder.stored("files/targets.csv"));
+    let extended = text(folder.join("files/targets.csv"));
+    let added = extended.strip_prefix(&released).unwrap();
+    let cells: Vec<usize> = added.lines().map(|row| row.split(',').count()).collect();
+    assert_eq!(cells, [8; 4], "{output:?}");
+}
+
+#[test]
+fn rejection_keeps_released_fields() {
+    skip_without_namespaces!();
+    let folder = Folder::with(RELEASE, &["files"]);
+    let _lab = folder.start_lab("files/net.csv");
+
+    folder.assert_fields("reject oslo:6379 --for 1h", "files/reject.json");
+    fs::remove_file(folder.join("new.json")).unwrap();
+    // Counts of zero are left out, so every node must have sent packets.
+    folder.run(0, "measure --probes 2 --tolerance 1s");
+    folder.assert_fields("status", "files/status.json");
+}
+
+/// Asserts that `T` reads each recorded message, and that an agent or a command of that release
+/// would get all of it back. Returns the number of messages.
+fn assert_messages_are_read<T: Serialize + DeserializeOwned>(direction: &str) -> usize {
+    let mut count = 0;
+    for step in ["1-apply", "2-set", "3-reject", "4-status"] {
+        let file = format!("{RELEASE}/agent/{step}.{direction}.jsonl");
+        for line in text(fixtures().join(&file)).lines() {
+            let message: T = longhaul_core::json::from_str(line)
+                .unwrap_or_else(|error| panic!("{file}: {error}: {line}"));
+            let mut written = json!(message);
+            earlier_form::convert(&mut written);
+
+            assert_eq!(missing(&line.parse().unwrap(), &written), None, "{file}");
+            assert!(!written.to_string().contains("\"per_packet\""), "{file}");
+            count += 1;
+        }
+    }
+    count
+}
+
+#[test]
+fn messages_of_protocol_11_are_read_whole() {
+    let requests = assert_messages_are_read::<RequestMessage<AnyRequest>>("requests");
+    let replies = assert_messages_are_read::<ResponseMessage<Response>>("replies");
+    assert!(requests > 0 && replies == requests, "{requests}, {replies}");
+}
