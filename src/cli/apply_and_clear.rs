@@ -22,13 +22,13 @@ use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
-use longhaul_testbed::backends_in_words;
 use longhaul_testbed::effective_tcp::unapplied_tcp_note;
 use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection, UnresolvedDelays,
     this_command, writes,
 };
 use longhaul_testbed::real_delays::RealDelays;
+use longhaul_testbed::{Testbed, TestbedError, backends_in_words};
 use longhaul_verify::apply_intended;
 use longhaul_verify::judgement::queue_note;
 
@@ -41,6 +41,7 @@ Examples:
   longhaul apply --name net light.csv --backend userspace
   longhaul apply --hosts edge.yaml net.csv                     # until Ctrl-C
   longhaul apply --hosts edge.yaml net.csv --detach --for 2h
+  longhaul apply --hosts edge.yaml net.csv --for 1h --refresh  # from cron
   longhaul apply --kube net.csv --map sorted --for 2h
   longhaul apply --kube regions.csv --pods app=geth
   longhaul apply heavy.csv --dry-run
@@ -48,26 +49,53 @@ Examples:
 Delays are changed in place: packets in flight keep their delay, and none is lost.
 Unchanged paths are not rewritten. If one node fails, all nodes keep their previous delays.
 
-Exit code: 0 success, 1 the delays were interrupted while this command was running, 2 an input or
-system error.")]
+With --refresh, the nodes that answer get the matrix, and faults stay. Outside a terminal it prints
+only the nodes that are lost or back since its previous run.
+
+Exit code: 0 success; 1 the delays were interrupted while this command was running, or --refresh
+could not serve a node; 2 an input or system error.")]
 pub(super) struct ApplyArgs {
     #[command(flatten)]
     matrix: MatrixInputArgs,
     #[command(flatten)]
-    target: TestbedSelectionArgs,
+    pub(super) target: TestbedSelectionArgs,
     #[command(flatten)]
     backend: NodeBackendArgs,
     #[command(flatten)]
-    stay: DetachArgs,
+    pub(super) stay: DetachArgs,
+    /// Replace only the matrix, on the nodes that answer; for cron
+    #[arg(long, conflicts_with_all = ["dry_run", "objects"])]
+    refresh: bool,
     #[command(flatten)]
-    kube: KubeMatrixArgs,
+    pub(super) kube: KubeMatrixArgs,
     #[command(flatten)]
     objects: ObjectArgs,
     /// Show the current state, the desired state and the changes; apply nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    json: JsonOutputArgs,
+    pub(super) json: JsonOutputArgs,
+}
+
+impl ApplyArgs {
+    /// Reads the delays for `selection`, and warns of the nodes and the traffic that they miss.
+    pub(super) fn read_delays(
+        &self,
+        selection: &mut dyn TestbedSelection,
+        purpose: ConnectPurpose,
+    ) -> anyhow::Result<UnresolvedDelays> {
+        let delays = UnresolvedDelays {
+            table: self.matrix.table_for(selection.members()?.as_deref())?,
+            place: self.matrix.source_name(),
+            backends: self.backend.backends(),
+        };
+
+        let names = delays.table.matrix().names();
+        leave_out_new_nodes(selection, names, &delays.place, purpose)?;
+        let missed = selection.missed_traffic(&delays.table);
+        output::eprint(missed.into_iter().map(Message::warning));
+        Ok(delays)
+    }
 }
 
 /// Remove all delays, and leave the nodes running.
@@ -93,6 +121,9 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     }
     let json = args.json.beside_text();
     json.check()?;
+    if args.refresh {
+        return super::refresh::run(args, &mut json.text(out));
+    }
     apply(args, &mut json.text(out))
 }
 
@@ -100,18 +131,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let json = args.json.beside_text();
     let mut selection = args.target.select(&args.kube)?;
     let keeps_delays = selection.keeps_delays();
-    let delays = UnresolvedDelays {
-        table: args.matrix.table_for(selection.members()?.as_deref())?,
-        place: args.matrix.source_name(),
-        backends: args.backend.backends(),
-    };
-    leave_out_new_nodes(
-        &mut *selection,
-        delays.table.matrix().names(),
-        &delays.place,
-    )?;
-    let missed = selection.missed_traffic(&delays.table);
-    output::eprint(missed.into_iter().map(Message::warning));
+    let delays = args.read_delays(&mut *selection, ConnectPurpose::Apply)?;
 
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects.objects {
@@ -142,7 +162,8 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let note = claim(&mut testbed, "apply", stay.is_some())?;
     RealDelays::record(&mut testbed)?;
     let changes = testbed.changes_to(&intended.to_rows(testbed.nodes()))?;
-    let outcome = apply_intended(testbed.testbed(), &intended, &choices)?;
+    let outcome = apply_intended(testbed.testbed(), &intended, &choices)
+        .map_err(|error| with_refresh_advice(error, testbed.testbed()))?;
     let mut ending = String::new();
     if let Some(stay) = args.stay.time().filter(|_| keeps_delays) {
         let end = RuleChange::EndNetwork(Expiry::at(SystemTime::now() + stay));
@@ -194,6 +215,16 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     Ok(yes_or_no(is_kept && absent.is_empty()))
 }
 
+/// Points to `--refresh` if the `error` of an `apply` is due to a lost node.
+fn with_refresh_advice(error: TestbedError, testbed: &dyn Testbed) -> TestbedError {
+    let count = testbed.nodes().len();
+    let lost = (0..count).filter(|node| testbed.is_lost(*node)).count();
+    if lost == 0 || lost == count {
+        return error;
+    }
+    error.with_advice("to serve the nodes that answer, use --for with --refresh")
+}
+
 /// Returns what `delays` change, or else what clearing does. Returns `None` if no nodes answer.
 fn changes_by(
     selection: &dyn TestbedSelection,
@@ -236,7 +267,7 @@ pub(super) fn claim(
 }
 
 /// Describes a matrix as in `12 paths, 30–170 ms`.
-fn delay_range(matrix: &DelayMatrix) -> String {
+pub(super) fn delay_range(matrix: &DelayMatrix) -> String {
     let delays: Vec<_> = matrix
         .paths()
         .map(|(from, to)| matrix.delay(from, to))
@@ -249,7 +280,7 @@ fn delay_range(matrix: &DelayMatrix) -> String {
 }
 
 /// Returns notes on impairments other than delay, and on exempted traffic.
-fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> Vec<Message> {
+pub(super) fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> Vec<Message> {
     let mut lines = Vec::from_iter(
         intended
             .beyond_delay()
@@ -294,8 +325,9 @@ pub(super) fn leave_out_new_nodes(
     selection: &mut dyn TestbedSelection,
     in_file: &[NodeName],
     source: &str,
+    purpose: ConnectPurpose,
 ) -> anyhow::Result<()> {
-    let names = selection.leave_out_new_nodes(in_file)?;
+    let names = selection.leave_out_new_nodes(in_file, purpose)?;
     if !names.is_empty() {
         output::eprint([Message::warning(format!(
             "these nodes get no delays, as {source} does not cover them: {}; add them to it, or \

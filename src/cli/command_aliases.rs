@@ -3,8 +3,9 @@
 use std::ffi::OsString;
 
 /// Words that can mean only one command, with that command.
-const ALIASES: [(&[&str], &[&str]); 6] = [
+const ALIASES: [(&[&str], &[&str]); 7] = [
     (&["exec"], &["lab", "exec"]),
+    (&["lab", "verify"], &["verify", "--running-lab"]),
     (&["plan", "run"], &["run"]),
     (&["policy", "list"], &["policies"]),
     (&["policy", "ls"], &["policies"]),
@@ -13,7 +14,7 @@ const ALIASES: [(&[&str], &[&str]); 6] = [
 ];
 
 /// Top-level commands that use a lab by default, and so may also follow `lab`.
-const LAB_COMMANDS: [&str; 10] = [
+const LAB_COMMANDS: [&str; 9] = [
     "apply",
     "clear",
     "heal",
@@ -22,7 +23,6 @@ const LAB_COMMANDS: [&str; 10] = [
     "replay",
     "set",
     "status",
-    "verify",
     "watch",
 ];
 
@@ -68,6 +68,7 @@ mod tests {
         for (typed, meant) in [
             ("lab status --json", "status --json"),
             ("-q up net.csv", "-q lab up net.csv"),
+            ("lab verify net.csv", "verify --running-lab net.csv"),
             ("plan run up", "run up"),
             ("lab exec n1 lab status", "lab exec n1 lab status"),
             ("wrap version", "wrap version"),

@@ -51,11 +51,15 @@ pub(super) fn run(
             OneLine(problem)
         )));
     }
-    messages.push(Message::verdict(match &checkup.obstacle {
+    let verdict = match &checkup.obstacle {
         Some(obstacle) => format!("FAIL: {obstacle}"),
         None if is_ready => format!("PASS: {hosts} can be delayed and measured"),
         None => format!("FAIL on {failed} of {hosts}"),
-    }));
+    };
+    let testbed = &selection.inventory.testbed;
+    messages.push(Message::verdict(format!(
+        "{verdict}; on testbed `{testbed}`"
+    )));
     output::summarize(out, is_ready, messages)?;
     Ok(yes_or_no(is_ready))
 }

@@ -17,14 +17,15 @@ pub(super) struct MeasurementOutput {
 }
 
 impl MeasurementOutput {
-    /// `is_complete` is false if the network has properties that no probe can judge.
-    pub(super) fn new(summary: &MeasurementSummary, is_complete: bool) -> Self {
+    /// `is_complete` is false if the network has properties that no probe can judge. `place` says
+    /// where it was measured, as in "on lab `net`".
+    pub(super) fn new(summary: &MeasurementSummary, is_complete: bool, place: &str) -> Self {
         let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
         Self {
             has_passed: summary.has_passed(),
             tables: summary.tables(columns, output::is_verbose()),
             findings: summary.findings(output::is_verbose()),
-            verdict: summary.verdict(is_complete),
+            verdict: format!("{}; {place}", summary.verdict(is_complete)),
         }
     }
 
@@ -32,8 +33,10 @@ impl MeasurementOutput {
         let mut summary =
             MeasurementSummary::new(result.applied.names(), &result.comparison, &result.check);
         summary.judges_delays = result.judges_delays;
+        summary.is_added_delay = result.expected.has_subtracted_base();
 
-        let mut live = Self::new(&summary, result.expected.is_covered_by(&result.check));
+        let is_complete = result.expected.is_covered_by(&result.check);
+        let mut live = Self::new(&summary, is_complete, &format!("on {}", result.testbed));
         live.findings
             .extend(result.notes.iter().chain(&result.details).cloned());
         live

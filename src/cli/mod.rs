@@ -49,6 +49,7 @@ mod plan;
 mod policy_try;
 mod printed_objects;
 mod recording_report;
+mod refresh;
 mod reject;
 mod replay;
 mod report;

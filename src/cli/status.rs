@@ -183,7 +183,7 @@ fn print(
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
     lines.extend(testbed.notes(&rows));
     messages.extend(labelled(lines).chain(labelled(survey.notes)));
-    messages.extend(closing(&statuses, problem));
+    messages.extend(closing(&testbed.identity, &statuses, problem));
     output::summarize(out, is_healthy, messages)?;
     Ok(code)
 }

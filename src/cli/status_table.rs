@@ -9,6 +9,7 @@ use longhaul_core::message::Message;
 use longhaul_core::topology::Node;
 use longhaul_experiment::plural::counted;
 use longhaul_shaping::beyond_delay;
+use longhaul_testbed::port::TestbedIdentity;
 
 /// Maximum number of differences per node in the table. The output of `--json` lists all of them.
 const SHOWN_DIFFERENCES: usize = 2;
@@ -21,6 +22,7 @@ pub(super) fn differs(status: &Result<NodeStatus, String>) -> bool {
 
 /// Returns the last lines. `problem` is a failure beside the nodes' state.
 pub(super) fn closing(
+    testbed: &TestbedIdentity,
     statuses: &[Result<NodeStatus, String>],
     problem: Option<&str>,
 ) -> Vec<Message> {
@@ -43,7 +45,7 @@ pub(super) fn closing(
         .iter()
         .flatten()
         .all(|status| status.row.paths.is_empty() && status.row.downlink.is_none());
-    let drift = format!("{wrong} of {nodes} differ from the desired state");
+    let drift = format!("{wrong} of {nodes} differ from the desired state of {testbed}");
     messages.push(Message::verdict(match problem {
         Some(problem) => format!("FAIL: {problem}; {drift}"),
         None if wrong > 0 => format!("FAIL: {drift}"),

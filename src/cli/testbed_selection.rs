@@ -137,6 +137,26 @@ impl TestbedSelectionArgs {
             || kube.is_given()
     }
 
+    /// Returns a text that is the same for all commands that name the testbed in the same way.
+    pub(super) fn key(&self) -> String {
+        let RemoteTestbedArgs {
+            hosts,
+            containers,
+            compose,
+            project,
+            limit,
+            kube,
+            ..
+        } = &self.hosts;
+        // Cron and a shell may reach one file from different folders.
+        let files = hosts.iter().chain(compose).map(|value| {
+            let file = std::path::absolute(value).ok().filter(|path| path.exists());
+            file.as_ref().unwrap_or(value).display().to_string()
+        });
+        let files = Vec::from_iter(files);
+        serde_json::json!([self.name, files, containers, project, limit, kube.key()]).to_string()
+    }
+
     /// Returns `true` if no testbed is named, and none is running that would be the default.
     pub(super) fn finds_nothing(&self) -> bool {
         let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
@@ -293,7 +313,7 @@ impl RemoteTestbedArgs {
         selection: &dyn TestbedSelection,
         purpose: ConnectPurpose,
     ) -> anyhow::Result<ConnectedTestbed> {
-        if matches!(purpose, ConnectPurpose::Apply) {
+        if purpose.replaces_network() {
             self.require_paths()?;
         }
         let mut testbed = selection.connect(purpose)?;

@@ -70,6 +70,16 @@ pub(super) struct KubeMatrixArgs {
 }
 
 impl KubeArgs {
+    /// Returns the values that select a cluster and its nodes or pods, if any are given.
+    pub(super) fn key(&self) -> Option<serde_json::Value> {
+        let file = self.kubeconfig.clone().map(PathBuf::into_os_string);
+        let file = file.or_else(|| std::env::var_os("KUBECONFIG"));
+        let file = file.map(|file| file.to_string_lossy().into_owned());
+        self.is_given().then(|| {
+            serde_json::json!([self.context, file, self.selector, self.pods, self.namespace])
+        })
+    }
+
     /// Returns `true` if any option selects a cluster.
     pub(super) fn is_given(&self) -> bool {
         let chooses_cluster = self.context.is_some() || self.kubeconfig.is_some();

@@ -48,9 +48,10 @@ impl ReplayFrontend for ReplayConsole<'_> {
 }
 
 /// Prints the outcome and returns the verdict. If a node or a switch `has_failed`, that outweighs
-/// what the probes have `judged`.
+/// what the probes have `judged`. `place` says where the replay ran.
 pub(super) fn summarize(
     mut messages: Vec<Message>,
+    place: &str,
     has_failed: bool,
     judged: Result<Verdict, ReplayError>,
     out: &mut dyn Write,
@@ -65,6 +66,9 @@ pub(super) fn summarize(
         messages.push(Message::verdict(
             "FAIL: not all nodes followed the timeline throughout",
         ));
+    }
+    for verdict in messages.iter_mut().filter(|it| it.role == Role::Verdict) {
+        verdict.text = format!("{}; on {place}", verdict.text);
     }
 
     let printed = output::summarize(

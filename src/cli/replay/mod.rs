@@ -158,6 +158,7 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
             &mut **selection,
             &loaded.names(),
             &args.timeline.source_name(),
+            ConnectPurpose::Apply,
         )?;
     }
     let out = &mut *args.json.text(out);
@@ -367,7 +368,7 @@ impl ReplaySession<'_> {
             };
             judged = evidence.conclude(folder, &mut messages);
         }
-        let verdict = summarize(messages, has_failed, judged, out)?;
+        let verdict = summarize(messages, &args.describe(testbed), has_failed, judged, out)?;
         args.json
             .write(|| with_changes(formats::REPLAY, tracker.json(None), &changes))?;
         self.end(testbed, &ending, verdict, &signals, out)

@@ -2,6 +2,7 @@
 
 mod output_files;
 mod run_verification;
+mod subject;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -27,10 +28,11 @@ use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_matrix::DelayMatrix;
 use longhaul_report::measurement_summary::MeasurementSummary;
 use longhaul_testbed::backends_in_words;
-use longhaul_testbed::port::{ConnectPurpose, TestbedSelection};
+use longhaul_testbed::port::TestbedSelection;
 use longhaul_uml::{OUT, copy_tree, is_inside};
 use output_files::VerifyOutput;
 use run_verification::VerifyResult;
+use subject::Subject;
 
 /// Emulate a delay matrix, and check the latency of every path.
 #[derive(Debug, Args)]
@@ -55,6 +57,8 @@ the partial results. A second Ctrl-C exits at once.
 
 Nodes are network namespaces on this machine, or hosts reached by ssh. The
 namespaces and delays are removed afterwards, even if the command is killed.
+Nodes that already have delays are measured against the file, and not changed;
+`longhaul lab verify` does that on the running lab.
 Without --interval, probes are sent more slowly if the machine cannot keep up.")]
 pub(super) struct VerifyArgs {
     #[command(flatten)]
@@ -72,6 +76,12 @@ pub(super) struct VerifyArgs {
     /// Measure each path without delays first, and subtract that baseline from every sample
     #[arg(long)]
     pub(super) subtract_base: bool,
+    /// Never apply the file: fail unless the testbed or the running lab has its delays
+    #[arg(long, conflicts_with = "is_virtual")]
+    require_delays: bool,
+    /// Use the running lab if there is one, as `longhaul lab verify` does
+    #[arg(long, hide = true)]
+    running_lab: bool,
     /// Output directory for the matrices, samples, plots and run.json [default: runs/NAME-TIME]
     #[arg(long = "output", short, alias = "out", value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
@@ -81,7 +91,7 @@ pub(super) struct VerifyArgs {
     pub(super) hosts: RemoteTestbedArgs,
     #[command(flatten)]
     pub(super) kube: KubeMatrixArgs,
-    /// Name of the temporary lab [default: a unique name]
+    /// Name of the temporary lab, or of the running one for `lab verify` [default: a unique name]
     #[arg(long, value_name = "NAME", conflicts_with = "remote")]
     pub(super) name: Option<String>,
     /// Run the lab on a simulated clock (virtual time), so that CPU load cannot affect the results
@@ -147,20 +157,16 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .map(TestbedSelection::members)
         .transpose()?
         .flatten();
-    let mut intended = args.matrix.table_for(members.as_deref())?;
-    let notes = intended.input_notes();
+    let table = args.matrix.table_for(members.as_deref())?;
+    let notes = table.input_notes();
     let started = SystemTime::now();
     output_directory::check_given(args.out.as_deref(), OutputCommand::Verify)?;
     args.json.check()?;
-    let hosts = selection
-        .map(|selection| args.hosts.connect_for(&*selection, ConnectPurpose::Apply))
-        .transpose()?;
-    intended = match &hosts {
-        Some(hosts) => hosts.fit(intended, &args.matrix.source_name())?,
-        None => intended.for_lab(),
-    };
+    let subject = Subject::connect(args, selection.as_deref())?;
+    let intended = subject.fit(table, &args.matrix.source_name())?;
     let matrix = intended.matrix();
-    let (trial, interrupt) = run_verification::run(args, &intended, hosts)?;
+    let place = subject.place();
+    let (trial, interrupt) = run_verification::run(args, &intended, subject)?;
     let Some(result) = trial else {
         output::eprint(["interrupted before the delays were measured; no files were written"]);
         return Ok(interrupt.exit_code().unwrap_or(ExitCode::from(2)));
@@ -174,7 +180,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         started,
     };
 
-    let parts = describe(matrix, &result);
+    let parts = describe(matrix, &result, &place);
     let findings = [parts.tables, parts.findings].concat();
     let mut closing = vec![Message::verdict(parts.verdict)];
     if args.is_virtual {
@@ -208,16 +214,17 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .unwrap_or_else(|| exit_code(result.comparison.verdict)))
 }
 
-fn describe(matrix: &DelayMatrix, result: &VerifyResult) -> MeasurementOutput {
+fn describe(matrix: &DelayMatrix, result: &VerifyResult, place: &str) -> MeasurementOutput {
     let mut summary = MeasurementSummary::new(matrix.names(), &result.comparison, &result.check);
     summary.links = &result.links;
+    summary.is_added_delay = result.subtracted;
     let outcomes: Vec<_> = result
         .outcome
         .iter()
         .map(|(_, applied)| applied.clone())
         .collect();
 
-    let mut parts = MeasurementOutput::new(&summary, result.is_complete);
+    let mut parts = MeasurementOutput::new(&summary, result.is_complete, place);
     parts.findings.extend(result.caveats());
     parts
         .findings

@@ -216,7 +216,10 @@ impl VerifyOutput<'_> {
         } else {
             "not subtracted"
         };
-        match self.result.base.error {
+        let Some(base) = &self.result.base else {
+            return format!("not measured, as the nodes had delays; {handling}");
+        };
+        match base.error {
             Some(base) => format!(
                 "one-way p50 {}, p99 {}, max {}; {handling}",
                 base.p50, base.p99, base.max

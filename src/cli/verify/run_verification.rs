@@ -1,9 +1,11 @@
-//! One verification: starts a lab, measures the baseline, applies the matrix and measures again.
+//! One verification: starts a lab, measures the baseline, applies the matrix and measures again. On
+//! nodes that have delays, it only measures.
 
 use std::num::NonZero;
 use std::time::{Duration, SystemTime};
 
 use super::VerifyArgs;
+use super::subject::Subject;
 use crate::cli::interrupt_handler::InterruptHandler;
 use crate::cli::lab_programs;
 use crate::cli::progress::Progress;
@@ -28,7 +30,7 @@ use longhaul_verify::judgement::{
 };
 use longhaul_verify::{
     MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, expected_duration,
-    require_untouched, verify,
+    verify, verify_in_force,
 };
 
 pub(super) struct VerifyResult {
@@ -56,8 +58,8 @@ pub(super) struct VerifyResult {
     pub(super) is_complete: bool,
     /// Configured properties that the measurement could not verify.
     pub(super) unverified: Vec<UnverifiedProperty>,
-    /// Baseline delays, measured without impairments.
-    pub(super) base: DelayComparison,
+    /// Baseline delays, measured without impairments; `None` if the nodes had delays already.
+    pub(super) base: Option<DelayComparison>,
     /// Emulation errors that the backends reported.
     faults: EmulationFaults,
     /// The raw samples, and statistics on how reliably they were taken.
@@ -69,6 +71,46 @@ pub(super) struct VerifyResult {
 }
 
 impl VerifyResult {
+    fn new(
+        args: &VerifyArgs,
+        intended: &IntendedNetwork,
+        verified: VerifyOutcome,
+        noise: Option<HostNoise>,
+        tcp: Option<EffectiveTcpSettings>,
+    ) -> Self {
+        let outcome = verified.outcome;
+        let mut expectation = notes(&outcome, intended);
+        expectation.extend(
+            tcp.as_ref()
+                .map(|tcp| Message::detail(format!("TCP: {tcp}"))),
+        );
+        expectation.extend(labelled(unapplied_tcp_note(intended.tcp(), tcp.as_ref())));
+        expectation.extend(verified.notes);
+
+        let planned_interval = args.probes.options(intended.matrix()).interval;
+        Self {
+            slowed: (outcome.interval > planned_interval).then_some(outcome.measurement.took),
+            interval: outcome.interval,
+            subtracted: outcome.expected.has_subtracted_base(),
+            outcome: verified.apply_outcomes,
+            abilities: verified.abilities,
+            samples: outcome.samples,
+            unverified: outcome
+                .expected
+                .unjudged(&outcome.comparison, &outcome.check),
+            expectation,
+            is_complete: outcome.expected.is_covered_by(&outcome.check),
+            comparison: outcome.comparison,
+            check: outcome.check,
+            links: outcome.links,
+            base: verified.base,
+            faults: outcome.measurement.faults,
+            measurement: outcome.measurement.measured,
+            noise,
+            tcp,
+        }
+    }
+
     /// Returns statistics on the quality of the probing.
     pub(super) fn quality(&self) -> ProbeQuality {
         let collected = &self.measurement.collected;
@@ -154,27 +196,32 @@ fn announce_duration(args: &VerifyArgs, matrix: &DelayMatrix) {
     );
 }
 
-/// Verifies `intended` on `hosts`, or in a new lab. The trial is `None` if it was interrupted
-/// before the delays were measured.
+/// Verifies `intended` on `subject`. The trial is `None` if it was interrupted before the delays were
+/// measured.
 pub(super) fn run(
     args: &VerifyArgs,
     intended: &IntendedNetwork,
-    hosts: Option<ConnectedTestbed>,
+    subject: Subject,
 ) -> anyhow::Result<(Option<VerifyResult>, InterruptHandler)> {
     let matrix = intended.matrix();
     let progress = Progress::new();
     announce_duration(args, matrix);
-    let is_own_lab = hosts.is_none();
-    let programs = programs(args, matrix, !is_own_lab)?;
-    let mut testbed = match hosts {
-        Some(mut hosts) => {
-            // Check before taking the lock, which stops the process that maintains detached delays.
-            require_untouched(&mut hosts)?;
+    let is_own_lab = matches!(subject, Subject::TemporaryLab);
+    let is_in_force = matches!(subject, Subject::InForce(_));
+    let programs = if is_in_force {
+        None
+    } else {
+        programs(args, matrix, !is_own_lab)?
+    };
+    let mut testbed = match subject {
+        Subject::TemporaryLab => bring_up(args, intended, &progress)?,
+        Subject::Untouched(mut hosts) => {
             hosts.claim(&this_command("verify"))?;
             hosts
         }
-        None => bring_up(args, intended, &progress)?,
+        Subject::InForce(testbed) => testbed,
     };
+
     let awake = testbed.keep_awake()?;
     let interrupt = InterruptHandler::watch(testbed.connector())?;
     let noise = NoiseMeter::start();
@@ -198,62 +245,35 @@ pub(super) fn run(
     let name = testbed.identity.name.clone();
     let mut logs = None;
     let tcp = testbed.tcp();
-    let verified = verify(&mut testbed, intended, &settings, || {
-        logs = programs
-            .map(|programs| programs.start(&name, ProgramFileLifetime::Kept))
-            .transpose()?;
-        anyhow::Ok(())
-    })?;
+    let verified = if is_in_force {
+        let source = args.matrix.source_name();
+        Some(verify_in_force(&mut testbed, intended, &source, &settings)?)
+    } else {
+        verify(&mut testbed, intended, &settings, || {
+            logs = programs
+                .map(|programs| programs.start(&name, ProgramFileLifetime::Kept))
+                .transpose()?;
+            anyhow::Ok(())
+        })?
+    };
     let noise = noise.stop();
     drop(awake);
-    progress.set_step("removing the delays");
-    testbed.end()?;
-    progress.finish();
-    let Some(VerifyOutcome {
-        apply_outcomes,
-        abilities,
-        base,
-        mut outcome,
-        notes: left_out,
-    }) = verified
-    else {
-        return Ok((None, interrupt));
-    };
-    if is_own_lab {
-        outcome.expected.confirm_lab(intended, &outcome.check);
+    if !is_in_force {
+        progress.set_step("removing the delays");
+        testbed.end()?;
     }
-    let mut expectation = notes(&outcome, intended);
-    expectation.extend(
-        tcp.as_ref()
-            .map(|tcp| Message::detail(format!("TCP: {tcp}"))),
-    );
-    expectation.extend(labelled(unapplied_tcp_note(intended.tcp(), tcp.as_ref())));
-    expectation.extend(left_out);
-    expectation
-        .extend(logs.map(|logs| Message::pointer(format!("program logs: {}", logs.display()))));
-    let result = VerifyResult {
-        slowed: (outcome.interval > args.probes.options(matrix).interval)
-            .then_some(outcome.measurement.took),
-        interval: outcome.interval,
-        subtracted: outcome.expected.has_subtracted_base(),
-        outcome: apply_outcomes,
-        abilities,
-        samples: outcome.samples,
-        unverified: outcome
-            .expected
-            .unjudged(&outcome.comparison, &outcome.check),
-        expectation,
-        is_complete: outcome.expected.is_covered_by(&outcome.check),
-        comparison: outcome.comparison,
-        check: outcome.check,
-        links: outcome.links,
-        base,
-        faults: outcome.measurement.faults,
-        measurement: outcome.measurement.measured,
-        noise,
-        tcp,
-    };
-    Ok((Some(result), interrupt))
+    progress.finish();
+
+    let result = verified.map(|mut verified| {
+        if is_own_lab {
+            let outcome = &mut verified.outcome;
+            outcome.expected.confirm_lab(intended, &outcome.check);
+        }
+        let logs = logs.map(|logs| Message::pointer(format!("program logs: {}", logs.display())));
+        verified.notes.extend(logs);
+        VerifyResult::new(args, intended, verified, noise, tcp)
+    });
+    Ok((result, interrupt))
 }
 
 /// Reads the `programs:` section of the input file. Fails if programs are to run on remote hosts,

@@ -51,8 +51,10 @@ fn columns(stream: &(impl AsFd + IsTerminal)) -> Option<usize> {
 
 struct Printer {
     level: Level,
-    /// The notes and warnings that have been printed.
+    /// The notes and warnings that have come up.
     printed: BTreeSet<String>,
+    /// The notes and warnings that an earlier run of this command has printed.
+    known: BTreeSet<String>,
 }
 
 impl Printer {
@@ -60,6 +62,7 @@ impl Printer {
         Self {
             level,
             printed: BTreeSet::new(),
+            known: BTreeSet::new(),
         }
     }
 
@@ -82,7 +85,7 @@ impl Printer {
                 continue;
             }
             let is_remark = matches!(role, Role::Context | Role::Note | Role::Warning);
-            if is_remark && !self.printed.insert(text.clone()) {
+            if is_remark && (!self.printed.insert(text.clone()) || self.known.contains(&text)) {
                 continue;
             }
 
@@ -136,6 +139,16 @@ fn write(out: &mut dyn Write, messages: Vec<Message>, occasion: Occasion) -> io:
 
 pub fn set_level(level: Level) {
     printer().level = level;
+}
+
+/// Keeps back the notes and warnings that an earlier run has printed.
+pub fn skip_remarks(known: BTreeSet<String>) {
+    printer().known = known;
+}
+
+/// Returns the notes and warnings that have come up so far, including the skipped ones.
+pub fn remarks() -> BTreeSet<String> {
+    printer().printed.clone()
 }
 
 pub fn is_quiet() -> bool {

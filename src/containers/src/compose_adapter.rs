@@ -2,31 +2,29 @@
 
 mod change_scope;
 mod connection;
+mod handover;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::ComposeFiles;
 use super::compose::{self, ENGINES, StoppedContainer};
-use super::control::Client;
 use super::project_nodes::{KIND, ProjectNodes};
 use super::reconciler::{DelayOwner, REPLAYS, Reconciler};
 use super::rule_state::RuleState;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{
-    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, find_region,
-};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
 use longhaul_sessions::delay_record::DelayRecord;
-use longhaul_sessions::follower::WatchTarget;
-use longhaul_sessions::{HostTestbed, RemoteShell, connect_target, follower};
+use longhaul_sessions::{HostTestbed, RemoteShell, connect_target};
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayGap, DelayHolder, LockOwnerSettings,
-    MonitorEvent, OperationReport, RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
-    TestbedLock, UnresolvedDelays, change_rules, follow_restarts, in_order, is_positional,
-    keep_for, mismatch, missing_entry, regions_of, wait_for_hold,
+    MonitorEvent, OperationReport, RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedLock,
+    UnresolvedDelays, follow_restarts, in_order, keep_for, mismatch, missing_entry, regions_of,
+    wait_for_hold,
 };
+use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use nix::unistd::Uid;
 
@@ -73,7 +71,7 @@ impl ComposeSelector {
     /// Returns the region of this machine: the configured one or, when inspecting, the one recorded
     /// with the current delays.
     fn host_region(&self, purpose: ConnectPurpose) -> Option<String> {
-        if self.host_region.is_some() || purpose == ConnectPurpose::Apply {
+        if self.host_region.is_some() || purpose.replaces_network() {
             return self.host_region.clone();
         }
         match TestbedLock::holder_of(KIND, &self.name) {
@@ -177,23 +175,6 @@ struct ComposeAdapter {
 }
 
 impl ComposeAdapter {
-    /// Labels an unnamed matrix with the names of the current nodes, so that it still applies when
-    /// the set of nodes changes.
-    fn with_names(&self, delays: &UnresolvedDelays) -> Result<UnresolvedDelays, TestbedError> {
-        let nodes = self.project_nodes.nodes();
-        let names = delays.table.matrix().names();
-        let names_a_region = nodes
-            .iter()
-            .filter_map(|node| node.region.as_ref())
-            .any(|region| find_region(names, region).is_some());
-        let mut delays = delays.clone();
-        if is_positional(names) && !names_a_region && names.len() == nodes.len() {
-            let names = nodes.into_iter().map(|node| node.name).collect();
-            delays.table = delays.table.renamed(names).map_err(mismatch)?;
-        }
-        Ok(delays)
-    }
-
     fn step(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
@@ -314,8 +295,28 @@ impl TestbedAdapter for ComposeAdapter {
                 absent,
                 ..self.scope(testbed.nodes())
             };
-            change_rules(testbed, identity, &RuleEdit::new(change, regions, scope))
+            let edit = RuleEdit::of_rules(identity, scope, change, regions);
+            commit(&mut AgentStore::new(testbed), &edit)
         })
+    }
+
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
+
+        if self.is_nested {
+            self.tell_holder(delays, true)?;
+        } else if let Some(stay) = matrix.stay {
+            self.start_follower(Some(delays), stay)?;
+        }
+        Ok(outcome)
     }
 
     fn detach(
@@ -330,31 +331,13 @@ impl TestbedAdapter for ComposeAdapter {
             delays.map(|delays| self.follow(delays)).transpose()?;
             return Ok(report);
         }
-        let inventory = self.project_nodes.inventory(&self.selector.name)?;
-        let target = match delays.map(|delays| self.with_names(delays)).transpose()? {
-            Some(delays) => WatchTarget::Project {
-                inventory,
-                host_region: self.selector.host_region.clone(),
-                table: Box::new((&delays.table).into()),
-                place: delays.place,
-                backend: delays.backends.default,
-            },
-            None => WatchTarget::Inventory {
-                inventory,
-                ssh: Vec::new(),
-                listed: Vec::new(),
-            },
-        };
-        follower::start(target, stay)?;
+        self.start_follower(delays, stay)?;
         Ok(report)
     }
 
     fn follow(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         if self.is_nested {
-            return match Client::connect(&self.selector.name) {
-                Some(holder) => holder.apply(&self.with_names(delays)?),
-                None => Ok(()),
-            };
+            return self.tell_holder(delays, false);
         }
         let has_applied = !self.project_nodes.nodes.is_empty();
         if self.reconciler.is_none() && !has_applied {

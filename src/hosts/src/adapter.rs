@@ -16,10 +16,11 @@ use longhaul_sessions::{HostTestbed, RemoteShell};
 use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{
     AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, OperationReport,
-    RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedSelection, TrialNodes,
-    UnresolvedDelays, change_rules, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
+    RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedSelection, TrialNodes,
+    UnresolvedDelays, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
 };
 use longhaul_testbed::reachability::is_this_machine;
+use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Environment variable that overrides the `ssh` program, with optional arguments.
@@ -231,28 +232,45 @@ impl TestbedAdapter for InventorySelection {
             let paths = self.rules(testbed)?.record(change, &scope, regions, &[]);
             self.refuse_lockout(&scope.nodes, &paths.unwrap_or_default())?;
         }
-        let edit = RuleEdit::new(change, regions, scope);
-        // Versions before 0.4.0 changed rows without storing rules.
-        let statuses = testbed.statuses()?;
-        if statuses
-            .iter()
-            .flatten()
-            .any(|status| status.row.applied.is_some() && status.row.rules.is_none())
-        {
-            return change_rules(testbed, identity, &edit);
-        }
+
         // Lists may overlap, whereas an inventory describes one network.
         let is_list =
             self.inventory.is_name_list() || followed_lists::is_list(&self.inventory.testbed);
-        let expects_network =
-            self.survey()?.expects_delays || !is_list && statuses.iter().flatten().any(has_network);
-        let outcome = longhaul_testbed::rule_changes::change(testbed, &edit, expects_network)?;
+        let edit = RuleEdit {
+            expects_network: self.survey()?.expects_delays
+                || !is_list && testbed.statuses()?.iter().flatten().any(has_network),
+            ..RuleEdit::of_rules(identity, scope, change, regions)
+        };
+        let mut outcome = commit(&mut AgentStore::new(testbed), &edit)?;
+
+        if let Some(layout) = testbed.layout().filter(|_| change.cuts()) {
+            let paths = outcome.paths.iter().map(|path| (path.from, path.to));
+            let open_ways = layout.open_ways(&Vec::from_iter(paths));
+            outcome.notes.extend(open_ways);
+        }
         let left = outcome
             .rules
             .last_expiry()
             .and_then(|end| end.time().duration_since(SystemTime::now()).ok());
         if let Some(left) = left.filter(|_| change.is_standalone() && self.has_containers()) {
             followed_lists::follow(&self.inventory, self.ssh(), left, false)?;
+        }
+        Ok(outcome)
+    }
+
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
+
+        if let Some(stay) = matrix.stay.filter(|_| self.has_containers()) {
+            followed_lists::follow(&self.inventory, self.ssh(), stay, true)?;
         }
         Ok(outcome)
     }

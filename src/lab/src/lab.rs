@@ -116,7 +116,7 @@ impl Lab {
     /// or several of these separated by commas. On error, the network is left unchanged.
     pub fn impair(&self, a: &str, b: &str, impairment: &Impairment) -> Result<(), Error> {
         let rule = impairment.rule([a, b], true)?;
-        self.change(Some(&RuleChange::Set(rule)))
+        self.change(&RuleChange::Set(rule))
     }
 
     /// Changes the paths from `from` to `to` only. A loss of 100 % cuts that direction.
@@ -127,7 +127,7 @@ impl Lab {
         impairment: &Impairment,
     ) -> Result<(), Error> {
         let rule = impairment.rule([from, to], false)?;
-        self.change(Some(&RuleChange::Set(rule)))
+        self.change(&RuleChange::Set(rule))
     }
 
     /// Silently drops all packets between two groups of nodes, until [`heal`](Self::heal).
@@ -142,18 +142,18 @@ impl Lab {
         let left = self.find_all(left)?;
         let right = self.find_all(right)?;
         let partition = network::partition(&self.nodes, &left, &right)?;
-        self.change(Some(&RuleChange::Partition(partition)))
+        self.change(&RuleChange::Partition(partition))
     }
 
     /// Removes all partitions. Impairments are kept, including those that were set during a
     /// partition.
     pub fn heal(&self) -> Result<(), Error> {
-        self.change(Some(&RuleChange::Heal(None)))
+        self.change(&RuleChange::Heal(None))
     }
 
     /// Restores the network to its state when the lab started.
     pub fn reset(&self) -> Result<(), Error> {
-        self.change(None)
+        self.change(&network::reset())
     }
 
     /// Measures every path and compares it with the configured impairments.
@@ -167,7 +167,7 @@ impl Lab {
         verification::run(&mut control.connection, &intended, self.settings)
     }
 
-    fn change(&self, change: Option<&RuleChange>) -> Result<(), Error> {
+    fn change(&self, change: &RuleChange) -> Result<(), Error> {
         let control = &mut *lock(&self.control);
         control.network.change(&mut control.connection, change)
     }

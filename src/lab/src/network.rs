@@ -6,10 +6,12 @@ use crate::Error;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
+use longhaul_netns::Lab;
 use longhaul_network::intended::{
-    Expiry, IntendedNetwork, NameScope, NetworkLoadError, Partition, PathRule, RuleChange, Rules,
+    Expiry, IntendedNetwork, NameScope, NetworkLoadError, Partition, PathChanges, PathRule,
+    RuleChange, Rules,
 };
-use longhaul_testbed::port::mismatch;
+use longhaul_testbed::transaction::{AgentStore, BaseChange, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
 #[derive(Debug)]
@@ -29,31 +31,29 @@ impl NetworkState {
         }
     }
 
-    /// Adds `change` to the lab's rules, including those of commands. `None` removes all rules.
-    pub(crate) fn change(
-        &mut self,
-        lab: &mut dyn Testbed,
-        change: Option<&RuleChange>,
-    ) -> Result<(), Error> {
-        let changed = lab.change(|nodes, statuses| {
-            let base = self.initial.to_rows(nodes);
-            let stored = statuses.iter().map(|status| &status.row);
-            let mut rules = self.rules.or_newer(stored).map_err(mismatch)?;
-            // The end of a rule does not make the agents' copies newer.
-            rules.expire(Expiry::at(SystemTime::now()), None);
-            if let Some(change) = change {
-                rules
-                    .record(change, &self.scope, self.initial.regions(), &base)
-                    .map_err(mismatch)?;
-            } else {
-                rules.clear();
-            }
-            Ok((rules.rows(&self.scope, &base), rules))
-        });
-        (_, self.rules) = changed.map_err(|error: TestbedError| match error.kind() {
+    /// Adds `change` to the lab's rules, including those of commands.
+    pub(crate) fn change(&mut self, lab: &mut Lab, change: &RuleChange) -> Result<(), Error> {
+        let identity = lab.identity();
+        let base = self.initial.to_rows(lab.nodes());
+        let edit = RuleEdit {
+            base: BaseChange::Replace(&base),
+            ..RuleEdit::of_rules(
+                &identity,
+                self.scope.clone(),
+                change,
+                self.initial.regions(),
+            )
+        };
+
+        let store = &mut AgentStore::with_copy(lab, self.rules.clone());
+        let outcome = commit(store, &edit).map_err(|error| match error.kind() {
             ErrorKind::Mismatch => Error::invalid(error),
             _ => Error::testbed(error),
         })?;
+        if let Some(leak) = outcome.leaks.into_iter().next() {
+            return Err(Error::testbed(TestbedError::new(ErrorKind::Node, leak)));
+        }
+        self.rules = outcome.rules;
         Ok(())
     }
 
@@ -66,6 +66,16 @@ impl NetworkState {
             .clone()
             .with_network(network)
             .map_err(Error::invalid)
+    }
+}
+
+/// Returns the change that removes all rules.
+pub(crate) fn reset() -> RuleChange {
+    let all_paths = PathRule::new(["*", "*"], false, &PathChanges::default());
+    RuleChange::Several {
+        changes: vec![RuleChange::Heal(None), RuleChange::Set(all_paths)],
+        until: None,
+        is_standalone: false,
     }
 }
 

@@ -30,15 +30,21 @@ impl TestbedSelection for LabSelector {
     }
 }
 
+impl Lab {
+    pub fn identity(&self) -> TestbedIdentity {
+        TestbedIdentity {
+            kind: "lab",
+            name: self.info().name.clone(),
+            option: "--name …",
+            noun: "node",
+        }
+    }
+}
+
 impl From<Lab> for ConnectedTestbed {
     fn from(lab: Lab) -> Self {
         let name = lab.info().name.clone();
-        let identity = TestbedIdentity {
-            kind: "lab",
-            name: name.clone(),
-            option: "--name …",
-            noun: "node",
-        };
+        let identity = lab.identity();
         let adapter = LabAdapter {
             name: name.clone(),
             lock: None,

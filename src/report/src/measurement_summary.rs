@@ -27,6 +27,9 @@ const MAX_FAILED_ROWS: usize = 20;
 /// Maximum number of rows in a table of all paths.
 const MAX_ROWS: usize = MATRIX_TABLE_NODES * (MATRIX_TABLE_NODES - 1);
 
+/// The line below a table from which the paths' own latency is subtracted.
+const ADDED_DELAY: &str = "added delay only: the paths' own latency is subtracted";
+
 pub struct MeasurementSummary<'a> {
     names: &'a [NodeName],
     comparison: &'a DelayComparison,
@@ -35,6 +38,8 @@ pub struct MeasurementSummary<'a> {
     pub links: &'a [LinkVerdict],
     /// False if no delays are applied to a real network, so that only reachability is judged.
     pub judges_delays: bool,
+    /// True if the paths' own latency has been subtracted from the measured one.
+    pub is_added_delay: bool,
 }
 
 impl<'a> MeasurementSummary<'a> {
@@ -49,6 +54,7 @@ impl<'a> MeasurementSummary<'a> {
             check: without_cuts(check),
             links: &[],
             judges_delays: true,
+            is_added_delay: false,
         }
     }
 
@@ -102,6 +108,13 @@ impl<'a> MeasurementSummary<'a> {
                 ));
             }
             tables.extend(failure_table(names, &self.check, MAX_FAILED_ROWS, columns));
+        }
+
+        if self.is_added_delay
+            && let Some(first) = tables.first_mut()
+        {
+            let ending = if first.ends_with('\n') { "\n" } else { "" };
+            *first = format!("{}\n{ADDED_DELAY}{ending}", first.trim_end());
         }
         tables.into_iter().map(Message::result).collect()
     }

@@ -6,6 +6,7 @@ use super::local_namespaces::LocalNamespaces;
 use super::recovery::NodeRecovery;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::Inventory;
+use longhaul_agent::earlier_form::CURRENT_FORM;
 use longhaul_agent::request_failure::{RequestFailure, STOPPED_BY_PANIC};
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
@@ -16,15 +17,28 @@ const POD_STOPPED: &str = "the agent has ended: its pod was stopped, or its node
 /// Replaces the nodes of `testbed` with those of a cluster's current agent pods. New agents are
 /// connected in the background.
 pub fn follow_pods(testbed: &mut dyn Testbed, pods: Inventory) -> Result<(), TestbedError> {
-    let hosts = testbed
-        .sessions()
-        .and_then(|sessions| (sessions as &mut dyn std::any::Any).downcast_mut::<HostTestbed>());
-    hosts
+    sessions_of(testbed)
         .ok_or_else(|| "the testbed has no sessions with pods".to_owned())?
         .replace_pods(pods)
 }
 
+/// Returns `true` unless all agents of `testbed` are known to read objects as this version writes
+/// them.
+pub fn needs_earlier_form(testbed: &mut dyn Testbed) -> bool {
+    sessions_of(testbed).is_none_or(|hosts| hosts.needs_earlier_form())
+}
+
+fn sessions_of(testbed: &mut dyn Testbed) -> Option<&mut HostTestbed> {
+    (testbed.sessions()? as &mut dyn std::any::Any).downcast_mut()
+}
+
 impl HostTestbed {
+    /// See [`needs_earlier_form`].
+    #[doc(hidden)]
+    pub fn needs_earlier_form(&self) -> bool {
+        !(0..self.nodes.len()).all(|node| self.speaks(node, CURRENT_FORM))
+    }
+
     /// Keeps the sessions of unchanged pods, closes the others, and starts logins to new pods.
     pub(super) fn replace_pods(&mut self, mut pods: Inventory) -> Result<(), TestbedError> {
         self.observer.follows_pods = true;

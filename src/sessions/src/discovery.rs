@@ -1,22 +1,20 @@
-//! Asks the hosts for their networks and their stored members, and builds the nodes from both.
+//! Asks the hosts for their networks and their stored members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
-use std::time::Duration;
 
 use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
-use crate::inventory::HostAccess;
+use crate::node_list::HostProblem;
 use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
-use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::layout::{HostLayout, HostView};
 use longhaul_testbed::node_operations::failure_of;
 use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::{ConnectPurpose, mismatch};
-use longhaul_testbed::{TestbedError, ping};
 
 /// An address for documentation, whose route is usually the default one. Nothing is sent to it.
 const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 253));
@@ -32,11 +30,33 @@ impl HostTestbed {
             self.nodes = node_list::build(&self.starter.inventory, &self.interfaces)?;
             return Ok(());
         };
-        let found = self
-            .find_layout(&mut members)
-            .and_then(|()| self.build_nodes(&mut members));
+        let found = self.find_usable_hosts(&mut members);
         self.members = Some(members);
         found
+    }
+
+    /// Builds the nodes, and gives up the hosts whose problems must not stop the others.
+    fn find_usable_hosts(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
+        loop {
+            self.find_layout(members)?;
+            let mut problems = self.build_nodes(members)?;
+            problems.retain(|(node, problem)| {
+                let is_tolerated = match problem {
+                    HostProblem::NoAddress(_) => members.purpose == ConnectPurpose::Inspect,
+                    HostProblem::WrongDescription(_) => false,
+                };
+                self.is_connected(*node)
+                    && (is_tolerated || members.purpose == ConnectPurpose::Refresh)
+            });
+            if problems.is_empty() {
+                return Ok(());
+            }
+
+            for (node, problem) in problems {
+                self.lose(node, &problem.to_string());
+                self.interfaces[node] = None;
+            }
+        }
     }
 
     /// Returns the statuses of all connected nodes.
@@ -248,135 +268,4 @@ impl HostTestbed {
         members.layout = layout;
         Ok(())
     }
-
-    /// Returns those addresses of hosts behind NAT that answer a peer. The private ones may be in
-    /// another cloud, and a firewall may close the public ones.
-    fn answering_addresses(&mut self, members: &MemberState) -> BTreeSet<IpAddr> {
-        let mut targets = ping::Targets::new();
-        for (node, host) in members.layout.hosts.iter().enumerate() {
-            if let Some((peer, _)) = members.layout.peers(node).next()
-                && !host.public.is_empty()
-                && members.stored[node].is_none()
-            {
-                targets
-                    .entry(peer)
-                    .or_default()
-                    .extend(members.layout.choose_addresses(node, &BTreeSet::new()));
-            }
-        }
-        let replies =
-            ping::run(self, &targets, Duration::ZERO).or_log("cannot ping the public addresses");
-        replies
-            .into_iter()
-            .flatten()
-            .map(|((_, address), _)| address)
-            .collect()
-    }
-
-    /// Follows the addresses of each named interface, which the handshake has reported only once.
-    fn update_reported_addresses(&mut self, layout: &HostLayout) {
-        for (node, place) in self.interfaces.iter_mut().enumerate() {
-            if let Some(place) = place
-                && let Some(current) = layout.hosts[node].survey.interfaces.get(&place.interface)
-            {
-                place.addresses =
-                    layout.updated_addresses(node, place.addresses.clone(), &current.addresses);
-            }
-        }
-    }
-
-    fn build_nodes(&mut self, members: &mut MemberState) -> Result<(), TestbedError> {
-        let answering = self.answering_addresses(members);
-        let mut inventory = self.starter.inventory.clone();
-        let is_name_list = inventory.is_name_list();
-        let is_holding = !self.recovery.held.is_empty();
-        if is_holding {
-            self.update_reported_addresses(&members.layout);
-        }
-        let mut reported = self.interfaces.clone();
-        let mut obstacle = members.interface_conflict();
-        for (node, host) in inventory.hosts.iter_mut().enumerate() {
-            if is_name_list && members.layout.hosts[node].is_surveyed() {
-                let found = members.layout.choose_addresses(node, &answering);
-                host.addresses = members.choose_addresses(node, host, found, is_holding);
-                reported[node] = None;
-                if host.addresses.is_empty() {
-                    obstacle = obstacle.or(Some(no_address(&members.layout.hosts[node])));
-                }
-            } else if !self.is_connected(node)
-                && host.reach == HostAccess::Program
-                && host.addresses.is_empty()
-            {
-                host.addresses = members.addresses(node, &host.name);
-                reported[node].take_if(|place| place.addresses.is_empty());
-            }
-        }
-        self.nodes = node_list::build(&inventory, &reported).or_else(|error| {
-            obstacle = Some(error.to_string());
-            node_list::build(&inventory, &vec![None; reported.len()])
-        })?;
-        let layout = &mut members.layout;
-        for ((view, host), place) in layout.hosts.iter_mut().zip(inventory.hosts).zip(reported) {
-            view.impaired = place
-                .filter(|_| host.addresses.is_empty())
-                .map_or(host.addresses, |place| place.addresses);
-        }
-        if members.purpose != ConnectPurpose::Inspect {
-            obstacle = obstacle.or_else(|| missed_route(layout, is_name_list));
-        }
-        for (node, host) in layout.hosts.iter().enumerate().filter(|_| is_name_list) {
-            for interface in layout.settings(node).interfaces {
-                tracing::debug!(
-                    "[{}] using interface {interface}, as it leads to a peer",
-                    host.name
-                );
-            }
-        }
-        layout.obstacle = obstacle;
-        if members.purpose != ConnectPurpose::Inspect {
-            layout.warnings.extend(layout.router_warnings());
-            layout.warnings.extend(crate::host_warnings::find(layout));
-        }
-        layout.ssh_origins = (0..self.nodes.len())
-            .filter_map(|node| Some((node, layout.find_ssh_origin(node)?)))
-            .collect();
-        members.is_stale = false;
-        Ok(())
-    }
-}
-
-fn no_address(host: &HostView) -> String {
-    if host.allowed.is_empty() {
-        return format!(
-            "`{}` has no address that the other hosts lack; name it by its public address",
-            host.name
-        );
-    }
-    let known = host
-        .survey
-        .interfaces
-        .iter()
-        .filter(|(_, interface)| !interface.addresses.is_empty());
-    format!(
-        "`{}` has no address of its own on {}; its interfaces with addresses are {}",
-        host.name,
-        host.allowed.join(", "),
-        first_items(known.map(|(name, _)| name.clone()))
-    )
-}
-
-fn missed_route(layout: &HostLayout, is_name_list: bool) -> Option<String> {
-    let mut restricted = layout
-        .hosts
-        .iter()
-        .enumerate()
-        .filter(|(_, host)| !host.allowed.is_empty());
-    let missed =
-        restricted.find_map(|(node, host)| layout.missed_route(node, &host.allowed, |_| true))?;
-    let remedy = if is_name_list {
-        "clear the hosts, and add that interface to --interface or leave the option out"
-    } else {
-        "correct `interface` or `addresses` in the inventory"
-    };
-    Some(format!("{missed}; {remedy}"))
 }

@@ -14,9 +14,9 @@ use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
-use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::held_error;
 use longhaul_testbed::port::testbed_lock::own_name;
+use longhaul_testbed::{ErrorKind, TestbedError};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -29,8 +29,8 @@ pub(super) struct LockConflict {
 }
 
 impl HostTestbed {
-    /// Locks every connected host.
-    pub(super) fn lock_all(&mut self) -> Result<(), TestbedError> {
+    /// Returns the hosts in the order in which every command locks them.
+    fn lock_order(&self) -> Vec<NodeIndex> {
         let mut order: Vec<NodeIndex> = (0..self.connections.len()).collect();
         // Lists may give the same host different names.
         let is_list = self.starter.inventory.is_name_list();
@@ -45,6 +45,12 @@ impl HostTestbed {
                 self.nodes[*node].name.clone(),
             )
         });
+        order
+    }
+
+    /// Locks every connected host.
+    pub(super) fn lock_all(&mut self) -> Result<(), TestbedError> {
+        let order = self.lock_order();
         let deadline = Instant::now() + TIMEOUT;
         let mut held = 0;
         let mut tried = order.len();
@@ -57,15 +63,15 @@ impl HostTestbed {
                 }
                 Some((index, taken)) if Instant::now() > deadline => {
                     self.unlock(&order[..held + index]);
-                    return Err(format!(
+                    let message = format!(
                         "host `{}` is being changed by {} since {}; gave up waiting after {}; try \
                          again, or stop that command",
                         self.nodes[taken.node].name,
                         OneLine(taken.by),
                         OneLine(taken.since),
                         humantime::format_duration(TIMEOUT)
-                    )
-                    .into());
+                    );
+                    return Err(TestbedError::new(ErrorKind::Held, message));
                 }
                 Some((index, _)) => {
                     held += index;
@@ -119,10 +125,18 @@ impl HostTestbed {
     /// Registers `holder` on all hosts as the command that keeps their delays in place. Skips older
     /// agents that do not support this.
     pub(super) fn hold_all(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
+        let mut nodes = self.lock_order();
+        nodes.retain(|node| self.is_connected(*node) && self.speaks(*node, hold_request::PROTOCOL));
+
+        // A hold lasts as long as its session. Two commands that each got some of the hosts from an
+        // exiting third would wait for each other, so the first host decides who may go on.
+        let (first, others) = nodes.split_at(nodes.len().min(1));
+        self.hold_some(first, holder)?;
+        self.hold_some(others, holder)
+    }
+
+    fn hold_some(&mut self, nodes: &[NodeIndex], holder: &DelayHolder) -> Result<(), TestbedError> {
         let request = serde_json::to_value(HoldRequest::Hold(holder.clone()))?;
-        let nodes: Vec<NodeIndex> = (0..self.connections.len())
-            .filter(|node| self.speaks(*node, hold_request::PROTOCOL))
-            .collect();
         let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
         for (node, answer) in nodes
             .iter()

@@ -1,9 +1,7 @@
 //! Warns of the settings of hosts that can defeat a change. Performs no I/O.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::phrases::first_items;
 
@@ -43,7 +41,7 @@ pub(super) fn find(layout: &HostLayout) -> Vec<String> {
         if let Some(address) = host
             .impaired
             .first()
-            .filter(|address| is_misplaced(layout, node, **address))
+            .filter(|address| layout.is_misplaced(node, **address))
         {
             warnings.push(format!("warning: `{}` does not have {address}, to which its peers impair their packets; check its addresses", host.name));
         }
@@ -55,14 +53,4 @@ pub(super) fn find(layout: &HostLayout) -> Vec<String> {
             .map(|(text, places)| format!("warning: on {}, {text}", first_items(places))),
     );
     warnings
-}
-
-/// Returns `true` if a host lacks an address, and no router lies before it that could translate it.
-fn is_misplaced(layout: &HostLayout, node: NodeIndex, address: IpAddr) -> bool {
-    let mut interfaces = layout.hosts[node].survey.interfaces.values();
-    let mut routes = layout
-        .peers(node)
-        .filter_map(|(_, peer)| peer.survey.routes.get(&address));
-    !interfaces.any(|interface| interface.addresses.contains(&address))
-        && routes.any(|route| route.gateway.is_none())
 }

@@ -25,6 +25,7 @@ pub mod engine;
 mod exchange;
 pub mod follower;
 mod handshake;
+mod host_addresses;
 mod host_locking;
 mod host_warnings;
 mod interface;
@@ -48,7 +49,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-pub use self::agent_pods::follow_pods;
+pub use self::agent_pods::{follow_pods, needs_earlier_form};
 pub use self::connector::{connect_target, starts};
 pub use self::panic_cleanup::{clean_all, sweep_hosts};
 pub use self::ssh::RemoteShell;
@@ -118,6 +119,8 @@ pub struct HostTestbed {
     observer: Observer,
     /// `None` if something else keeps the members, such as a cluster or a Compose project.
     members: Option<MemberState>,
+    /// True if a host that fails is given up for the sake of the others.
+    is_refreshing: bool,
     /// Time of the last check of the containers' interfaces.
     checked_at: Instant,
 }
@@ -196,6 +199,9 @@ impl HostTestbed {
         let mut hosts = Self {
             nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
             interfaces: vec![None; found.hosts.len()],
+            is_refreshing: members
+                .as_ref()
+                .is_some_and(|it| it.purpose == ConnectPurpose::Refresh),
             members,
             connections: Vec::new(),
             boot_ids: vec![String::new(); found.hosts.len()],

@@ -13,8 +13,7 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_network::intended::{LookupNode, NameScope, Rules};
 use longhaul_shaping::{Row, RowPath};
 use longhaul_testbed::layout::HostLayout;
-use longhaul_testbed::membership::{Member, MemberRole, Membership};
-use longhaul_testbed::phrases::first_items;
+use longhaul_testbed::membership::{ListedHost, Member, MemberRole, Membership};
 use longhaul_testbed::port::ConnectPurpose;
 use longhaul_testbed::real_delays::PathBaselines;
 
@@ -70,7 +69,7 @@ impl MemberState {
             .as_ref()
             .or_else(|| self.stored.iter().flatten().next());
         stored
-            .filter(|_| self.purpose != ConnectPurpose::Apply)
+            .filter(|_| !self.purpose.replaces_network())
             .map_or(&self.given_interfaces, |stored| &stored.interfaces)
             .clone()
     }
@@ -102,11 +101,27 @@ impl MemberState {
         ))
     }
 
+    /// Returns what `node`, or else any peer, has stored about it.
+    fn member(&self, node: NodeIndex, name: &NodeName) -> Option<&Member> {
+        let mut copies = self.stored[node].iter().chain(self.stored.iter().flatten());
+        copies.find_map(|stored| stored.find(name))
+    }
+
+    /// Returns those of the inventory's addresses for `host` that it has, or had earlier.
+    pub(super) fn own_listed_addresses(&self, node: NodeIndex, host: &Host) -> Vec<IpAddr> {
+        let known = self.member(node, &host.name);
+        let earlier = known.and_then(|member| member.listed.as_ref());
+        let mut addresses = host.addresses.clone();
+        addresses.retain(|address| {
+            self.layout.owners.get(address) == Some(&Some(node))
+                || earlier.is_some_and(|listed| listed.own_addresses.contains(address))
+        });
+        addresses
+    }
+
     /// Returns the addresses that `node`, or else any peer, has stored for it.
     pub(super) fn addresses(&self, node: NodeIndex, name: &NodeName) -> Vec<IpAddr> {
-        let mut copies = self.stored[node].iter().chain(self.stored.iter().flatten());
-        let member = copies.find_map(|stored| stored.find(name));
-        member.map_or_else(Vec::new, |member| {
+        self.member(node, name).map_or_else(Vec::new, |member| {
             [false, true]
                 .into_iter()
                 .flat_map(|ipv6| node_list::host_addresses(&member.node, ipv6))
@@ -133,7 +148,7 @@ impl MemberState {
         }
 
         let mut stored = self.addresses(node, &host.name);
-        if self.purpose == ConnectPurpose::Apply && !is_holding {
+        if self.purpose.replaces_network() && !is_holding {
             stored.retain(|address| found.contains(address));
         } else if self.layout.peers(node).next().is_none() {
             // Without peers, an address that all hosts have looks like an own one.
@@ -154,18 +169,9 @@ impl MemberState {
             return current;
         }
 
-        match current.strip_prefix(stored.as_slice()) {
-            None => drop(
-                self.layout
-                    .moved
-                    .insert(node, node_list::node(host, &current)),
-            ),
-            Some([]) => {}
-            Some(added) => self.layout.warnings.push(format!(
-                "warning: `{}` also has {}, which is not impaired until the next change",
-                host.name,
-                first_items(added.iter().map(ToString::to_string))
-            )),
+        if current != stored {
+            let moved = node_list::node(host, &current);
+            self.layout.moved.insert(node, moved);
         }
         stored
     }
@@ -225,7 +231,8 @@ impl HostTestbed {
             &scope,
             node,
             |peer| !hosts[peer].reach.is_local(),
-            |member, peer| are_labels && !has_same_login(member, &hosts[peer]),
+            |member, peer| has_same_login(member, &hosts[peer]),
+            are_labels,
         ) {
             member.settings.membership = Some(json!(stored).to_string());
             // Unreadable rules are reported where they are needed.
@@ -280,7 +287,7 @@ impl HostTestbed {
         };
         let mut settings = HostSettings {
             clock_lead_ms: members.clock_leads_ms[node],
-            is_addition: members.purpose != ConnectPurpose::Apply
+            is_addition: !members.purpose.replaces_network()
                 || self.recovery.is_repairing
                 || matches!(request, Request::Apply { row, .. } if row.applied.is_some()),
             membership: membership.map(|membership| json!(membership).to_string()),
@@ -304,24 +311,33 @@ impl HostTestbed {
     /// Returns the members that `node` keeps with `row`.
     fn membership(&self, members: &MemberState, node: NodeIndex, row: &Row) -> Membership {
         let stored = members.stored[node].as_ref();
-        let is_network = members.purpose == ConnectPurpose::Apply;
+        let is_network = members.purpose.replaces_network();
         let is_list = self.starter.inventory.is_name_list();
         let named = self.nodes.iter().enumerate().map(|(peer, now)| {
             let known = stored.and_then(|stored| stored.find(&now.name));
             let now = known
                 .filter(|_| now.addresses().next().is_none())
                 .map_or(now, |stopped| &stopped.node);
-            let same_path =
-                known.filter(|known| known.node.addresses().next() == now.addresses().next());
+            // A host that has changed its address is taken to be where it was.
+            let same_path = known.filter(|known| {
+                let before = known.node.addresses().next();
+                before == now.addresses().next()
+                    || before.is_some_and(|address| members.layout.has_left(peer, address))
+            });
+            let host = &self.starter.inventory.hosts[peer];
             Member {
                 node: now.clone(),
-                region: self.starter.inventory.hosts[peer].region.clone(),
+                region: host.region.clone(),
                 role: if is_network {
                     MemberRole::Network
                 } else {
                     known.map_or(MemberRole::Rules, |known| known.role)
                 },
-                target: is_list.then(|| self.starter.inventory.hosts[peer].ssh.to_string()),
+                target: is_list.then(|| host.ssh.to_string()),
+                listed: (!is_list && self.is_ssh_host(peer)).then(|| ListedHost {
+                    target: host.ssh.to_string(),
+                    own_addresses: members.own_listed_addresses(peer, host),
+                }),
                 baseline: members
                     .new_baselines
                     .get(&(node, peer))
@@ -359,7 +375,9 @@ fn impairs(row: &Row, address: IpAddr) -> bool {
         .any(|selector| selector.prefix.contains(&address))
 }
 
-/// Returns `true` if a list names `host` just as the one that stored `member`.
+/// Returns `true` if this command names `host` just as the one that stored `member`.
 fn has_same_login(member: &Member, host: &Host) -> bool {
-    member.node.name == host.name && member.target == Some(host.ssh.to_string())
+    let listed = member.listed.as_ref().map(|listed| &listed.target);
+    member.node.name == host.name
+        && member.target.as_ref().or(listed) == Some(&host.ssh.to_string())
 }

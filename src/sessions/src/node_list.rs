@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use crate::inventory::{Host, Inventory};
 use longhaul_agent::protocol::InterfaceInfo;
-use longhaul_core::topology::Node;
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::TestbedError;
 
 /// Returns the nodes in inventory order. `interfaces` holds what each responding host reported.
@@ -15,24 +15,50 @@ pub(super) fn build(
     inventory: &Inventory,
     interfaces: &[Option<InterfaceInfo>],
 ) -> Result<Vec<Node>, TestbedError> {
+    let (nodes, problems) = build_all(inventory, interfaces);
+    match problems.into_iter().next() {
+        Some((_, problem)) => Err(problem.to_string().into()),
+        None => Ok(nodes),
+    }
+}
+
+/// The reason why the paths of a host cannot be delayed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HostProblem {
+    #[error("{0}")]
+    NoAddress(String),
+    /// The host is described wrongly, so that delays would miss its packets or hit others.
+    #[error("{0}")]
+    WrongDescription(String),
+}
+
+/// Like [`build`], but returns the problems of all hosts beside the nodes.
+pub(super) fn build_all(
+    inventory: &Inventory,
+    interfaces: &[Option<InterfaceInfo>],
+) -> (Vec<Node>, Vec<(NodeIndex, HostProblem)>) {
     let mut nodes = Vec::new();
-    for (host, place) in inventory.hosts.iter().zip(interfaces) {
-        let addresses = match place {
-            Some(interface) if host.addresses.is_empty() && interface.addresses.is_empty() => {
-                return Err(format!(
-                    "interface {} of host `{}` has no address that other hosts can reach; list \
-                     the host's addresses in the inventory",
-                    interface.interface, host.name
-                )
-                .into());
-            }
-            Some(interface) if host.addresses.is_empty() => &interface.addresses,
-            _ => &host.addresses,
-        };
+    let mut problems = Vec::new();
+    for (index, (host, place)) in inventory.hosts.iter().zip(interfaces).enumerate() {
+        let reported = place.as_ref().filter(|_| host.addresses.is_empty());
+        if let Some(interface) = reported.filter(|interface| interface.addresses.is_empty()) {
+            let message = format!(
+                "interface {} of host `{}` has no address that other hosts can reach; list the \
+                 host's addresses in the inventory",
+                interface.interface, host.name
+            );
+            problems.push((index, HostProblem::NoAddress(message)));
+        }
+        let addresses = reported.map_or(&host.addresses, |interface| &interface.addresses);
         nodes.push(node(host, addresses));
     }
-    check_owners(&nodes, interfaces)?;
-    Ok(nodes)
+
+    let misassigned = (0..nodes.len()).filter_map(|owner| {
+        let message = foreign_address(&nodes, owner, interfaces)?;
+        Some((owner, HostProblem::WrongDescription(message)))
+    });
+    problems.extend(misassigned);
+    (nodes, problems)
 }
 
 /// Builds a node. The first address of each family is probed; packets to the others are only
@@ -82,27 +108,27 @@ fn bits(address: IpAddr) -> u128 {
     }
 }
 
-/// Fails if a host has an address that belongs to another node, as the delays would then apply to
+/// Describes an address of the node `owner` that another host has, as the delays would then apply to
 /// the wrong paths.
-fn check_owners(nodes: &[Node], interfaces: &[Option<InterfaceInfo>]) -> Result<(), TestbedError> {
-    for (owner, node) in nodes.iter().enumerate() {
-        for address in node.addresses() {
-            if let Some(on) = (0..interfaces.len()).find(|on| {
-                *on != owner
-                    && interfaces[*on]
-                        .as_ref()
-                        .is_some_and(|interface| interface.addresses.contains(&address))
-            }) {
-                return Err(format!(
-                    "the inventory assigns `{address}` to host `{}`, but it belongs to host `{}`; \
-                     correct the inventory",
-                    node.name, nodes[on].name
-                )
-                .into());
-            }
-        }
-    }
-    Ok(())
+fn foreign_address(
+    nodes: &[Node],
+    owner: NodeIndex,
+    interfaces: &[Option<InterfaceInfo>],
+) -> Option<String> {
+    nodes[owner].addresses().find_map(|address| {
+        let has_it = |host: &NodeIndex| {
+            let reported = interfaces[*host].as_ref();
+            reported.is_some_and(|interface| interface.addresses.contains(&address))
+        };
+        let other = (0..interfaces.len())
+            .filter(|host| *host != owner)
+            .find(has_it)?;
+        Some(format!(
+            "the inventory assigns `{address}` to host `{}`, but it belongs to host `{}`; correct \
+             the inventory",
+            nodes[owner].name, nodes[other].name
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -139,6 +139,54 @@ impl HostLayout {
         [stored, added, still_named].concat()
     }
 
+    /// Returns `true` if `address` leads to the host `node` no more, as far as that host has said.
+    pub fn has_left(&self, node: NodeIndex, address: IpAddr) -> bool {
+        let host = &self.hosts[node];
+        host.is_surveyed()
+            && host.interface_of(address).is_none()
+            && !host.public.contains(&address)
+    }
+
+    /// Returns `true` if a host lacks an address, and no router lies before it that could translate
+    /// it.
+    pub fn is_misplaced(&self, node: NodeIndex, address: IpAddr) -> bool {
+        let mut routes = self
+            .peers(node)
+            .filter_map(|(_, peer)| peer.survey.routes.get(&address));
+        self.hosts[node].interface_of(address).is_none()
+            && routes.any(|route| route.gateway.is_none())
+    }
+
+    /// Returns the addresses that an inventory has `listed` for a host, unless the host has given up
+    /// all of one family. Those of its `interface` then take their place. `were_own` are the listed
+    /// addresses that it is known to have had.
+    pub fn follow_listed(
+        &self,
+        node: NodeIndex,
+        listed: &[IpAddr],
+        were_own: &[IpAddr],
+        interface: &str,
+    ) -> Vec<IpAddr> {
+        let mut addresses = listed.to_vec();
+        for ipv6 in [false, true] {
+            let mut family = listed.iter().filter(|address| address.is_ipv6() == ipv6);
+            // An address that another member has may be a mistake in the inventory.
+            let has_moved = family.clone().all(|it| !self.owners.contains_key(it))
+                && family.any(|it| were_own.contains(it) || self.is_misplaced(node, *it));
+            let current: Vec<IpAddr> = self
+                .own_addresses(node)
+                .filter(|(address, own)| *own == interface && address.is_ipv6() == ipv6)
+                .map(|(address, _)| address)
+                .collect();
+
+            if has_moved && !current.is_empty() {
+                addresses.retain(|address| address.is_ipv6() != ipv6);
+                addresses.extend(current);
+            }
+        }
+        addresses
+    }
+
     /// Returns the addresses to impair, with the best one for probes first. For a host behind
     /// NAT, `answering` has those that reply to pings.
     pub fn choose_addresses(&self, node: NodeIndex, answering: &BTreeSet<IpAddr>) -> Vec<IpAddr> {

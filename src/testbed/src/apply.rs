@@ -125,14 +125,16 @@ impl dyn Testbed + '_ {
     }
 }
 
-pub(crate) fn restore_request(status: &NodeStatus) -> Request {
-    if status.backend.is_none() && !status.row.has_replay_rules() {
-        return Request::Clear;
+fn restore_request(status: &NodeStatus) -> Request {
+    match restorable(status.row.clone(), status) {
+        Some((row, backend)) => Request::Apply { row, backend },
+        None => Request::Clear,
     }
-    Request::Apply {
-        row: status.row.clone(),
-        backend: same_backend(status),
-    }
+}
+
+/// Returns what gives a node with this `status` its earlier `row` back, or `None` if it had nothing.
+pub(crate) fn restorable(row: Row, status: &NodeStatus) -> Option<(Row, BackendChoice)> {
+    (status.backend.is_some() || row.has_replay_rules()).then(|| (row, same_backend(status)))
 }
 
 /// Returns the backend choice that a node's impairments were applied with.
@@ -145,17 +147,16 @@ pub fn same_backend(status: &NodeStatus) -> BackendChoice {
     }
 }
 
-/// Describes the nodes that a change of their rows took off netem, or whose backend deviates.
+/// Describes the nodes that a change of their rows took off netem, or whose backend deviates. Each
+/// has its earlier backend, its rows before and after the change, and its agent's answer.
 pub(crate) fn backend_note<'a>(
-    before: impl Iterator<Item = (Option<Backend>, &'a (Row, Row))>,
-    outcomes: &[ApplyOutcome],
+    nodes: impl Iterator<Item = (Option<Backend>, &'a (Row, Row), &'a ApplyOutcome)>,
 ) -> Option<String> {
-    let noteworthy: Vec<ApplyOutcome> = before
-        .zip(outcomes)
-        .filter(|((before, (old, new)), outcomes)| match outcomes.backend {
+    let noteworthy: Vec<ApplyOutcome> = nodes
+        .filter(|(before, (old, new), outcome)| match outcome.backend {
             Backend::Userspace => {
                 *before == Some(Backend::Netem)
-                    || (old != new && outcomes.reason.ends_with(WHOLE_SEGMENTS_CAVEAT))
+                    || (old != new && outcome.reason.ends_with(WHOLE_SEGMENTS_CAVEAT))
             }
             Backend::Netem => {
                 old != new
@@ -163,7 +164,7 @@ pub(crate) fn backend_note<'a>(
                         || !NetemDeviation::in_row(new).is_empty())
             }
         })
-        .map(|(_, applied)| applied.clone())
+        .map(|(.., applied)| applied.clone())
         .collect();
     (!noteworthy.is_empty()).then(|| backends_in_words(&noteworthy))
 }

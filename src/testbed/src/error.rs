@@ -33,6 +33,8 @@ pub enum ErrorKind {
     /// A container engine, Compose or `kubectl` failed.
     Tool,
     Other,
+    /// Another command has changed a cluster's object since this one read it.
+    Conflict,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -39,7 +39,7 @@ pub struct HostLayout {
     pub ssh_origins: BTreeMap<NodeIndex, (NodeIndex, SshConnection)>,
     /// The hosts whose agents are too old to look up networks or to keep members.
     pub outdated: Vec<NodeIndex>,
-    /// The current addresses of the hosts that have given up one that their peers impair.
+    /// The current addresses of the hosts that have others than their peers impair.
     pub moved: BTreeMap<NodeIndex, Node>,
     /// For a command that only observes, the ssh hosts. Those that are lost have the addresses
     /// under which their peers know their names.
@@ -303,7 +303,7 @@ impl HostLayout {
     }
 
     /// Returns notes on the packets that can still take the `cut` paths.
-    pub(super) fn open_ways(&self, cut: &[NodePair]) -> Vec<String> {
+    pub fn open_ways(&self, cut: &[NodePair]) -> Vec<String> {
         let mut networks = BTreeSet::new();
         let mut logins = BTreeSet::new();
         for &(from, to) in cut {

@@ -47,11 +47,12 @@ pub mod reachability;
 mod reachable_nodes;
 pub mod real_delays;
 pub mod reconcile;
+pub mod refresh;
 mod replay;
 pub mod request_timeouts;
-pub mod rule_changes;
 pub mod runtime_folder;
 mod testbed;
+pub mod transaction;
 pub mod user_account;
 
 pub use abilities::{

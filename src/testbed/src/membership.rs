@@ -2,6 +2,7 @@
 //! Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -30,8 +31,18 @@ pub struct Member {
     pub role: MemberRole,
     /// The ssh target of a host in a list.
     pub target: Option<String>,
+    /// The inventory's entry for an ssh host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listed: Option<ListedHost>,
     /// Probes to this member without delays; empty if the path has no latency of its own.
     pub baseline: Option<Vec<ProbeSample>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedHost {
+    pub target: String,
+    /// Those of the listed addresses that the host has had itself, unlike a public one behind NAT.
+    pub own_addresses: Vec<IpAddr>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,14 +109,16 @@ impl Membership {
     /// Gives the members the names and regions that they have in `scope`, where this host is
     /// `own`. Returns the old and new name of every member, if any differs.
     ///
-    /// A member is recognised by its address if that is `is_stable`, and otherwise by its name.
-    /// A name that `may_be_reused` for another node counts only without an address.
+    /// A member that `has_same_login` as the node of its name is that node, as hosts may swap
+    /// addresses. Any other is recognised by its address if that `is_stable`, and otherwise by its
+    /// name. If names `may_be_reused` for other nodes, they count only without an address.
     pub fn translate(
         &mut self,
         scope: &NameScope,
         own: NodeIndex,
         is_stable: impl Fn(NodeIndex) -> bool,
-        may_be_reused: impl Fn(&Member, NodeIndex) -> bool,
+        has_same_login: impl Fn(&Member, NodeIndex) -> bool,
+        may_be_reused: bool,
     ) -> Option<Vec<(LookupNode, NodeName)>> {
         let owners: BTreeMap<_, NodeIndex> = (0..scope.nodes.len())
             .filter(|node| *node != own && is_stable(*node))
@@ -120,11 +133,14 @@ impl Membership {
             .members
             .iter()
             .map(|member| {
-                member
-                    .node
-                    .prefixes()
-                    .iter()
-                    .find_map(|prefix| owners.get(prefix).copied())
+                let mut nodes = 0..scope.nodes.len();
+                let namesake = nodes.find(|node| scope.nodes[*node].name == member.node.name);
+                let by_login =
+                    namesake.filter(|node| *node != own && has_same_login(member, *node));
+                by_login.or_else(|| {
+                    let mut prefixes = member.node.prefixes().into_iter();
+                    prefixes.find_map(|prefix| owners.get(&prefix).copied())
+                })
             })
             .collect();
         matches[self.own] = Some(own);
@@ -139,7 +155,7 @@ impl Membership {
                 Some(node)
                     if found.is_some()
                         || !(matches.contains(&Some(node))
-                            || may_be_reused(member, node)
+                            || may_be_reused
                                 && [&member.node, &scope.nodes[node]]
                                     .iter()
                                     .all(|node| node.addresses().next().is_some())) =>
@@ -164,6 +180,11 @@ impl Membership {
         let names = self.members.iter().map(|member| member.node.name.clone());
         (!is_same).then(|| before.into_iter().zip(names).collect())
     }
+}
+
+/// Returns `true` if a node has a network, a replay or rules.
+pub const fn has_delays(status: &NodeStatus) -> bool {
+    status.backend.is_some() || status.replay.is_some()
 }
 
 /// Returns `true` if a node has an applied network, and not only rules.

@@ -30,3 +30,13 @@ pub fn first_items(items: impl IntoIterator<Item = String>) -> String {
     }
     items.join(", ")
 }
+
+/// Returns a note on the paths between this number of hosts without an agent, if there are any.
+pub fn agentless_note(hosts: usize) -> Option<String> {
+    (hosts > 1).then(|| {
+        format!(
+            "note: {hosts} hosts have only an `address` and no agent, so the paths between them are \
+             neither delayed nor measured"
+        )
+    })
+}

@@ -157,6 +157,12 @@ impl RealDelays {
         self.samples.is_empty()
     }
 
+    /// Returns `true` if a path has a latency of its own.
+    pub fn covers(&self, from: NodeIndex, to: NodeIndex) -> bool {
+        let mut samples = self.samples.iter();
+        samples.any(|sample| (sample.from, sample.to) == (from, to))
+    }
+
     /// Returns the part of each sample that the applied delays have added.
     pub fn subtracted_from(&self, samples: &[ProbeSample]) -> Vec<ProbeSample> {
         subtract_base(

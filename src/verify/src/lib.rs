@@ -10,10 +10,12 @@ mod links;
 mod live_measurement;
 mod measurement_batches;
 mod other_networks;
+mod own_latency;
 mod pacing;
 mod path_subset;
 mod probe_interval;
 mod remeasurement;
+mod verify_in_force;
 mod verify_steps;
 
 use std::time::Duration;
@@ -29,8 +31,9 @@ pub use measurement_batches::{MeasurementListener, in_turns};
 pub use pacing::steady_interval;
 pub use probe_interval::default_probes;
 pub use probe_interval::expected_duration;
+pub use verify_in_force::verify_in_force;
 pub use verify_steps::{
-    BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, require_untouched, verify,
+    BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, lock_if_untouched, verify,
     verify_applied,
 };
 

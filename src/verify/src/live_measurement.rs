@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use super::own_latency::own_latency_notes;
 use super::pacing::Pacing;
 use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
 use super::{Measurement, MeasurementListener};
@@ -18,7 +19,7 @@ use longhaul_measure::{
     DelayComparison, ImpairmentCheck, PathResult, Tolerance, Verdict, VerdictReason,
 };
 use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, Row};
-use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_testbed::port::{ConnectedTestbed, TestbedIdentity};
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_testbed::{
     ErrorKind, MeasureOptions, MeasurementData, NodeRole, OperationError, Testbed, TestbedError,
@@ -30,8 +31,11 @@ const MAX_QUEUEING: Span = Span::from_millis(30_000);
 /// Time to wait for replies between hosts, whose own latency may be that of a satellite link.
 const HOST_GRACE: Span = Span::from_millis(2_000);
 
+const CHANGED_MEANWHILE: &str = "the delays changed during this measurement; measure again";
+
 /// A measurement of the currently applied delays.
 pub struct LiveMeasurement {
+    pub testbed: TestbedIdentity,
     pub applied: DelayMatrix,
     pub statuses: Vec<NodeStatus>,
     pub expected: ExpectedResults,
@@ -139,11 +143,11 @@ pub fn measure_in_force(
         comparison = comparison.cut_short();
     }
     let mut notes = caveat_messages(&measurement.measured, measurement.faults);
-    notes.extend(real.note());
-    notes.extend(labelled(
-        judge.notes(&comparison, testbed.has_real_network()),
-    ));
+    notes.extend(labelled(judge.notes(&comparison)));
+    notes.extend(own_latency_notes(testbed, &real, &comparison));
+    let has_changed = have_rows_changed(&before, &measurement.known);
     if comparison.verdict != Verdict::Pass {
+        notes.extend(has_changed.then(|| Message::note(CHANGED_MEANWHILE)));
         notes.extend(labelled(pacing.crowding_note(options)));
     }
     for (node, why) in &status.absent {
@@ -182,9 +186,10 @@ pub fn measure_in_force(
     raw.missing
         .extend(exited.map(|node| (node, "the container has exited".to_owned())));
     Ok(LiveMeasurement {
+        testbed: testbed.identity.clone(),
         raw,
         judges_delays: judge.judges_delays,
-        has_changed: have_rows_changed(&before, &measurement.known),
+        has_changed,
         dropped: measurement.faults.dropped,
         later_statuses: measurement.known.statuses,
         applied,
@@ -198,7 +203,7 @@ pub fn measure_in_force(
 }
 
 /// Returns the time to wait for replies over a real network, within a round of this `period`.
-fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
+pub(super) fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
     let parts = if testbed.member_hosts().is_some() {
         // An agent awaits a silent peer for up to two and a half times as long.
         5
@@ -325,7 +330,7 @@ impl LiveJudge<'_> {
     }
 
     /// Returns notes on what was judged, and on likely causes of failures.
-    fn notes(&self, comparison: &DelayComparison, has_real_network: bool) -> Vec<String> {
+    fn notes(&self, comparison: &DelayComparison) -> Vec<String> {
         let mut notes = Vec::new();
         let paths = &comparison.paths;
         if !self.judges_delays && paths.iter().any(|path| path.from != paths[0].from) {
@@ -341,12 +346,6 @@ impl LiveJudge<'_> {
                 queued.len(),
                 Span::from_millis(wait.as_nanos() / 1_000_000)
             ));
-        }
-        if has_real_network && self.real.is_empty() && comparison.paths.iter().any(is_too_slow) {
-            notes.push(
-                "note: no latency of the hosts' own is subtracted, as none was recorded before the \
-                 delays were applied".to_owned(),
-            );
         }
         notes
     }

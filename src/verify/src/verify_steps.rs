@@ -17,7 +17,7 @@ use longhaul_network::intended::{IntendedNetwork, NameScope, Rules};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_testbed::port::{ConnectedTestbed, mismatch};
 use longhaul_testbed::real_delays::RealDelays;
-use longhaul_testbed::{ErrorKind, MeasureOptions, MeasurementData, Testbed, TestbedError};
+use longhaul_testbed::{MeasureOptions, MeasurementData, Testbed, TestbedError};
 
 /// Number of probes per path in the unimpaired baseline measurement. Few are needed, as it only
 /// shows the latency that the machine itself adds.
@@ -45,27 +45,22 @@ pub struct VerifyOutcome {
     pub apply_outcomes: Vec<(NodeIndex, ApplyOutcome)>,
     /// Capabilities of the first reachable node's kernel.
     pub abilities: KernelCapabilities,
-    /// The results for the paths before any delay was applied.
-    pub base: DelayComparison,
+    /// The results for the paths before any delay was applied; `None` if the nodes had delays.
+    pub base: Option<DelayComparison>,
     pub outcome: MeasurementOutcome,
     /// Remarks on the baseline, and on nodes that were not measured.
     pub notes: Vec<Message>,
 }
 
-/// Locks the nodes until the connection ends, and fails if one of them has delays already.
-pub fn require_untouched(testbed: &mut ConnectedTestbed) -> Result<(), TestbedError> {
+/// Locks the nodes until the connection ends and returns `true`, unless one of them has delays.
+pub fn lock_if_untouched(testbed: &mut ConnectedTestbed) -> Result<bool, TestbedError> {
     testbed.testbed().reserve()?;
     let statuses = TestbedStatus::query(testbed.testbed())?.statuses;
-    let Some(busy) = statuses.iter().position(|status| status.backend.is_some()) else {
-        return Ok(());
-    };
-    let message = format!(
-        "{} `{}` already has delays; remove them with `longhaul clear {}`, or check them with `longhaul measure`",
-        testbed.identity.noun,
-        testbed.nodes()[busy].name,
-        testbed.identity.option
-    );
-    Err(TestbedError::new(ErrorKind::Held, message))
+    let is_untouched = statuses.iter().all(|status| status.backend.is_none());
+    if !is_untouched {
+        testbed.testbed().release();
+    }
+    Ok(is_untouched)
 }
 
 /// Applies delays that were matched to the target with [`ConnectedTestbed::fit`], and measures
@@ -86,15 +81,45 @@ pub fn verify<E: From<TestbedError>>(
     let apply_outcomes = apply_where_present(testbed.testbed(), intended, &settings.backends)?;
     before_measuring()?;
     let mut outcome = measure_delays(testbed.testbed(), intended, settings, &bare)?;
+    let mut notes = Vec::from_iter(bare.real.note());
+    notes.extend(check_surroundings(
+        testbed,
+        intended,
+        settings,
+        &mut outcome,
+    )?);
+
+    let samples = &bare.measurement.collected.samples;
+    Ok(Some(VerifyOutcome {
+        base: Some(compare_by(
+            &bare.measurement.clocks,
+            &bare.matrix,
+            samples,
+            settings.tolerance,
+        )),
+        abilities: bare.abilities,
+        apply_outcomes,
+        outcome,
+        notes,
+    }))
+}
+
+/// Fails the verdict for the networks and nodes that the probes have left out, and returns notes.
+pub(super) fn check_surroundings(
+    testbed: &mut ConnectedTestbed,
+    intended: &IntendedNetwork,
+    settings: &VerifySettings<'_>,
+    outcome: &mut MeasurementOutcome,
+) -> Result<Vec<Message>, TestbedError> {
     let status = testbed.survey()?;
     let mut notes: Vec<_> = labelled(status.notes).collect();
-    notes.extend(bare.real.note());
     notes.extend(super::other_networks::check(
         testbed.testbed(),
         None,
         &mut outcome.comparison,
         settings.probes.ipv6,
     )?);
+
     if outcome.comparison.verdict != Verdict::Pass && intended.beyond_delay().is_some() {
         let pacing = Pacing {
             network: &intended.to_network(),
@@ -106,23 +131,12 @@ pub fn verify<E: From<TestbedError>>(
             ..settings.probes
         })));
     }
+
     for (node, why) in status.absent {
         outcome.comparison.verdict = Verdict::Fail;
         notes.push(format!("missing: `{node}`: {why}").into());
     }
-    let samples = &bare.measurement.collected.samples;
-    Ok(Some(VerifyOutcome {
-        base: compare_by(
-            &bare.measurement.clocks,
-            &bare.matrix,
-            samples,
-            settings.tolerance,
-        ),
-        abilities: bare.abilities,
-        apply_outcomes,
-        outcome,
-        notes,
-    }))
+    Ok(notes)
 }
 
 /// The measurement before any delay is applied.
@@ -185,7 +199,11 @@ impl Baseline {
 }
 
 /// Returns the shortest probe interval. The nodes of a lab share one machine.
-fn fastest(testbed: &mut dyn Testbed, settings: &VerifySettings<'_>, has_delays: bool) -> Span {
+pub(super) fn fastest(
+    testbed: &mut dyn Testbed,
+    settings: &VerifySettings<'_>,
+    has_delays: bool,
+) -> Span {
     let interval = settings.probes.interval;
     if testbed.keeps_delays() && !settings.is_interval_fixed {
         interval.max(sustainable_interval(testbed.nodes().len(), has_delays))

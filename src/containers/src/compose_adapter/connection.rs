@@ -37,6 +37,8 @@ impl TestbedSelection for ComposeSelector {
         let project_nodes = self.find_nodes(purpose)?;
         if purpose == ConnectPurpose::Apply {
             project_nodes.check()?;
+        }
+        if purpose.replaces_network() {
             if let [only] = project_nodes.nodes().as_slice()
                 && !project_nodes.nodes.is_empty()
             {

@@ -96,10 +96,15 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
     }
 
     /// Makes the holder keep `delays` instead of its own table and rules.
-    pub(crate) fn apply(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
+    pub(crate) fn apply(
+        &self,
+        delays: &UnresolvedDelays,
+        keeps_rules: bool,
+    ) -> Result<(), TestbedError> {
         let request = ControlRequest::Apply {
             table: Box::new((&delays.table).into()),
             place: delays.place.clone(),
+            keeps_rules,
         };
         self.call(&request).map(drop)
     }
@@ -259,21 +264,21 @@ impl TestbedAdapter for RelayedProjectAdapter {
             backend_note,
             pending,
             notes,
+            leaks,
         } = reply
         else {
             return Err(unexpected());
         };
         let outcome = RuleEditOutcome {
-            end: None,
-            leaks: Vec::new(),
             nodes,
-            paths: Vec::new(),
+            leaks,
             rows,
             rules,
             operations,
             backend_note,
             pending,
             notes,
+            ..RuleEditOutcome::default()
         };
         Ok(outcome.selecting(&paths))
     }

@@ -42,10 +42,12 @@ pub(super) enum ControlRequest {
     Change(Box<ChangeRequest>),
     Survey,
     Evidence,
-    /// Replaces the delay table and drops the rules, after an `apply` by the test of `ci`.
+    /// Replaces the delay table, after an `apply` by the test of `ci`.
     Apply {
         table: Box<EncodedTable>,
         place: String,
+        #[serde(default)]
+        keeps_rules: bool,
     },
     /// Passes requests that only read or probe to the nodes of the last description.
     Ask(Vec<(NodeIndex, Request)>),
@@ -76,6 +78,8 @@ pub(super) enum ControlReply {
         backend_note: Option<String>,
         pending: Vec<[NodeName; 2]>,
         notes: Vec<String>,
+        #[serde(default)]
+        leaks: Vec<String>,
     },
     /// The answers of the nodes, and the nodes that have stopped since their description.
     Answers(NodeResponses, Vec<NodeIndex>),

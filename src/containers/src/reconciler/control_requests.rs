@@ -9,7 +9,8 @@ use crate::compose_adapter::{identity, survey};
 use crate::control::{ChangeRequest, ControlReply, ControlRequest, ProjectDescription};
 use crate::project_nodes::ProjectNodes;
 use longhaul_network::intended::{LookupNode, Regions, Rules};
-use longhaul_testbed::port::{MonitorEvent, RuleEdit, RuleEditOutcome, change_rules, mismatch};
+use longhaul_testbed::port::{MonitorEvent, RuleEditOutcome, mismatch};
+use longhaul_testbed::transaction::{AgentStore, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
 impl Reconciler {
@@ -81,12 +82,19 @@ impl Reconciler {
                     backend_note: outcome.backend_note,
                     pending: outcome.pending,
                     notes: outcome.notes,
+                    leaks: outcome.leaks,
                 })
             }
-            ControlRequest::Apply { table, place } => {
+            ControlRequest::Apply {
+                table,
+                place,
+                keeps_rules,
+            } => {
                 self.delays.table = (*table).try_into().map_err(mismatch)?;
                 self.delays.place = place;
-                self.rule_state.rules.clear();
+                if !keeps_rules {
+                    self.rule_state.rules.clear();
+                }
                 self.apply(&mut **testbed, None, events)?;
                 self.rules(&mut **testbed).map(ControlReply::Rules)
             }
@@ -172,12 +180,16 @@ impl Reconciler {
                 .map(|node| names.contains(&node.name.to_string()));
             regions.add(region, inside.collect());
         }
-        let edit = RuleEdit {
-            known: self.rule_state.rules.clone(),
-            ..RuleEdit::new(&call.change, &regions, scope)
-        };
-        let mut outcome = change_rules(testbed, &identity(&self.project), &edit)
-            .map_err(|error| explain_sidecar(error, &edit, &connections.project_nodes))?;
+
+        let identity = identity(&self.project);
+        let edit = RuleEdit::of_rules(&identity, scope, &call.change, &regions);
+        let known = &self.rule_state.rules;
+        let store = &mut AgentStore::with_copy(testbed, known.clone());
+        let mut outcome = commit(store, &edit).map_err(|error| {
+            let unknown = known.unknown_name(&call.change, &edit.scope, &regions);
+            explain_sidecar(error, unknown.as_deref(), &connections.project_nodes)
+        })?;
+
         if call.change.cuts() {
             outcome.notes.extend(self.admission.left_out(&self.project));
         }
@@ -192,23 +204,20 @@ impl Reconciler {
     }
 }
 
-/// Replaces the error for an unknown name if that is the name of a container without a network.
+/// Replaces the error for an `unknown` name if that is the name of a container without a network.
 fn explain_sidecar(
     error: TestbedError,
-    edit: &RuleEdit<'_>,
+    unknown: Option<&str>,
     project_nodes: &ProjectNodes,
 ) -> TestbedError {
     if error.kind() != ErrorKind::Mismatch {
         return error;
     }
-    let unknown = edit
-        .known
-        .unknown_name(edit.change, &edit.scope, edit.regions);
     project_nodes
         .unconnected
         .iter()
         .map(|node| &node.node.name)
-        .find(|name| unknown.as_deref() == Some(name.as_str()))
+        .find(|name| unknown == Some(name.as_str()))
         .map_or(error, |name| {
             mismatch(format!(
                 "`{name}` has no network of its own; specify the node whose network it shares"

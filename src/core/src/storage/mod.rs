@@ -5,6 +5,8 @@ mod directory_removal;
 pub mod output_directory;
 pub mod overwrite_policy;
 #[doc(hidden)]
+pub mod run_memory;
+#[doc(hidden)]
 pub mod scratch_folder;
 
 use std::fs::{File, Metadata, OpenOptions, Permissions};

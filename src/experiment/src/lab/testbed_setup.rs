@@ -130,10 +130,8 @@ impl PreparedTestbed {
         setup.claim()?;
         let verified = setup.verify(&intended, progress, is_interrupted)?;
         let (point, topology) = key;
-        for (kind, comparison) in [
-            ("base", &verified.base),
-            ("measured", &verified.outcome.comparison),
-        ] {
+        let base = verified.base.iter().map(|base| ("base", base));
+        for (kind, comparison) in base.chain([("measured", &verified.outcome.comparison)]) {
             // A path without a delay, such as a cut one, cannot be written.
             if let Ok(measured) = measured_matrix(matrix.names(), comparison) {
                 let mut measured = scale.matrix_in_plan(&measured)?;

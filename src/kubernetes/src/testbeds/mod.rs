@@ -2,15 +2,18 @@
 //! that outlive a command are stored as objects, which the agents apply.
 
 mod background_lookup;
+mod delay_objects;
 mod exempt_services;
 mod node_delays_client;
+mod node_delays_store;
 mod node_map;
-mod node_rule_updates;
 mod node_testbed;
 mod node_timeline_store;
 mod pod_adapter;
 mod pod_cleanup;
 mod pod_delays_objects;
+mod pod_delays_store;
+mod pod_object_changes;
 mod pod_overrides;
 mod pod_selection;
 mod pod_testbed;
@@ -21,8 +24,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+pub use self::delay_objects::DelayObjects;
+pub use self::node_delays_store::NodeDelaysStore;
 pub use self::node_map::NodeMap;
 pub use self::node_testbed::NodeSelection;
+pub use self::pod_delays_store::PodDelaysStore;
 pub use self::pod_selection::PodSelection;
 
 use crate::kubectl::KubectlError;
@@ -73,6 +79,10 @@ fn identity(option: &'static str, noun: &'static str) -> TestbedIdentity {
         option,
         noun,
     }
+}
+
+fn pod_identity() -> TestbedIdentity {
+    identity("--kube --pods …", "pod")
 }
 
 pub(crate) fn inventory(hosts: Vec<Host>) -> Inventory {

@@ -1,6 +1,5 @@
 //! Writes and reads `NodeDelays` objects, which keep delays in place after a command has exited.
 
-use std::collections::BTreeSet;
 use std::time::{Instant, SystemTime};
 
 use serde_json::{Value, json};
@@ -13,6 +12,7 @@ use crate::spec_parsing::parse_spec;
 use crate::{
     DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
 };
+use longhaul_agent::earlier_form;
 use longhaul_core::topology::Node;
 use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
 use longhaul_testbed::port::{DelayExpiry, OperationReport};
@@ -27,6 +27,8 @@ pub(super) struct NodeDelaysClient<'a> {
     /// The label selector that chose the nodes, which is empty for all. `None` if they were named.
     pub(super) selector: Option<&'a str>,
     pub(super) nodes: &'a [TestbedNode],
+    /// True if an agent may be too old for objects as this version writes them.
+    pub(super) needs_earlier_form: bool,
 }
 
 impl NodeDelaysClient<'_> {
@@ -44,6 +46,14 @@ impl NodeDelaysClient<'_> {
         json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })
     }
 
+    /// Returns an object that is garbage-collected with its node.
+    pub(super) fn owned_object(&self, node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
+        let mut object = self.object(node, spec);
+        object["metadata"]["ownerReferences"] =
+            json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
+        object
+    }
+
     fn object(&self, node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
         let mut object = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"),
@@ -53,6 +63,9 @@ impl NodeDelaysClient<'_> {
         });
         if let Some(selector) = self.selector {
             object["metadata"]["annotations"] = json!({ SELECTOR_ANNOTATION: selector });
+        }
+        if self.needs_earlier_form {
+            earlier_form::convert(&mut object["spec"]);
         }
         object
     }
@@ -96,11 +109,8 @@ impl NodeDelaysClient<'_> {
     ) -> Result<OperationReport, TestbedError> {
         let mut wanted = Vec::new();
         for (node, spec) in self.nodes.iter().zip(specs) {
-            let mut object = self.object(node, &spec);
+            let mut object = self.owned_object(node, &spec);
             set_end(&mut object, DelayExpiry::Until(until));
-            // The object is garbage-collected with its node.
-            object["metadata"]["ownerReferences"] =
-                json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
             wanted.push(object);
         }
 
@@ -120,25 +130,31 @@ impl NodeDelaysClient<'_> {
     }
 
     /// Waits until each object's status refers to its latest spec, and returns the objects.
-    pub(super) fn wait_for_agents(&self) -> Result<Vec<UnvalidatedNodeDelays>, TestbedError> {
+    fn wait_for_agents(&self) -> Result<Vec<UnvalidatedNodeDelays>, TestbedError> {
+        let found = self.poll_agents(|_| true)?;
+        let silent = found.iter().filter(|object| !is_status_current(object));
+        let silent: Vec<&str> = silent.map(|object| &*object.metadata.name).collect();
+        if silent.is_empty() {
+            return Ok(found);
+        }
+        Err(TestbedError::new(
+            ErrorKind::Node,
+            timed_out(&silent.join(", ")),
+        ))
+    }
+
+    /// Like [`wait_for_agents`](Self::wait_for_agents), for the objects whose names `is_awaited`
+    /// accepts. A timeout is no error.
+    pub(super) fn poll_agents(
+        &self,
+        is_awaited: impl Fn(&str) -> bool,
+    ) -> Result<Vec<UnvalidatedNodeDelays>, TestbedError> {
         let start = Instant::now();
         loop {
-            let found = self.declared()?;
-            let silent: Vec<&str> = found
-                .iter()
-                .filter(|object| !is_status_current(object))
-                .map(|object| &*object.metadata.name)
-                .collect();
-            if silent.is_empty() {
+            let mut found = self.declared()?;
+            found.retain(|object| is_awaited(&object.metadata.name));
+            if found.iter().all(is_status_current) || start.elapsed() > AGENT_TIMEOUT {
                 return Ok(found);
-            }
-            if start.elapsed() > AGENT_TIMEOUT {
-                let message = format!(
-                    "timed out waiting for the agents on {}; see: kubectl -n longhaul-testbed get \
-                     pods -o wide",
-                    silent.join(", ")
-                );
-                return Err(TestbedError::new(ErrorKind::Node, message));
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -244,11 +260,32 @@ fn condition<'a>(object: &'a UnvalidatedNodeDelays, kind: &str) -> Option<(&'a s
     Some((&found.status, detail))
 }
 
+fn timed_out(nodes: &str) -> String {
+    format!(
+        "timed out waiting for the agents on {nodes}; see: kubectl -n longhaul-testbed get pods -o \
+         wide"
+    )
+}
+
+/// Returns the reason why an agent has not applied the latest spec of its object.
+pub(super) fn refusal(object: &UnvalidatedNodeDelays) -> Option<String> {
+    if !is_status_current(object) {
+        return Some(timed_out(&object.metadata.name));
+    }
+    failure(object, "Accepted").or_else(|| failure(object, "Applied"))
+}
+
+/// Describes the condition `kind` if it is false.
+pub(super) fn failure(object: &UnvalidatedNodeDelays, kind: &str) -> Option<String> {
+    let (status, detail) = condition(object, kind)?;
+    (status == "False").then(|| format!("not {}: {detail}", kind.to_lowercase()))
+}
+
 /// Returns `true` if any required condition is false.
 pub(super) fn has_failed(object: &UnvalidatedNodeDelays) -> bool {
     REQUIRED_CONDITIONS
         .iter()
-        .any(|kind| matches!(condition(object, kind), Some(("False", _))))
+        .any(|kind| failure(object, kind).is_some())
 }
 
 pub(super) fn lines(all: &[UnvalidatedNodeDelays]) -> Vec<String> {
@@ -263,13 +300,9 @@ pub(super) fn lines(all: &[UnvalidatedNodeDelays]) -> Vec<String> {
     }
 
     let mut effective = 0;
-    let mut ends = BTreeSet::new();
     let mut problems = Vec::new();
     for object in all {
         let name = &object.metadata.name;
-        if let Ok(spec) = &object.spec {
-            ends.insert(spec.expires.as_deref().unwrap_or("deleted"));
-        }
         effective += usize::from(matches!(condition(object, "Effective"), Some(("True", _))));
         let unmet = REQUIRED_CONDITIONS.iter().find_map(|kind| {
             let (status, detail) = condition(object, kind)?;
@@ -280,11 +313,10 @@ pub(super) fn lines(all: &[UnvalidatedNodeDelays]) -> Vec<String> {
             problems.push(format!("{name}: {gap}"));
         }
     }
-    let until = if ends.is_empty() {
-        "deleted".to_owned()
-    } else {
-        Vec::from_iter(ends).join(" or ")
-    };
+    let ends = all
+        .iter()
+        .filter_map(|object| object.spec.as_ref().ok()?.expires.as_deref());
+    let until = ends.min_by_key(|end| instant(end)).unwrap_or("deleted");
     let count = all.len();
     let mut lines = vec![format!(
         "the cluster keeps these delays until {until}; pings confirm them on {effective} of \

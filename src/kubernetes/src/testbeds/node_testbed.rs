@@ -2,6 +2,7 @@
 
 mod adapter;
 mod node_lookup;
+mod object_changes;
 mod selection;
 
 use std::collections::BTreeSet;
@@ -11,7 +12,8 @@ use std::time::SystemTime;
 use self::adapter::NodeTestbedAdapter;
 use super::node_delays_client::NodeDelaysClient;
 use super::{NodeMap, host, identity, inventory, pod_cleanup};
-use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode};
+use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
+use crate::node_delays::repels_agents;
 use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
 use longhaul_rescheduler::cluster::Node;
@@ -67,14 +69,22 @@ impl NodeSelection {
                 _ => Some(self.selector.as_deref().unwrap_or_default()),
             },
             nodes,
+            needs_earlier_form: false,
         }
     }
 
     /// Returns the nodes without delays, if a file with the nodes `in_file` covers exactly the
     /// others. It does so by their names, or else by their order if they have delays already.
-    fn new_nodes(&self, in_file: &[NodeName]) -> Result<BTreeSet<String>, TestbedError> {
-        let nodes = self.nodes(ConnectPurpose::Inspect)?;
-        if nodes.len() <= in_file.len() || matches!(self.map, Some(NodeMap::Pairs(_))) {
+    fn new_nodes(
+        &self,
+        in_file: &[NodeName],
+        purpose: ConnectPurpose,
+    ) -> Result<BTreeSet<String>, TestbedError> {
+        let nodes = self.members(purpose)?;
+        let allows_spares = purpose == ConnectPurpose::Refresh;
+        if nodes.len() <= in_file.len() && !allows_spares
+            || matches!(self.map, Some(NodeMap::Pairs(_)))
+        {
             return Ok(BTreeSet::new());
         }
 
@@ -88,20 +98,31 @@ impl NodeSelection {
         let all: BTreeSet<String> = nodes.into_iter().map(|node| node.name).collect();
         let named: BTreeSet<String> = in_file.iter().map(ToString::to_string).collect();
 
+        let names_nodes = named.is_subset(&all) || allows_spares && !delayed.is_empty();
         let is_by_order = self.map.is_some() || is_positional(in_file);
         Ok(if is_by_order && delayed.len() == in_file.len() {
             &all - &delayed
-        } else if self.map.is_none() && named.is_subset(&all) && delayed.is_subset(&named) {
+        } else if self.map.is_none() && names_nodes && delayed.is_subset(&named) {
             &all - &named
         } else {
             BTreeSet::new()
         })
     }
 
-    /// Looks up the selected nodes that have a running agent.
-    fn nodes(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
+    /// Looks up the selected nodes that have a running agent. A refresh also needs the others.
+    fn members(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
         let mut nodes = self.kubectl.testbed(self.selector.as_deref())?;
         nodes.retain(|node| !self.left_out.contains(&node.name));
+        if purpose == ConnectPurpose::Refresh {
+            nodes.extend(self.without_agents(&nodes)?);
+            nodes.sort_by(|a, b| a.name.cmp(&b.name));
+        }
+        Ok(nodes)
+    }
+
+    /// Looks up the nodes to connect to, in the order of `--map`, and with their pods' networks.
+    fn nodes(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
+        let mut nodes = self.members(purpose)?;
         if let Some(NodeMap::Pairs(pairs)) = &self.map {
             nodes = pairs
                 .iter()
@@ -113,7 +134,9 @@ impl NodeSelection {
                 })
                 .collect::<Result<_, _>>()?;
         }
-        if let ([only], ConnectPurpose::Apply) = (nodes.as_slice(), purpose) {
+        if let [only] = nodes.as_slice()
+            && purpose.replaces_network()
+        {
             let message = format!(
                 "delays need at least two nodes, but only `{}` is selected; select more",
                 only.name
@@ -124,7 +147,7 @@ impl NodeSelection {
             for node in &mut nodes {
                 node.pod_networks.clear();
             }
-        } else if purpose == ConnectPurpose::Apply {
+        } else if purpose.replaces_network() {
             match self.kubectl.complete_networks(&mut nodes)? {
                 PodNetworks {
                     stray: Some(stray),
@@ -146,6 +169,52 @@ impl NodeSelection {
             }
         }
         Ok(nodes)
+    }
+
+    /// Returns the selected nodes that are not `connected`, each with `true` if that is expected.
+    /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
+    fn unconnected(&self, connected: &[TestbedNode]) -> Result<Vec<(Node, bool)>, TestbedError> {
+        let mut nodes = self.matching()?;
+        nodes.retain(|node| {
+            connected
+                .iter()
+                .all(|known| known.uid != node.metadata.uid.as_str())
+        });
+        if nodes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let agents = self.kubectl.pods_of_set(TESTBED)?;
+        let objects = self.kubectl.delays()?;
+        Ok(nodes
+            .into_iter()
+            .map(|node| {
+                let name = node.metadata.name.as_str();
+                let is_wanted = !self.is_whole()
+                    || agents.iter().any(|pod| node_name(pod) == name)
+                    || objects.iter().any(|object| object.metadata.name == name);
+                let is_left_out = !is_wanted && repels_agents(&node, &[]);
+                (node, is_left_out)
+            })
+            .collect())
+    }
+
+    /// Returns the selected nodes that should have a running agent beside those that are `running`.
+    /// They have no pod, so their sessions fail, but their peers and their objects get the delays.
+    fn without_agents(&self, running: &[TestbedNode]) -> Result<Vec<TestbedNode>, TestbedError> {
+        let expected = self.unconnected(running)?.into_iter();
+        let nodes = expected.filter(|(_, is_left_out)| !is_left_out);
+        let nodes = nodes.map(|(node, _)| TestbedNode {
+            name: node.metadata.name.clone(),
+            uid: node.metadata.uid.clone(),
+            pod: String::new(),
+            addresses: node.internal_addresses().collect(),
+            pod_networks: node
+                .pod_networks()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+        });
+        Ok(nodes.collect())
     }
 
     fn connect_nodes(&self, nodes: Vec<TestbedNode>) -> Result<ConnectedTestbed, TestbedError> {

@@ -23,6 +23,7 @@ pub(super) struct NodeTimelineStore {
     pub(super) nodes: Vec<TestbedNode>,
     /// The same nodes, as the ends of paths.
     pub(super) ends: Vec<Node>,
+    pub(super) needs_earlier_form: bool,
 }
 
 impl NodeTimelineStore {
@@ -31,6 +32,7 @@ impl NodeTimelineStore {
             kubectl: &self.kubectl,
             selector: self.selector.as_deref(),
             nodes: &self.nodes,
+            needs_earlier_form: self.needs_earlier_form,
         }
     }
 

@@ -2,8 +2,9 @@
 
 use super::background_lookup::BackgroundLookup;
 use super::pod_delays_objects::PodDelaysObject;
-use super::pod_overrides::{overrides_after, rules_after};
-use super::pod_selection::{OverlappingPodDelays, PodSelection, region, replace, undelayable};
+use super::pod_delays_store::{outdated_agents, validated};
+use super::pod_overrides::overrides_after;
+use super::pod_selection::{OverlappingPodDelays, PodSelection, region, undelayable};
 use super::target_ports::with_target_ports;
 use super::{NewNodeTracker, UndelayedNode};
 use crate::pod_delays_validation::ValidatedPodDelays;
@@ -17,10 +18,11 @@ use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, R
 use longhaul_sessions::HostTestbed;
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, ReplayStorage, RuleEdit,
-    RuleEditOutcome, TestbedAdapter, TestbedIdentity, change_rules, in_order, mismatch,
-    refuse_node_settings, regions_of, wait_for_hold,
+    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, ReplayStorage, RuleEditOutcome,
+    TestbedAdapter, TestbedIdentity, in_order, mismatch, refuse_node_settings, regions_of,
+    wait_for_hold,
 };
+use longhaul_testbed::transaction::{AgentStore, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
 use std::cell::RefCell;
@@ -130,39 +132,30 @@ impl PodTestbedAdapter {
             );
             return Err(TestbedError::new(ErrorKind::Unsupported, message));
         }
-        let mut task = ValidatedPodDelays::read(&object.json)
-            .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
-        task.expire_rules(SystemTime::now());
-        let mut spec = object.json["spec"].clone();
-        let changed = match change {
+
+        let task = validated(&object.json)?;
+        match change {
             // Rules could not undo the overrides of an earlier version.
             RuleChange::Set(rule) if !self.can_keep_rules || !task.overrides.is_empty() => {
                 let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
-                spec["overrides"] = json!(overrides);
-                RuleEditOutcome {
-                    paths,
-                    ..RuleEditOutcome::default()
+                let mut wanted = object.json.clone();
+                wanted["spec"]["overrides"] = json!(overrides);
+                self.selection.replace(&wanted, Some(object))?;
+
+                let (written, _) = self.selection.wait_for_agents(object)?;
+                match written.problems().pop() {
+                    Some(problem) => Err(TestbedError::new(ErrorKind::Node, problem)),
+                    None => Ok(RuleEditOutcome {
+                        paths,
+                        ..RuleEditOutcome::default()
+                    }),
                 }
             }
-            _ if !self.can_keep_rules => return Err(outdated()),
+            _ if !self.can_keep_rules => Err(outdated_agents()),
             _ => {
-                let outcome = rules_after(&task, &self.pods, change, regions)?;
-                if outcome.rules.has_rejections() && !self.can_reject {
-                    return Err(outdated());
-                }
-                spec["rules"] = json!(json!(outcome.rules).to_string());
-                outcome
+                self.selection
+                    .change_object(object, &self.pods, (change, regions), self.can_reject)
             }
-        };
-        replace(&self.selection.kubectl, object, &spec)?;
-        let (written, _) = self.selection.wait_for_agents(object)?;
-        // The API server drops a field that its definition of the kind lacks.
-        if spec["rules"].is_string() && written.json["spec"]["rules"].is_null() {
-            return Err(outdated());
-        }
-        match written.problems().pop() {
-            Some(problem) => Err(TestbedError::new(ErrorKind::Node, problem)),
-            None => Ok(changed),
         }
     }
 
@@ -190,9 +183,9 @@ impl PodTestbedAdapter {
                     map_cluster_ips(row, &mappings);
                 }
             }),
-            ..RuleEdit::new(&change, regions, self.scope(testbed.nodes()))
+            ..RuleEdit::of_rules(identity, self.scope(testbed.nodes()), &change, regions)
         };
-        let mut outcome = change_rules(testbed, identity, &edit)?;
+        let mut outcome = commit(&mut AgentStore::new(testbed), &edit)?;
         outcome.notes.extend(notes);
 
         let has_earlier_rules = outcome
@@ -214,7 +207,7 @@ impl PodTestbedAdapter {
         let rules = stored_rules(testbed)?;
         // Any difference counts, as a rule may have come and gone since the last reading.
         if rules != self.rerouted_rules && !rules.is_empty() && rules.converging().is_empty() {
-            let identity = super::identity("--kube --pods …", "pod");
+            let identity = super::pod_identity();
             let change = RuleChange::Expire(Expiry::at(SystemTime::now()));
             self.rerouted_rules = self
                 .change_rows(testbed, &identity, &change, &Regions::default())?
@@ -250,12 +243,6 @@ impl PodTestbedAdapter {
 fn stored_rules(testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
     let statuses = testbed.statuses()?;
     Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
-}
-
-fn outdated() -> TestbedError {
-    let message = "the installed manifest set `pods` is too old for this change; apply it again: \
-        longhaul manifests pods | kubectl apply -f -";
-    TestbedError::new(ErrorKind::Unsupported, message)
 }
 
 impl TestbedAdapter for PodTestbedAdapter {

@@ -120,6 +120,11 @@ impl PodDelaysObject {
         ValidatedPodDelays::read(&self.json).map_or(true, |task| task.is_active(SystemTime::now()))
     }
 
+    /// Returns `true` if the object is active, and valid too.
+    pub(super) fn has_valid_delays(&self) -> bool {
+        ValidatedPodDelays::read(&self.json).is_ok_and(|task| task.is_active(SystemTime::now()))
+    }
+
     /// Asks the API server for the UIDs of the pods that this object selects. Returns `None` if its
     /// selector is invalid.
     pub(super) fn selected(
@@ -203,6 +208,12 @@ impl PodDelaysObject {
         status
             .condition(kind)
             .filter(|_| status.observed_generation == metadata.generation)
+    }
+
+    /// Returns the first problem that the agent of a node reports.
+    pub(super) fn problem_on(&self, node: &str) -> Option<String> {
+        let (_, state) = self.states().into_iter().find(|(name, _)| name == node)?;
+        state.problems.into_iter().next()
     }
 
     /// Returns the distinct reasons why the object's delays are not in effect.

@@ -1,8 +1,8 @@
-//! Computes changes of delays that are stored in a `PodDelays` object. Performs no I/O.
+//! Computes the overrides that agents before 0.4.0 read instead of rules. Performs no I/O.
 //!
-//! Earlier agents read overrides instead of rules. For them, a rule is applied to the running pods
-//! and to two placeholder pods per region, which represent pods that start later. The paths of the
-//! placeholder pods determine the overrides between regions.
+//! A `set` rule is applied to the running pods and to two placeholder pods per region, which
+//! represent pods that start later. The paths of the placeholder pods determine the overrides
+//! between regions.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,52 +11,26 @@ use crate::pod_delays::{RegionPath, node};
 use crate::pod_delays_validation::{ValidatedPodDelays, pod_end};
 use crate::{RegionPod, region_of};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{PathOverride, PathRule, Regions, RuleChange};
+use longhaul_network::intended::{PathOverride, PathRule, Regions};
 use longhaul_shaping::{Impairment, Row};
-use longhaul_testbed::port::{RuleEditOutcome, mismatch};
+use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// Base address of the placeholder pods that represent pods started later. `2001:db8::/32` is
 /// reserved for documentation, so no real pod has an address in it.
 const IMAGINARY: u128 = 0x2001_0db8 << 96;
 
-/// Records `change` in a copy of the object's rules.
-pub(super) fn rules_after(
-    task: &ValidatedPodDelays,
-    pods: &[RegionPod],
-    change: &RuleChange,
-    regions: &Regions,
-) -> Result<RuleEditOutcome, TestbedError> {
-    let scope = task.scope(pods);
-    let network = task.network(pods);
-    let base: Vec<Row> = (0..pods.len())
-        .map(|from| network.row(&scope.nodes, from))
-        .collect();
-    let mut rules = task.rules.clone();
-    let paths = rules
-        .record(change, &scope, regions, &base)
-        .map_err(mismatch)?;
-    let rows = rules.rows(&scope, &base);
-    refuse_links(&rows)?;
-    let outcome = RuleEditOutcome {
-        rows: task
-            .rules
-            .rows(&scope, &base)
-            .into_iter()
-            .zip(rows)
-            .collect(),
-        nodes: scope.nodes,
-        rules,
-        ..RuleEditOutcome::default()
+pub(super) fn refuse_links<'a>(
+    rows: impl IntoIterator<Item = &'a Row>,
+) -> Result<(), TestbedError> {
+    let has_link = |row: &Row| {
+        row.downlink.is_some()
+            || row
+                .paths
+                .iter()
+                .any(|path| path.impairment.uplink.is_some())
     };
-    Ok(outcome.selecting(&paths))
-}
-
-fn refuse_links(rows: &[Row]) -> Result<(), TestbedError> {
-    let mut paths = rows.iter().flat_map(|row| &row.paths);
-    if rows.iter().any(|row| row.downlink.is_some())
-        || paths.any(|path| path.impairment.uplink.is_some())
-    {
+    if rows.into_iter().any(has_link) {
         let message =
             "`--up` and `--down` set per-node rates, which a PodDelays object does not support";
         return Err(TestbedError::new(ErrorKind::Unsupported, message));

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
+use super::delay_objects::write_one;
 use super::pod_delays_objects::{self, PodDelaysObject, canonical};
 use super::{AGENT_TIMEOUT, POLL_INTERVAL};
 use crate::delay_lifetime::set_end;
@@ -14,8 +15,8 @@ use crate::pod_delays_validation::{ALLOW_DELAYS, namespaces};
 use crate::pod_discovery::SelectedPods;
 use crate::service_ports::{PortMapping, port_mappings};
 use crate::{
-    GROUP, POD_DELAYS_KIND, POD_DELAYS_NAME, PODS, PodDelaysSpec, PodError, PodQuery, RegionPod,
-    VERSION, cluster_ip_delays, region_of,
+    GROUP, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, PodDelaysSpec, PodError,
+    PodQuery, RegionPod, VERSION, cluster_ip_delays, region_of,
 };
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -242,10 +243,25 @@ impl PodSelection {
         Ok(())
     }
 
-    /// Creates the `PodDelays` object, or replaces an existing one: the one called `object_name` if
-    /// that is set, and otherwise one that selects the same pods or is inactive. Fails if another
-    /// object already delays some of the pods.
-    pub(super) fn write(&self, mut object: Value) -> Result<PodDelaysObject, TestbedError> {
+    /// Returns the pods that run now. Fails if the table of `delays` lacks the region of one.
+    pub(super) fn check_regions(
+        &self,
+        delays: &UnresolvedDelays,
+    ) -> Result<SelectedPods, TestbedError> {
+        let selected = self.kubectl.select_pods(&self.choice(true), false)?;
+        for (pod, _) in &selected.pods {
+            region(pod, delays.table.matrix().names(), &delays.place)?;
+        }
+        Ok(selected)
+    }
+
+    /// Gives a new `PodDelays` object its namespace and name, and returns the one that it replaces:
+    /// the one called `object_name` if that is set, and otherwise one that selects the same pods or
+    /// is inactive. Fails if another object already delays some of the pods.
+    pub(super) fn place(
+        &self,
+        mut object: Value,
+    ) -> Result<(Value, Option<PodDelaysObject>), TestbedError> {
         let (related, others) = self.related()?;
         let own_namespace = self.namespace_names()?.swap_remove(0);
         let replaced = related.iter().position(|candidate| {
@@ -286,16 +302,42 @@ impl PodSelection {
         object["metadata"]["namespace"] = json!(own_namespace);
         if let Some(replaced) = replaced {
             object["metadata"]["name"] = json!(replaced.name());
-            replace(&self.kubectl, replaced, &object["spec"])?;
-        } else {
-            self.kubectl
-                .write("create", std::slice::from_ref(&object))?;
         }
-        Ok(PodDelaysObject::new(object))
+        Ok((object, replaced.cloned()))
+    }
+
+    /// Creates `object`, or gives its spec to the `earlier` one.
+    pub(super) fn replace(
+        &self,
+        object: &Value,
+        earlier: Option<&PodDelaysObject>,
+    ) -> Result<(), TestbedError> {
+        let mut wanted = earlier.map_or(object, |earlier| &earlier.json).clone();
+        wanted["spec"] = object["spec"].clone();
+        write_one(&self.kubectl, POD_DELAYS_PLURAL, &wanted).map(drop)
     }
 
     /// Waits until the agents of all selected pods have applied `object`.
     pub(super) fn wait_for_agents(
+        &self,
+        object: &PodDelaysObject,
+    ) -> Result<(PodDelaysObject, SelectedPods), TestbedError> {
+        let (object, selected) = self.poll_agents(object)?;
+        let pods: Vec<&RegionPod> = selected.pods.iter().map(|(pod, _)| pod).collect();
+        let pending = Vec::from_iter(object.pending(&pods)).join(", ");
+        if pending.is_empty() {
+            return Ok((object, selected));
+        }
+
+        let message = format!(
+            "timed out waiting for the agents on {pending}; see: kubectl --namespace {PODS} get \
+             pods --output wide"
+        );
+        Err(TestbedError::new(ErrorKind::Node, message))
+    }
+
+    /// Like [`wait_for_agents`](Self::wait_for_agents), but a timeout is no error.
+    pub(super) fn poll_agents(
         &self,
         object: &PodDelaysObject,
     ) -> Result<(PodDelaysObject, SelectedPods), TestbedError> {
@@ -304,16 +346,8 @@ impl PodSelection {
             let object = object.reload(&self.kubectl)?;
             let selected = self.kubectl.select_pods(&self.choice(true), false)?;
             let pods: Vec<&RegionPod> = selected.pods.iter().map(|(pod, _)| pod).collect();
-            let pending = Vec::from_iter(object.pending(&pods)).join(", ");
-            if pending.is_empty() {
+            if object.pending(&pods).is_empty() || start.elapsed() > AGENT_TIMEOUT {
                 return Ok((object, selected));
-            }
-            if start.elapsed() > AGENT_TIMEOUT {
-                let message = format!(
-                    "timed out waiting for the agents on {pending}; see: kubectl --namespace \
-                     {PODS} get pods --output wide"
-                );
-                return Err(TestbedError::new(ErrorKind::Node, message));
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -340,31 +374,6 @@ impl PodSelection {
 
 fn unsupported(message: &str) -> TestbedError {
     TestbedError::new(ErrorKind::Unsupported, message.to_owned())
-}
-
-/// Replaces the spec of an object. Uses a patch because the agents keep changing the resource
-/// version.
-pub(super) fn replace(
-    kubectl: &Kubectl,
-    object: &PodDelaysObject,
-    spec: &Value,
-) -> Result<(), TestbedError> {
-    let patch = json!([
-        {"op": "test", "path": "/metadata/generation", "value": object.state.metadata.generation},
-        {"op": "replace", "path": "/spec", "value": spec},
-    ]);
-    let namespace = format!("--namespace={}", object.namespace());
-    let kind = format!("{}.{GROUP}", crate::POD_DELAYS_PLURAL);
-    let args = [
-        "patch",
-        &kind,
-        object.name(),
-        &namespace,
-        "--type=json",
-        "--patch-file=/dev/stdin",
-    ];
-    kubectl.run(&args, Some(patch.to_string()))?;
-    Ok(())
 }
 
 /// Returns the pods that cannot be delayed, except those without an address, which send no packets

@@ -5,9 +5,10 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use super::pod_adapter::PodTestbedAdapter;
-use super::pod_selection::{PodSelection, region, undelayable};
+use super::pod_delays_objects::PodDelaysObject;
+use super::pod_selection::{PodSelection, undelayable};
 use super::target_ports::missed_services;
-use super::{host, identity, inventory};
+use super::{host, inventory, pod_identity};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
@@ -18,6 +19,7 @@ use longhaul_testbed::port::{
     CleanupOutcome, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
     TestbedSelection, UnresolvedDelays,
 };
+use longhaul_testbed::refresh::RefreshOutcome;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 impl PodSelection {
@@ -44,13 +46,9 @@ impl PodSelection {
 
     fn connect_pods(&self, selected: SelectedPods) -> Result<ConnectedTestbed, TestbedError> {
         let (inventory, shell) = self.hosts(&selected)?;
-        connect_target(
-            identity("--kube --pods …", "pod"),
-            &inventory,
-            shell,
-            false,
-            |hosts| Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts)),
-        )
+        connect_target(pod_identity(), &inventory, shell, false, |hosts| {
+            Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts))
+        })
     }
 }
 
@@ -90,10 +88,7 @@ impl TestbedSelection for PodSelection {
         stay: Duration,
     ) -> Result<Option<OperationReport>, TestbedError> {
         let object = self.object(delays, DelayExpiry::Until(SystemTime::now() + stay))?;
-        let selected = self.kubectl.select_pods(&self.choice(true), false)?;
-        for (pod, _) in &selected.pods {
-            region(pod, delays.table.matrix().names(), &delays.place)?;
-        }
+        let selected = self.check_regions(delays)?;
         let has_agents = !selected.pods.is_empty();
         for (_, error) in selected.obstacles {
             if matches!(error, PodError::NoRegion { .. })
@@ -103,7 +98,9 @@ impl TestbedSelection for PodSelection {
             }
         }
         self.check_namespaces()?;
-        let (object, selected) = self.wait_for_agents(&self.write(object)?)?;
+        let (object, earlier) = self.place(object)?;
+        self.replace(&object, earlier.as_ref())?;
+        let (object, selected) = self.wait_for_agents(&PodDelaysObject::new(object))?;
         let mut lines = object.lines();
         let mut is_success = object.problems().is_empty();
         for (_, error) in undelayable(&selected.obstacles) {
@@ -123,6 +120,14 @@ impl TestbedSelection for PodSelection {
             ));
         }
         Ok(Some(OperationReport { lines, is_success }))
+    }
+
+    fn refresh_declared(
+        &self,
+        delays: &UnresolvedDelays,
+        stay: Duration,
+    ) -> Result<Option<RefreshOutcome>, TestbedError> {
+        self.refresh(delays, stay).map(Some)
     }
 
     fn objects(

@@ -1,7 +1,10 @@
 //! A connected testbed, and the operations that are common to all kinds.
 
 mod detached_replay;
+mod fitting;
+mod leases;
 mod members;
+mod refresh;
 mod replacement;
 mod timed_change;
 
@@ -9,23 +12,25 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
+pub use self::leases::keep_for;
 pub use self::timed_change::{ChangeEnd, ChangeRequest};
-use super::delay_monitor::{DelayMonitor, has_delays};
-use super::rule_edit::{RuleEditOutcome, replace_base};
+use super::delay_monitor::DelayMonitor;
 use super::{
-    AdapterStatus, DelayGap, DelayHolder, GapSummary, MonitorEvent, OperationReport,
-    TestbedAdapter, TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
+    AdapterStatus, DelayHolder, GapSummary, MonitorEvent, OperationReport, TestbedAdapter,
+    TestbedConnector, TestbedIdentity, UnresolvedDelays,
 };
 use crate::effective_tcp::EffectiveTcpSettings;
 use crate::lateness::{LatenessLedger, LatenessReport};
 use crate::link_counters::SharedLinks;
-use crate::port::unreachable_nodes::agentless_note;
-use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError, WaitForEndFn};
+use crate::membership::has_delays;
+use crate::phrases::agentless_note;
+use crate::transaction::{AgentStore, BaseChange, RuleEdit, RuleEditOutcome, commit};
+use crate::{Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::awake::{self, AwakeGuard};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
+use longhaul_network::intended::{NameScope, Regions, RuleChange, Rules};
 use longhaul_shaping::{PacketSelector, Row};
 
 /// Minimum interval between checks that the applied delays are still in place.
@@ -111,29 +116,9 @@ impl ConnectedTestbed {
             .collect()
     }
 
-    /// Converts a delay table between regions or services into a table between the nodes, in any
-    /// order.
-    pub fn spread(
-        &self,
-        table: IntendedNetwork,
-        source: &str,
-    ) -> Result<IntendedNetwork, TestbedError> {
-        let table = match self.shared_links() {
-            Some(_) => table.for_lab(),
-            None => table.unshared(),
-        };
-        self.adapter.fit(table, source)
-    }
-
     /// Returns the links that the testbed's paths can share, if it supports that.
     pub fn shared_links(&self) -> Option<SharedLinks> {
         self.adapter.shared_links()
-    }
-
-    /// Returns the names under which the testbed's nodes appear in a file, given the file's node
-    /// names `in_file`.
-    pub fn aliases(&self, in_file: &[NodeName]) -> Vec<NodeName> {
-        self.adapter.aliases(in_file, self.names())
     }
 
     /// Returns, for each node, selectors for the incoming packets that are never impaired.
@@ -171,32 +156,6 @@ impl ConnectedTestbed {
         let mut notes = self.adapter.notes(rows);
         notes.extend(agentless_note(far_ends.len()));
         notes
-    }
-
-    /// Converts a delay table read from a file into a table between the testbed's nodes, in node
-    /// order.
-    pub fn fit(
-        &self,
-        table: IntendedNetwork,
-        source: &str,
-    ) -> Result<IntendedNetwork, TestbedError> {
-        let spread = self.spread(table, source)?;
-        let names = self.aliases(spread.matrix().names());
-        let ordered = in_order(&names, &self.to_string(), spread, source).map_err(|error| {
-            match self.adapter.advice_on_mismatch() {
-                Some(advice) => mismatch(format!("{advice}: {error}")),
-                None => error,
-            }
-        })?;
-        let mut far_ends = self.without_agents();
-        far_ends.retain(|node| Some(*node) != self.testbed.machine());
-        let ordered = match far_ends.as_slice() {
-            [] => ordered,
-            ends => ordered
-                .with_far_ends(ends)
-                .map_err(|error| mismatch(format!("{source}: {error}")))?,
-        };
-        Ok(ordered.protecting(self.protected()))
     }
 
     /// Returns the nodes' TCP settings, if the testbed controls them.
@@ -354,8 +313,8 @@ impl ConnectedTestbed {
             let base = self
                 .fit(delays.table.clone(), &delays.place)?
                 .to_rows(self.nodes());
-            let scope = self.scope();
-            return replace_base(&mut *self.testbed, &scope, &base);
+            let edit = RuleEdit::of_base(&self.identity, self.scope(), BaseChange::Replace(&base));
+            return commit(&mut AgentStore::new(&mut *self.testbed), &edit).map(drop);
         }
         self.adapter.follow(delays)
     }
@@ -397,6 +356,7 @@ impl ConnectedTestbed {
 
     fn check(&mut self) -> Result<Vec<MonitorEvent>, TestbedError> {
         let started = Instant::now();
+        let asked_at = SystemTime::now();
         let statuses = self.testbed.statuses()?;
         self.lateness.observe(self.testbed.nodes(), &statuses);
         self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
@@ -408,9 +368,8 @@ impl ConnectedTestbed {
             }
             running.insert(&node.name);
             let status = status.as_ref().map_err(String::as_str);
-            if let Some(cause) = self.monitor.observe(&node.name, status) {
-                events.push(MonitorEvent::Gap(DelayGap::now(node.name.clone(), cause)));
-            }
+            let gap = self.monitor.observe(&node.name, status, asked_at);
+            events.extend(gap.map(MonitorEvent::Gap));
         }
         self.monitor.retain(&running);
         Ok(events)
@@ -453,39 +412,4 @@ impl fmt::Display for ConnectedTestbed {
 /// Formats a count as `1 update` or `12 updates`.
 pub fn writes(count: usize) -> String {
     format!("{count} {}", if count == 1 { "update" } else { "updates" })
-}
-
-/// Makes every agent keep its delays for `stay` after the connection closes.
-pub fn keep_for(
-    testbed: &mut dyn Testbed,
-    identity: &TestbedIdentity,
-    stay: Duration,
-) -> Result<OperationReport, TestbedError> {
-    match testbed.keep_for(stay) {
-        Err(OperationError::Nodes(failures)) if !failures.is_empty() => {
-            let NodeFailure { node, message, .. } = &failures[0];
-            let message = format!(
-                "{} `{node}` cannot keep its delays after this command exits: {message}; the \
-                 other nodes keep theirs until --for expires",
-                identity.noun
-            );
-            return Err(TestbedError::new(ErrorKind::Node, message));
-        }
-        kept => kept?,
-    }
-    // An earlier command may have given a later end.
-    let statuses = if testbed.member_hosts().is_some() {
-        testbed.statuses()?
-    } else {
-        Vec::new()
-    };
-    let end = members::network_ends(&statuses)
-        .into_values()
-        .max()
-        .unwrap_or_else(|| SystemTime::now() + stay);
-    let until = humantime::format_rfc3339_seconds(end);
-    Ok(OperationReport::success(format!(
-        "{identity} keeps its delays at least until {until}, or until `longhaul clear {}`",
-        identity.option
-    )))
 }

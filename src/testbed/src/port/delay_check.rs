@@ -1,7 +1,8 @@
 //! Checks held delays at chosen moments, for a command that must not disturb its nodes by polling.
 
 use super::ConnectedTestbed;
-use super::delay_monitor::{CLEARED, has_delays};
+use super::delay_monitor::CLEARED;
+use crate::membership::has_delays;
 use crate::{ErrorKind, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_shaping::{BackendChoice, Row};

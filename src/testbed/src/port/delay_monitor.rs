@@ -8,6 +8,7 @@ use std::fmt;
 use std::time::SystemTime;
 
 use crate::NodeEvent;
+use crate::membership::has_delays;
 use crate::reconcile::Drift;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
@@ -20,7 +21,7 @@ pub const CLEARED: &str = "has lost its delays: another command has cleared them
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct DelayGap {
     pub node: NodeName,
-    /// The time at which the gap was detected.
+    /// The start of the gap, or else the last time at which the node was seen with its delays.
     pub at: SystemTime,
     /// The cause, phrased to follow the node's name in a sentence.
     pub cause: String,
@@ -66,16 +67,26 @@ struct NodeHealth {
     /// and that has been reported.
     is_failing: bool,
     is_reachable: bool,
+    /// The time of the last request that the node has answered.
+    answered_at: SystemTime,
 }
 
 impl DelayMonitor {
-    /// Records the status of a node. Returns the cause if a gap has begun since the previous call:
-    /// the node has lost its delays, differs from them, or has become unreachable.
+    /// Records the status that a node was `asked_at` a time. Returns a gap if one has begun since the
+    /// previous call: the node has lost its delays, differs from them, or has become unreachable.
+    ///
+    /// The gap is dated from the last answer, as a silent node is noticed only after a timeout.
     pub(super) fn observe(
         &mut self,
         node: &NodeName,
         status: Result<&NodeStatus, &str>,
-    ) -> Option<String> {
+        asked_at: SystemTime,
+    ) -> Option<DelayGap> {
+        let gap = |at, cause| DelayGap {
+            node: node.clone(),
+            at,
+            cause,
+        };
         let last_restart = status.ok().and_then(|status| status.restarts.last());
         let problem = match status {
             Err(why) => Some(format!("is unreachable: {why}; the other nodes continue")),
@@ -91,21 +102,25 @@ impl DelayMonitor {
                     last_restart: last_restart.cloned(),
                     is_failing: problem.is_some(),
                     is_reachable: true,
+                    answered_at: asked_at,
                 };
                 self.nodes.insert(node.clone(), state);
-                return problem;
+                return problem.map(|cause| gap(asked_at, cause));
             }
             return None;
         };
         let restart = last_restart
             .filter(|last| state.last_restart.as_ref() != Some(*last))
             .map(|why| format!("had no delays while its agent restarted: {why}"));
+        let since = state.answered_at;
         if status.is_ok() {
             state.last_restart = last_restart.cloned();
+            state.answered_at = asked_at;
         }
         state.is_reachable = status.is_ok();
         let was_failing = std::mem::replace(&mut state.is_failing, problem.is_some());
-        restart.or(problem).filter(|_| !was_failing)
+        let cause = restart.or(problem).filter(|_| !was_failing)?;
+        Some(gap(since, cause))
     }
 
     /// Discards the state of all nodes except `nodes`, as the containers of the others have exited.
@@ -121,10 +136,6 @@ impl DelayMonitor {
     pub(super) fn all_fail(&self) -> bool {
         !self.nodes.is_empty() && self.nodes.values().all(|state| state.is_failing)
     }
-}
-
-pub(super) const fn has_delays(status: &NodeStatus) -> bool {
-    status.backend.is_some() || status.replay.is_some()
 }
 
 /// Restores the delays of restarted containers, and reports the time without them as a gap.
@@ -212,7 +223,8 @@ mod tests {
             (Ok(&delayed(&[])), None),
             (Err("no route"), Some("is unreachable: no route")),
         ] {
-            let cause = monitor.observe(&node, status);
+            let gap = monitor.observe(&node, status, SystemTime::UNIX_EPOCH);
+            let cause = gap.map(|gap| gap.cause);
             assert_eq!(cause.is_some(), expected.is_some(), "{status:?}: {cause:?}");
             assert!(
                 cause
@@ -221,5 +233,19 @@ mod tests {
             );
         }
         assert!(monitor.all_fail());
+    }
+
+    #[test]
+    fn gap_is_dated_from_the_last_answer() {
+        let node = NodeName::numbered(1);
+        let at = |seconds| SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+        let mut monitor = DelayMonitor::default();
+        for seconds in [1, 2] {
+            assert_eq!(monitor.observe(&node, Ok(&delayed(&[])), at(seconds)), None);
+        }
+
+        let gap = monitor.observe(&node, Err("timeout"), at(27));
+
+        assert_eq!(gap.map(|gap| gap.at), Some(at(2)));
     }
 }

@@ -10,8 +10,9 @@
 //! 4. `clear` and `panic` remove everything that affects the nodes, or list what remains.
 //! 5. A path that is meant to lose everything, and does, passes.
 //! 6. Only the network namespace that has the node's addresses is changed.
-//! 7. `set`, `partition` and `reject` hold through timelines and restarts, in any order.
+//! 7. `set`, `partition` and `reject` hold through timelines, refreshes and restarts, in any order.
 
+mod connect_purpose;
 mod connected_testbed;
 mod delay_check;
 mod delay_monitor;
@@ -22,9 +23,7 @@ pub mod program_launcher;
 mod proof;
 mod rejection;
 mod replay_store;
-pub(crate) mod rule_edit;
 pub mod testbed_lock;
-pub mod unreachable_nodes;
 
 use std::fmt;
 use std::sync::Arc;
@@ -32,6 +31,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
+pub use self::connect_purpose::ConnectPurpose;
 pub use self::connected_testbed::{
     ChangeEnd, ChangeRequest, ConnectedTestbed, NodeListing, keep_for, writes,
 };
@@ -46,16 +46,18 @@ pub use self::program_launcher::{FixedNodesAdapter, LaunchCommand, ProgramLaunch
 pub use self::proof::{CutState, PartitionCheck, PathCutCheck, prove_cut};
 pub use self::rejection::RejectOutcome;
 pub use self::replay_store::{ReplayStorage, ReplayStore};
-pub use self::rule_edit::{RuleEdit, RuleEditOutcome, change_rules};
 pub use self::testbed_lock::{
     HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
 };
 pub use self::testbed_lock::{LockOwnerSettings, lock_file_name};
+pub use crate::transaction::RuleEditOutcome;
 pub use longhaul_agent::hold_request::DelayHolder;
 
 use crate::effective_tcp::EffectiveTcpSettings;
 use crate::evidence::TrafficEvidence;
 use crate::link_counters::SharedLinks;
+use crate::refresh::RefreshOutcome;
+use crate::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::topology::{Node, NodeName};
@@ -99,7 +101,11 @@ pub trait TestbedSelection {
 
     /// Leaves out new nodes, which a file with the nodes `in_file` does not cover, and returns
     /// their names.
-    fn leave_out_new_nodes(&mut self, _in_file: &[NodeName]) -> Result<Vec<String>, TestbedError> {
+    fn leave_out_new_nodes(
+        &mut self,
+        _in_file: &[NodeName],
+        _purpose: ConnectPurpose,
+    ) -> Result<Vec<String>, TestbedError> {
         Ok(Vec::new())
     }
 
@@ -115,6 +121,15 @@ pub trait TestbedSelection {
         _delays: &UnresolvedDelays,
         _stay: Duration,
     ) -> Result<Option<OperationReport>, TestbedError> {
+        Ok(None)
+    }
+
+    /// Like [`declare`](Self::declare), but replaces only the matrix.
+    fn refresh_declared(
+        &self,
+        _delays: &UnresolvedDelays,
+        _stay: Duration,
+    ) -> Result<Option<RefreshOutcome>, TestbedError> {
         Ok(None)
     }
 
@@ -265,8 +280,22 @@ pub trait TestbedAdapter: Send {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let edit = RuleEdit::new(change, regions, self.scope(testbed.nodes()));
-        change_rules(testbed, identity, &edit)
+        let edit = RuleEdit::of_rules(identity, self.scope(testbed.nodes()), change, regions);
+        commit(&mut AgentStore::new(testbed), &edit)
+    }
+
+    /// Replaces the matrix beneath the rules, and leaves it in place for its time. `matrix` is the
+    /// result of matching `delays` to the nodes.
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        commit(&mut AgentStore::new(testbed), &edit)
     }
 
     /// Keeps the current delays for `stay` after this command exits. `delays` is `None` for a
@@ -336,18 +365,6 @@ pub trait TestbedAdapter: Send {
 
     /// Stops tracking which nodes match the selection. Called before the delays are cleared.
     fn release(&mut self) {}
-}
-
-/// The purpose of a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectPurpose {
-    /// Apply delays. Nodes that cannot be delayed cause an error.
-    Apply,
-    /// Read or clear delays. Nodes that cannot be delayed are listed by
-    /// [`TestbedAdapter::survey`].
-    Inspect,
-    /// Change the rules, and probe the result. The holder of the delays may do both on request.
-    Change,
 }
 
 /// The terms used for a testbed in messages and JSON.

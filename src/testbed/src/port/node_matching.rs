@@ -71,6 +71,34 @@ pub fn in_order(
     intended.in_order(&order).map_err(mismatch)
 }
 
+/// Removes the entries of a matrix that are not among `names`, provided that it has all of those.
+pub(super) fn without_spare_nodes(
+    names: &[NodeName],
+    intended: IntendedNetwork,
+    source: &str,
+) -> Result<IntendedNetwork, TestbedError> {
+    let entries = intended.matrix().names();
+    let find = |name| entries.iter().position(|entry| entry == name);
+    if entries.len() <= names.len()
+        || is_positional(entries) && !names.iter().all(|name| find(name).is_some())
+    {
+        return Ok(intended);
+    }
+
+    let order = names.iter().map(|name| {
+        find(name).ok_or_else(|| {
+            mismatch(format!(
+                "{source} does not list the node `{name}`; use the same node names in both"
+            ))
+        })
+    });
+    let order = order.collect::<Result<Vec<_>, _>>()?;
+    for spare in entries.iter().filter(|entry| !names.contains(entry)) {
+        tracing::debug!("leaving out `{spare}` of {source}, as the testbed has no such node");
+    }
+    intended.in_order(&order).map_err(mismatch)
+}
+
 /// Expands a delay table between regions or services into one between the testbed's nodes
 /// (`lookup_nodes`). A table that already covers exactly these nodes, by name or position, is
 /// returned unchanged.

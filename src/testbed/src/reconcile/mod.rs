@@ -5,20 +5,18 @@
 //! [`HeldDelays::repairs`], and each change of the rules starts from the same desired state.
 
 mod held_delays;
-#[cfg(test)]
-mod simulation;
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::held_delays::{HeldDelays, Repair};
 use crate::membership::{
     MemberRole, Membership, has_network, is_replaying, left_behind, network_members,
 };
-use crate::port::unreachable_nodes::keep_other_paths;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{Expiry, NameScope, RuleError, Rules};
-use longhaul_shaping::Row;
+use longhaul_shaping::{PacketSelector, Row, RowPath};
 
 /// The way in which a node differs from its desired state. The text follows "the node has".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,11 +27,11 @@ pub enum Drift {
         "an earlier network, which `{0}` has left; apply the delays to all, or clear this host"
     )]
     EarlierNetwork(NodeName),
-    #[error("missed a change that its peers have; the next `set`, `partition` or `heal` adds it")]
+    #[error("missed a change that its peers have; `apply --refresh` or the next change adds it")]
     MissedChange,
     #[error("other rules than its peers list; repeat the last changes, or `clear` the hosts")]
     OtherRules,
-    #[error("outdated addresses of `{0}`; the next `set`, `partition` or `heal` updates them")]
+    #[error("outdated addresses of `{0}`; `apply --refresh` or the next change updates them")]
     OldAddress(NodeName),
     #[error("no delays on {0}, which now leads to a peer")]
     NewRoute(String),
@@ -42,7 +40,7 @@ pub enum Drift {
 /// The nodes of a testbed that have answered.
 pub struct Observation {
     /// All nodes that the command names, with their current addresses.
-    scope: NameScope,
+    pub(crate) scope: NameScope,
     pub(crate) nodes: Vec<ObservedNode>,
     now: Expiry,
 }
@@ -67,10 +65,11 @@ impl ObservedNode {
     }
 
     /// Returns the `named` nodes, followed by the other members that this one knows.
-    pub(crate) fn scope(&self, named: &NameScope) -> NameScope {
-        self.membership
-            .as_ref()
-            .map_or_else(|| named.clone(), |known| known.extend(named))
+    pub(crate) fn scope<'a>(&self, named: &'a NameScope) -> Cow<'a, NameScope> {
+        match &self.membership {
+            Some(known) => Cow::Owned(known.extend(named)),
+            None => Cow::Borrowed(named),
+        }
     }
 
     /// Returns the node's row with the addresses that `nodes` have now.
@@ -82,15 +81,27 @@ impl ObservedNode {
     }
 
     /// Returns the row that the node should have under `rules`.
-    pub(crate) fn desired_row(&self, rules: &Rules, named: &NameScope) -> Row {
+    fn desired_row(&self, rules: &Rules, named: &NameScope) -> Row {
         let scope = self.scope(named);
         let base = self.readdressed(&scope.nodes);
         let mut row = rules.row(&scope, self.node, &base);
-        keep_other_paths(&mut row, &base, &scope.nodes);
-        if is_replaying(&self.status) {
-            row.rules = Some(rules.for_replay(&scope, self.node).into());
-        }
+        self.complete(&mut row, rules, &scope, &base);
         row
+    }
+
+    /// Prepares the `row` that `rules` have made of `base` for this node's agent.
+    pub(crate) fn complete(&self, row: &mut Row, rules: &Rules, scope: &NameScope, base: &Row) {
+        // A node that is down may have no known address.
+        row.paths.retain(|path| !path.selectors.is_empty());
+        keep_other_paths(row, base, &scope.nodes);
+        self.continue_replay(row, rules, scope);
+    }
+
+    /// Makes the agent apply `rules` to the steps of its replay, if it has one.
+    pub(crate) fn continue_replay(&self, row: &mut Row, rules: &Rules, scope: &NameScope) {
+        if is_replaying(&self.status) {
+            row.rules = Some(rules.for_replay(scope, self.node).into());
+        }
     }
 }
 
@@ -116,15 +127,54 @@ impl Observation {
         &self.scope.nodes[observed.node].name
     }
 
-    /// Returns a node's rules with the changes that named it, but only reached its peers.
+    /// Returns the rules that a node should have: its own, and those that its peers keep for it.
     pub(crate) fn desired_rules(&self, observed: &ObservedNode) -> Rules {
-        let peers = self
-            .nodes
-            .iter()
-            .filter(|peer| observed.knows(self.name(peer)));
-        observed
-            .rules
-            .caught_up(self.name(observed), peers.map(|peer| &peer.rules))
+        let mut rules = self.caught_up(observed);
+        for peer in self.peers(observed) {
+            if rules.awaits(self.name(peer)) && has_network(&peer.status) {
+                rules.adopt_pair(self.name(peer), &self.caught_up(peer));
+            }
+        }
+        rules
+    }
+
+    /// Returns a node's rules with the changes that named it, but only reached its peers.
+    fn caught_up(&self, observed: &ObservedNode) -> Rules {
+        let copies = self.peers(observed).map(|peer| &peer.rules);
+        observed.rules.caught_up(self.name(observed), copies)
+    }
+
+    fn peers(&self, observed: &ObservedNode) -> impl Iterator<Item = &ObservedNode> {
+        let nodes = self.nodes.iter();
+        nodes.filter(|peer| observed.knows(self.name(peer)))
+    }
+
+    /// Returns the peers that have other addresses than those which a node delays.
+    fn moved_peers(&self, observed: &ObservedNode) -> impl Iterator<Item = &Node> {
+        let known = observed.membership.iter();
+        known.flat_map(move |known| {
+            self.scope.nodes.iter().filter(move |peer| {
+                known
+                    .find(&peer.name)
+                    .is_some_and(|member| !has_same_addresses(&member.node, peer))
+                    && observed.readdressed(std::slice::from_ref(peer)).paths
+                        != observed.status.row.paths
+            })
+        })
+    }
+
+    /// Returns the nodes that have addresses which no peer delays yet.
+    pub(crate) fn newly_moved(&self) -> BTreeSet<NodeName> {
+        let is_known = |node: &Node| {
+            let copies = self.nodes.iter().filter_map(|it| it.membership.as_ref());
+            let mut members = copies.filter_map(|known| known.find(&node.name));
+            members.any(|member| has_same_addresses(&member.node, node))
+        };
+        let moved = self.nodes.iter().flat_map(|it| self.moved_peers(it));
+        moved
+            .filter(|node| !is_known(node))
+            .map(|node| node.name.clone())
+            .collect()
     }
 
     /// Returns the nodes that differ from their desired state. `expects_network` is true if a
@@ -207,14 +257,7 @@ impl Observation {
             return Some(Drift::MissedChange);
         }
 
-        let known = observed.membership.as_ref()?;
-        let moved = self.scope.nodes.iter().find(|peer| {
-            known
-                .find(&peer.name)
-                .is_some_and(|member| !has_same_addresses(&member.node, peer))
-                && observed.readdressed(std::slice::from_ref(peer)).paths
-                    != observed.status.row.paths
-        })?;
+        let moved = self.moved_peers(observed).next()?;
         Some(Drift::OldAddress(moved.name.clone()))
     }
 
@@ -230,7 +273,31 @@ impl Observation {
     }
 }
 
+/// Makes `row` keep its paths to addresses that none of `nodes` has, such as those of a host that
+/// is down. Rules cannot select them, so they would otherwise fall back to the base.
+fn keep_other_paths(row: &mut Row, before: &Row, nodes: &[Node]) {
+    let known: BTreeSet<_> = nodes.iter().flat_map(Node::prefixes).collect();
+    let is_other = |path: &RowPath| {
+        path.selectors
+            .iter()
+            .all(|PacketSelector { prefix, .. }| !known.contains(prefix))
+    };
+    let kept: Vec<&RowPath> = before.paths.iter().filter(|path| is_other(path)).collect();
+    if row
+        .paths
+        .iter()
+        .filter(|path| is_other(path))
+        .eq(kept.iter().copied())
+    {
+        return;
+    }
+    row.paths.retain(|path| !is_other(path));
+    row.paths.extend(kept.into_iter().cloned());
+    row.applied
+        .get_or_insert_with(|| Box::new(before.as_applied().clone()));
+}
+
 fn has_same_addresses(a: &Node, b: &Node) -> bool {
-    let [a, b] = [a, b].map(|node| std::collections::BTreeSet::from_iter(node.prefixes()));
+    let [a, b] = [a, b].map(|node| BTreeSet::from_iter(node.prefixes()));
     a == b
 }

@@ -8,8 +8,8 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{ComparisonBasis, NodeClocks, ProbeReport, overtaken};
 use longhaul_testbed::MeasurementData;
+use longhaul_testbed::phrases::agentless_note;
 use longhaul_testbed::phrases::pluralize;
-use longhaul_testbed::port::unreachable_nodes::agentless_note;
 
 /// Threshold for a probe's send delay behind schedule, beyond which the machine counts as
 /// overloaded.

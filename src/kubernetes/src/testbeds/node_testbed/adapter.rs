@@ -7,8 +7,7 @@ use std::time::{Duration, SystemTime};
 use super::node_lookup::NodeLookup;
 use super::{NodeSelection, hosts};
 use crate::DELAYS_KIND;
-use crate::kubectl::{TESTBED, TestbedNode, node_name};
-use crate::node_delays::repels_agents;
+use crate::kubectl::{TESTBED, TestbedNode};
 use crate::testbeds::exempt_services::vital;
 use crate::testbeds::node_delays_client::{self, NodeDelaysClient, row_specs};
 use crate::testbeds::node_timeline_store::NodeTimelineStore;
@@ -19,14 +18,13 @@ use crate::testbeds::{
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::topology::{self, NodeName};
 use longhaul_network::intended::{Regions, RuleChange};
-use longhaul_rescheduler::cluster::Node;
 use longhaul_sessions::HostTestbed;
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
-    AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEdit,
-    RuleEditOutcome, TestbedAdapter, TestbedIdentity, UnresolvedDelays, change_rules, mismatch,
-    wait_for_hold,
+    AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEditOutcome,
+    TestbedAdapter, TestbedIdentity, UnresolvedDelays, mismatch, wait_for_hold,
 };
+use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// The protocol version of the first agents that read `spec.timeline`.
@@ -41,6 +39,7 @@ pub(super) struct NodeTestbedAdapter {
     lookup: NodeLookup,
     /// A node whose agent cannot read timelines.
     outdated: Option<String>,
+    needs_earlier_form: bool,
 }
 
 impl NodeTestbedAdapter {
@@ -58,6 +57,7 @@ impl NodeTestbedAdapter {
             outdated: (0..nodes.len())
                 .find(|node| !hosts.speaks(*node, TIMELINES) && !hosts.is_lost(*node))
                 .map(|node| nodes[node].name.clone()),
+            needs_earlier_form: hosts.needs_earlier_form(),
             selection,
             nodes,
             new_nodes: NewNodeTracker::default(),
@@ -66,34 +66,10 @@ impl NodeTestbedAdapter {
     }
 
     fn objects(&self) -> NodeDelaysClient<'_> {
-        self.selection.objects_of(&self.nodes)
-    }
-
-    /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
-    /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
-    fn unconnected(&self, selection: &NodeSelection) -> Result<Vec<(Node, bool)>, TestbedError> {
-        let mut nodes = selection.matching()?;
-        nodes.retain(|node| {
-            self.nodes
-                .iter()
-                .all(|known| known.uid != node.metadata.uid.as_str())
-        });
-        if nodes.is_empty() {
-            return Ok(Vec::new());
+        NodeDelaysClient {
+            needs_earlier_form: self.needs_earlier_form,
+            ..self.selection.objects_of(&self.nodes)
         }
-        let agents = selection.kubectl.pods_of_set(TESTBED)?;
-        let objects = selection.kubectl.delays()?;
-        Ok(nodes
-            .into_iter()
-            .map(|node| {
-                let name = node.metadata.name.as_str();
-                let is_wanted = !selection.is_whole()
-                    || agents.iter().any(|pod| node_name(pod) == name)
-                    || objects.iter().any(|object| object.metadata.name == name);
-                let is_left_out = !is_wanted && repels_agents(&node, &[]);
-                (node, is_left_out)
-            })
-            .collect())
     }
 
     fn read_status(&self, selection: &NodeSelection) -> Result<AdapterStatus, TestbedError> {
@@ -124,18 +100,16 @@ impl NodeTestbedAdapter {
             }));
         }
 
-        for (node, is_left_out) in self.unconnected(selection)? {
+        for (node, is_left_out) in selection.unconnected(&self.nodes)? {
             let name = node.metadata.name.as_str();
             if is_left_out {
                 status.notes.push(format!(
                     "note: skipping node `{name}`, which has a taint and no agent"
                 ));
             } else {
-                let why = format!(
-                    "no delays applied: the node has no running agent; see: kubectl --namespace \
-                     {TESTBED} get pods --output wide"
-                );
-                status.absent.push((name.parse().map_err(mismatch)?, why));
+                status
+                    .absent
+                    .push((name.parse().map_err(mismatch)?, no_agent()));
             }
         }
         Ok(status)
@@ -145,7 +119,8 @@ impl NodeTestbedAdapter {
         let mut new_nodes = std::mem::take(&mut self.new_nodes);
         let events = new_nodes.report(is_final, || {
             let nodes = self
-                .unconnected(&self.selection)?
+                .selection
+                .unconnected(&self.nodes)?
                 .into_iter()
                 .filter(|(_, is_left_out)| !is_left_out);
             Ok(nodes
@@ -180,6 +155,13 @@ impl NodeTestbedAdapter {
         let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
         Some(format!("these ports of the nodes get no delay: {names}"))
     }
+}
+
+fn no_agent() -> String {
+    format!(
+        "no delays applied: the node has no running agent; see: kubectl --namespace {TESTBED} get \
+         pods --output wide"
+    )
 }
 
 impl TestbedAdapter for NodeTestbedAdapter {
@@ -273,19 +255,42 @@ impl TestbedAdapter for NodeTestbedAdapter {
         };
         let (change, notes) = with_target_ports(change, &mappings, &self.protected);
 
-        let mut edit = RuleEdit::new(&change, regions, self.scope(testbed.nodes()));
-        let mut outcome = if self.objects().declared()?.is_empty() {
-            change_rules(testbed, identity, &edit)?
+        let mut edit = RuleEdit::of_rules(identity, self.scope(testbed.nodes()), &change, regions);
+        let objects = self.objects();
+        let mut outcome = if objects.declared()?.is_empty() {
+            commit(&mut AgentStore::new(testbed), &edit)?
         } else {
-            let unconnected = self
-                .unconnected(&self.selection)?
-                .into_iter()
-                .map(|(node, _)| node);
-            self.objects()
-                .include(unconnected, &self.protected, &mut edit.scope)?;
-            self.objects().change(testbed, edit)?
+            let unconnected = self.selection.unconnected(&self.nodes)?.into_iter();
+            let unconnected = unconnected.map(|(node, _)| node);
+            let left_out = objects.adjust_scope(&mut edit.scope, unconnected, &self.protected)?;
+            let mut outcome = objects.commit(testbed, &edit)?;
+            if change.cuts() {
+                outcome.leaks.extend(left_out);
+            } else {
+                outcome.notes.extend(left_out);
+            }
+            outcome
         };
         outcome.notes.extend(notes);
+        Ok(outcome)
+    }
+
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let mut outcome = self.objects().commit(testbed, &edit)?;
+
+        for node in self.nodes.iter().filter(|node| node.pod.is_empty()) {
+            outcome
+                .missed
+                .insert(node.name.parse().map_err(mismatch)?, no_agent());
+        }
         Ok(outcome)
     }
 
@@ -299,6 +304,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
             selector: self.objects().selector.map(str::to_owned),
             nodes: self.nodes.clone(),
             ends: nodes.to_vec(),
+            needs_earlier_form: self.needs_earlier_form,
         };
         Ok(
             match store.obstacle(&timelines(), self.outdated.as_deref())? {

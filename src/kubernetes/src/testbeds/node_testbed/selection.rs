@@ -1,6 +1,6 @@
 //! Connects to the selected nodes of a cluster, and declares or clears their delays.
 
-use super::super::node_delays_client::row_specs;
+use super::super::node_delays_client::{NodeDelaysClient, row_specs};
 use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
@@ -8,6 +8,7 @@ use crate::DELAYS_KIND;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_rescheduler::moves;
+use longhaul_sessions::needs_earlier_form;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
@@ -37,19 +38,25 @@ impl TestbedSelection for NodeSelection {
         expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
         let nodes = self.nodes(ConnectPurpose::Apply)?;
-        let testbed = self.connect_nodes(nodes.clone())?;
+        let mut testbed = self.connect_nodes(nodes.clone())?;
+        let client = NodeDelaysClient {
+            needs_earlier_form: needs_earlier_form(testbed.testbed()),
+            ..self.objects_of(&nodes)
+        };
         let intended = testbed.fit(delays.table.clone(), &delays.place)?;
         let rows = intended
             .to_rows(testbed.nodes())
             .into_iter()
             .zip(delays.backends.choices(&testbed.scope(), &intended)?);
-        Ok(self
-            .objects_of(&nodes)
-            .list(row_specs(testbed.nodes(), rows), expiry))
+        Ok(client.list(row_specs(testbed.nodes(), rows), expiry))
     }
 
-    fn leave_out_new_nodes(&mut self, in_file: &[NodeName]) -> Result<Vec<String>, TestbedError> {
-        self.left_out = self.new_nodes(in_file)?;
+    fn leave_out_new_nodes(
+        &mut self,
+        in_file: &[NodeName],
+        purpose: ConnectPurpose,
+    ) -> Result<Vec<String>, TestbedError> {
+        self.left_out = self.new_nodes(in_file, purpose)?;
         Ok(self.left_out.iter().cloned().collect())
     }
 

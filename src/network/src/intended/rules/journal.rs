@@ -29,6 +29,9 @@ pub(super) struct Journal {
     /// delays and rules of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kept_until: Option<Expiry>,
+    /// The peers that have been away since the holder's rules were restored from the others.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) awaited: BTreeSet<NodeName>,
 }
 
 /// The rules after a change up to which the holder has missed nothing. The journal keeps all later
@@ -67,9 +70,22 @@ pub(super) enum Operation {
 }
 
 impl Journal {
+    const fn new(holder: NodeName) -> Self {
+        Self {
+            holder,
+            last_change: 0,
+            entries: Vec::new(),
+            unhealed: BTreeSet::new(),
+            checkpoint: None,
+            kept_until: None,
+            awaited: BTreeSet::new(),
+        }
+    }
+
     pub(super) fn rename(&mut self, renamed: impl Fn(&NodeName) -> NodeName) {
         self.holder = renamed(&self.holder);
         self.unhealed = self.unhealed.iter().map(&renamed).collect();
+        self.awaited = self.awaited.iter().map(&renamed).collect();
         for entry in &mut self.entries {
             entry.recipients = entry.recipients.iter().map(&renamed).collect();
         }
@@ -167,10 +183,10 @@ impl Rules {
         };
         let checkpoint = (!are_all_present).then(|| self.next_checkpoint(holder, present, number));
         let settled = checkpoint.as_ref().map_or(u64::MAX, |saved| saved.change);
-        let (mut entries, mut unhealed) = self
+        let (mut entries, mut unhealed, awaited) = self
             .journal
             .take()
-            .map(|journal| (journal.entries, journal.unhealed))
+            .map(|journal| (journal.entries, journal.unhealed, journal.awaited))
             .unwrap_or_default();
         unhealed.retain(|name| !present.contains_key(name));
         for entry in entries.iter_mut().rev().skip(RECENT_ENTRIES) {
@@ -191,7 +207,28 @@ impl Rules {
             entries,
             checkpoint,
             kept_until,
+            awaited,
         });
+    }
+
+    /// Makes this the copy of `holder`, which has yet to compare it with those of the `awaited`.
+    pub(super) fn hand_journal_to(&mut self, holder: &NodeName, awaited: &BTreeSet<NodeName>) {
+        if self.journal.is_none() && awaited.is_empty() {
+            return;
+        }
+        let journal = self
+            .journal
+            .get_or_insert_with(|| Journal::new(holder.clone()));
+        journal.holder.clone_from(holder);
+        journal.unhealed.remove(holder);
+        journal.awaited.clone_from(awaited);
+    }
+
+    /// Moves the checkpoint to the current rules, as the entries do not lead to them.
+    pub(super) fn settle_journal(&mut self) {
+        if let Some(journal) = &mut self.journal {
+            journal.checkpoint = None;
+        }
     }
 
     fn kept_until(&self) -> Option<Expiry> {
@@ -365,14 +402,8 @@ impl Rules {
     /// Adds missed entries, and repeats all changes since the checkpoint in their order.
     fn insert_entries<'a>(&mut self, holder: &NodeName, missed: impl Iterator<Item = &'a Entry>) {
         let mut checkpoint = self.checkpoint_or_current();
-        let mut journal = self.journal.take().unwrap_or_else(|| Journal {
-            holder: holder.clone(),
-            last_change: 0,
-            unhealed: BTreeSet::new(),
-            entries: Vec::new(),
-            checkpoint: None,
-            kept_until: None,
-        });
+        let journal = self.journal.take();
+        let mut journal = journal.unwrap_or_else(|| Journal::new(holder.clone()));
 
         // Rules that have ended must not return.
         checkpoint

@@ -23,6 +23,7 @@ mod partition;
 mod port_filter;
 mod profiles;
 mod rejection;
+mod restoration;
 mod serialization;
 mod setting;
 mod tags;
@@ -147,6 +148,21 @@ impl Rules {
         Self {
             regions: regions.collect(),
             ..Self::default()
+        }
+    }
+
+    /// Puts the rules on top of a new network, which lasts until `end`. `definitions` is the result
+    /// of [`for_file`](Self::for_file).
+    pub fn adopt_file(&mut self, definitions: &Self, end: Option<Expiry>) {
+        let before = self.clone();
+        self.regions.clone_from(&definitions.regions);
+        self.profiles.clone_from(&definitions.profiles);
+        self.is_standalone = false;
+        self.network_end = end;
+
+        // Version 0 stands for a network that no command has changed.
+        if *self != before && (self.version > 0 || end.is_some()) {
+            self.version += 1;
         }
     }
 

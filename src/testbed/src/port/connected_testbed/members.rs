@@ -105,7 +105,8 @@ impl ConnectedTestbed {
 }
 
 impl NodeListing {
-    /// Returns the times at which the applied networks end by themselves, with their nodes.
+    /// Returns the times at which the applied networks end by themselves, with their nodes. Nodes
+    /// that end together have the earliest of their ends.
     pub fn network_ends(&self) -> Vec<(SystemTime, Vec<NodeName>)> {
         let mut ends = Vec::from_iter(network_ends(&self.statuses));
         ends.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
@@ -118,7 +119,7 @@ impl NodeListing {
                     .map(|(node, _)| self.nodes[*node].name.clone())
                     .collect();
                 names.sort();
-                (group[0].1, names)
+                (group[group.len() - 1].1, names)
             })
             .collect()
     }

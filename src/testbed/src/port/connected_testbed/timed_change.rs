@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
-use crate::membership::has_network;
+use crate::membership::{has_delays, has_network};
 use crate::node_operations::failure_of;
 use crate::port::{RuleEditOutcome, this_command};
 use crate::real_delays::RealDelays;
@@ -139,7 +139,7 @@ impl ConnectedTestbed {
             }));
         }
         let known = || statuses.iter().flatten();
-        if known().any(super::has_delays) {
+        if known().any(has_delays) {
             let rules = Rules::newest(known().map(|status| &status.row)).unwrap_or_default();
             return Ok(rules.is_standalone() && known().all(|status| status.replay.is_none()));
         }

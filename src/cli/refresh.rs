@@ -1,0 +1,179 @@
+//! `longhaul apply --refresh`: one run of the periodic job that keeps a matrix in place.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::apply_and_clear::{ApplyArgs, delay_range, note_ignored, notes};
+use super::exit_codes::yes_or_no;
+use super::output_formatting::to_json;
+use longhaul_console::output;
+use longhaul_core::formats;
+use longhaul_core::message::{Message, Role};
+use longhaul_core::storage::run_memory::{MemoryError, RunMemory};
+use longhaul_testbed::port::{ConnectPurpose, writes};
+use longhaul_testbed::refresh::{RefreshHistory, RefreshOutcome};
+use longhaul_testbed::{ErrorKind, TestbedError};
+
+/// The time for which a run waits for the one before it, so that an older file cannot win.
+const OVERLAP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The state that one run leaves for the next.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct RefreshState {
+    #[serde(flatten)]
+    history: RefreshHistory,
+    /// The notes and warnings of the last run.
+    remarks: BTreeSet<String>,
+}
+
+/// A completed refresh.
+struct Refresh {
+    outcome: RefreshOutcome,
+    /// The file and its delays, as in `net.csv, 12 paths, 20–40 ms`.
+    source: String,
+    messages: Vec<Message>,
+}
+
+pub(super) fn run(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let memory = RunMemory::open("refresh", &args.target.key(), OVERLAP_TIMEOUT);
+    let memory = memory.inspect_err(warn_of_repetition).ok();
+    let mut state: RefreshState = memory.as_ref().map(RunMemory::read).unwrap_or_default();
+    // Cron mails all output, whereas a person needs the whole state.
+    let is_watched = io::stdout().is_terminal() || output::is_verbose();
+    if !is_watched {
+        output::skip_remarks(state.remarks.clone());
+    }
+
+    let code = match refresh(args) {
+        Ok(refresh) => {
+            let code = report(args, refresh, &mut state.history, is_watched, out)?;
+            state.remarks.clear();
+            Ok(code)
+        }
+        Err(error) if is_obstacle(&error) => {
+            let why = format!("{error:#}");
+            output::summarize(out, false, state.history.record_obstacle(&why, is_watched))?;
+            let document = json!({ "not_refreshed": why });
+            args.json
+                .beside_text()
+                .write(|| to_json(formats::APPLY, document))?;
+            Ok(ExitCode::from(1))
+        }
+        Err(error) => Err(error),
+    };
+
+    state.remarks.extend(output::remarks());
+    if let Some(Err(error)) = memory.map(|memory| memory.save(&state)) {
+        warn_of_repetition(&error);
+    }
+    code
+}
+
+fn warn_of_repetition(error: &MemoryError) {
+    let warning = format!("every run reports the lost nodes again, and none their return: {error}");
+    output::eprint([Message::warning(warning)]);
+}
+
+/// Returns `true` for a state of the testbed that is likely to pass, unlike an error in the input.
+fn is_obstacle(error: &anyhow::Error) -> bool {
+    let kind = error.downcast_ref().map(TestbedError::kind);
+    matches!(kind, Some(ErrorKind::Held | ErrorKind::NoNodes))
+}
+
+fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
+    let stay = args.stay.time();
+    let mut selection = args.target.select(&args.kube)?;
+    ensure!(
+        stay.is_some() || selection.keeps_delays(),
+        "--refresh needs the time for which the delays outlast this run; add it, as in --for 1h"
+    );
+    let delays = args.read_delays(&mut *selection, ConnectPurpose::Refresh)?;
+
+    if let Some(stay) = stay
+        && let Some(outcome) = selection.refresh_declared(&delays, stay)?
+    {
+        note_ignored(&delays.table, None);
+        return Ok(Refresh {
+            outcome,
+            source: delays.place,
+            messages: Vec::new(),
+        });
+    }
+
+    let mut testbed = args
+        .target
+        .connect_for(&*selection, ConnectPurpose::Refresh)?;
+    let intended = testbed.fit_with_spares(delays.table.clone(), &delays.place)?;
+    let outcome = testbed.refresh(&delays, &intended, stay)?;
+    note_ignored(&delays.table, Some(&testbed));
+    Ok(Refresh {
+        outcome,
+        source: format!("{}, {}", delays.place, delay_range(intended.matrix())),
+        messages: notes(&testbed, &intended),
+    })
+}
+
+/// Prints the news since the previous run, or the whole state if the command `is_watched`.
+fn report(
+    args: &ApplyArgs,
+    refresh: Refresh,
+    history: &mut RefreshHistory,
+    is_watched: bool,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let Refresh {
+        outcome,
+        source,
+        mut messages,
+    } = refresh;
+    let missed: BTreeMap<_, _> = outcome.missed().collect();
+    let until = outcome
+        .until
+        .map(|until| humantime::format_rfc3339_seconds(until).to_string());
+
+    messages.extend(outcome.notes.iter().map(Message::note));
+    if is_watched {
+        messages.push(Message::detail(writes(outcome.operations)));
+        messages.push(verdict(&outcome, &source, until.as_deref()));
+    } else {
+        messages.retain(|message| matches!(message.role, Role::Note | Role::Warning));
+    }
+    messages.extend(history.record(&outcome, is_watched));
+    output::summarize(out, missed.is_empty(), messages)?;
+
+    args.json.beside_text().write(|| {
+        let document = json!({
+            outcome.identity.kind: outcome.identity.name,
+            "operations": outcome.operations,
+            "changes": outcome.changes,
+            "not_served": missed,
+            "until": until,
+        });
+        to_json(formats::APPLY, document)
+    })?;
+    Ok(yes_or_no(missed.is_empty()))
+}
+
+fn verdict(outcome: &RefreshOutcome, source: &str, until: Option<&str>) -> Message {
+    let testbed = &outcome.identity;
+    let count = outcome.nodes.len();
+    let served = count - outcome.missed().count();
+    let end = until.map_or_else(String::new, |until| format!(", until {until}"));
+    Message::verdict(if served == count {
+        format!("refreshed {testbed}: {source}{end}")
+    } else if served == 0 {
+        format!("FAIL: no {} of {testbed} was refreshed", testbed.noun)
+    } else {
+        format!(
+            "FAIL: refreshed only {served} of {count} {}s of {testbed}: {source}{end}",
+            testbed.noun
+        )
+    })
+}

@@ -1,0 +1,178 @@
+//! [`NodeDelaysStore`]: the rows and rules in `NodeDelays` objects.
+//!
+//! Each object holds a copy of the rules: in its node's whole row, or beside its timeline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use serde_json::{Value, json};
+
+use super::delay_objects::{DelayObjects, name_of, write_all};
+use super::node_delays_client::receiver;
+use crate::delay_lifetime::set_end;
+use crate::{NodeDelaysSpec, UnvalidatedNodeDelays, ValidatedSpec};
+use longhaul_agent::earlier_form;
+use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_network::intended::Expiry;
+use longhaul_shaping::{Backend, BackendChoice, Row};
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::port::DelayExpiry;
+use longhaul_testbed::transaction::{
+    Absence, AbsentNodes, NetworkUpdate, RuleLayout, RuleStore, StoredNetwork, WriteReport,
+};
+
+pub struct NodeDelaysStore<'a> {
+    api: &'a mut dyn DelayObjects,
+    nodes: &'a [Node],
+    /// The object of each node as it was last read or written. One that does not exist yet has
+    /// neither a generation nor a spec.
+    objects: Vec<Value>,
+    needs_earlier_form: bool,
+}
+
+impl<'a> NodeDelaysStore<'a> {
+    /// `templates` has the object to create for each of the `nodes`, without a spec.
+    pub fn new(
+        api: &'a mut dyn DelayObjects,
+        nodes: &'a [Node],
+        templates: Vec<Value>,
+        needs_earlier_form: bool,
+    ) -> Self {
+        Self {
+            api,
+            nodes,
+            objects: templates,
+            needs_earlier_form,
+        }
+    }
+
+    /// Returns the object of `node` with this row. A new `end` replaces its whole spec.
+    fn with_row(
+        &self,
+        node: NodeIndex,
+        (row, backend): (Row, BackendChoice),
+        end: Option<SystemTime>,
+    ) -> Value {
+        let mut object = self.objects[node].clone();
+        if let Some(end) = end {
+            object["spec"] = json!(NodeDelaysSpec {
+                backend,
+                ..self.spec_of(row)
+            });
+            set_end(&mut object, DelayExpiry::Until(end));
+        } else if row.has_replay_rules() {
+            object["spec"]["timeline"]["rules"] = json!(row.rules);
+        } else if let Some(spec) = object["spec"].as_object_mut() {
+            spec.insert("row".to_owned(), json!(row));
+            spec.retain(|field, _| field != "paths" && field != "except");
+        }
+
+        if self.needs_earlier_form {
+            earlier_form::convert(&mut object["spec"]);
+        }
+        object
+    }
+
+    /// Prefers the readable form of a spec, which cannot hold rules.
+    fn spec_of(&self, row: Row) -> NodeDelaysSpec {
+        if row.rules.as_ref().is_some_and(|rules| rules.version > 0) {
+            return NodeDelaysSpec {
+                row: Some(row),
+                ..NodeDelaysSpec::default()
+            };
+        }
+        NodeDelaysSpec::from_row(&row, |path| receiver(self.nodes, path))
+    }
+}
+
+impl RuleStore for NodeDelaysStore<'_> {
+    fn lock(&mut self) -> Result<(), TestbedError> {
+        self.api.lock()
+    }
+
+    fn unlock(&mut self) {
+        self.api.unlock();
+    }
+
+    fn read(&mut self) -> Result<StoredNetwork, TestbedError> {
+        let all = self.api.list()?.into_iter();
+        let mut stored: BTreeMap<String, Value> =
+            all.map(|it| (name_of(&it).to_owned(), it)).collect();
+        for object in &mut self.objects {
+            if let Some(found) = stored.remove(name_of(object)) {
+                *object = found;
+            }
+        }
+
+        let now = self.api.now();
+        let statuses = self.objects.iter();
+        let statuses = statuses.map(|object| status_of(object, now).unwrap_or_default());
+        Ok(StoredNetwork {
+            present: statuses.enumerate().collect(),
+            absent: AbsentNodes::new(),
+            agentless: BTreeSet::new(),
+            layout: RuleLayout::Shared(Box::default()),
+            needs_lease: true,
+            now: Expiry::at(now),
+        })
+    }
+
+    fn write(&mut self, update: NetworkUpdate<'_>) -> Result<WriteReport, TestbedError> {
+        let end = update.stay.map(|stay| self.api.now() + stay);
+        // Only a refresh writes the object of a node without delays, and it is never rolled back.
+        let rows = update.nodes.into_iter();
+        let (nodes, wanted): (Vec<NodeIndex>, Vec<Value>) = rows
+            .filter_map(|(node, row)| Some((node, self.with_row(node, row?, end))))
+            .filter(|(node, object)| *object != self.objects[*node])
+            .unzip();
+
+        let mut report = WriteReport::default();
+        let mut written = BTreeMap::new();
+        for (node, result) in nodes.into_iter().zip(write_all(self.api, &wanted)) {
+            match result {
+                Ok(object) => {
+                    written.insert(name_of(&object).to_owned(), node);
+                    self.objects[node] = object;
+                }
+                Err(error) => drop(
+                    report
+                        .failed
+                        .insert(node, Absence::failed(error.to_string())),
+                ),
+            }
+        }
+        report.operations = written.len();
+
+        let names: Vec<String> = written.keys().cloned().collect();
+        for (name, why) in self.api.wait(&names)? {
+            report.failed.insert(written[&name], Absence::failed(why));
+        }
+        Ok(report)
+    }
+}
+
+/// Returns what an agent that has applied `object` would report, unless it asks for no delays.
+fn status_of(object: &Value, now: SystemTime) -> Option<NodeStatus> {
+    let spec = UnvalidatedNodeDelays::read(object.clone())
+        .ok()?
+        .spec
+        .ok()?;
+    let ValidatedSpec::Delay(row, choice, _) = spec.task(now).ok()? else {
+        return None;
+    };
+    Some(NodeStatus {
+        backend: Some(match choice {
+            BackendChoice::Netem => Backend::Netem,
+            _ => Backend::Userspace,
+        }),
+        is_backend_automatic: choice == BackendChoice::Auto,
+        row,
+        replay: spec.timeline.map(|timeline| ReplayProgress {
+            name: timeline.name,
+            phase: ReplayPhase::Running,
+            ..ReplayProgress::default()
+        }),
+        ..NodeStatus::default()
+    })
+}

@@ -1,0 +1,74 @@
+//! Matches a delay table to the nodes of a connected testbed.
+
+use super::ConnectedTestbed;
+use crate::TestbedError;
+use crate::port::node_matching::{in_order, mismatch, without_spare_nodes};
+use longhaul_core::topology::NodeName;
+use longhaul_network::intended::IntendedNetwork;
+
+impl ConnectedTestbed {
+    /// Converts a delay table between regions or services into a table between the nodes, in any
+    /// order.
+    pub fn spread(
+        &self,
+        table: IntendedNetwork,
+        source: &str,
+    ) -> Result<IntendedNetwork, TestbedError> {
+        let table = match self.shared_links() {
+            Some(_) => table.for_lab(),
+            None => table.unshared(),
+        };
+        self.adapter.fit(table, source)
+    }
+
+    /// Returns the names under which the testbed's nodes appear in a file, given the file's node
+    /// names `in_file`.
+    pub fn aliases(&self, in_file: &[NodeName]) -> Vec<NodeName> {
+        self.adapter.aliases(in_file, self.names())
+    }
+
+    /// Converts a delay table read from a file into a table between the testbed's nodes, in node
+    /// order.
+    pub fn fit(
+        &self,
+        table: IntendedNetwork,
+        source: &str,
+    ) -> Result<IntendedNetwork, TestbedError> {
+        self.arrange(self.spread(table, source)?, source)
+    }
+
+    /// Like [`fit`](Self::fit), but leaves out the entries of the table that match no node.
+    pub fn fit_with_spares(
+        &self,
+        table: IntendedNetwork,
+        source: &str,
+    ) -> Result<IntendedNetwork, TestbedError> {
+        let spread = self.spread(table, source)?;
+        let names = self.aliases(spread.matrix().names());
+        self.arrange(without_spare_nodes(&names, spread, source)?, source)
+    }
+
+    /// Puts a table between the nodes into their order, and adapts it to their abilities.
+    fn arrange(
+        &self,
+        spread: IntendedNetwork,
+        source: &str,
+    ) -> Result<IntendedNetwork, TestbedError> {
+        let names = self.aliases(spread.matrix().names());
+        let ordered = in_order(&names, &self.to_string(), spread, source).map_err(|error| {
+            match self.adapter.advice_on_mismatch() {
+                Some(advice) => mismatch(format!("{advice}: {error}")),
+                None => error,
+            }
+        })?;
+        let mut far_ends = self.without_agents();
+        far_ends.retain(|node| Some(*node) != self.testbed.machine());
+        let ordered = match far_ends.as_slice() {
+            [] => ordered,
+            ends => ordered
+                .with_far_ends(ends)
+                .map_err(|error| mismatch(format!("{source}: {error}")))?,
+        };
+        Ok(ordered.protecting(self.protected()))
+    }
+}

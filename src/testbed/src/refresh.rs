@@ -1,0 +1,217 @@
+//! The result of a refresh, and the news in it since the previous one. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::port::TestbedIdentity;
+use crate::transaction::RuleEditOutcome;
+use longhaul_core::message::{Message, Role};
+use longhaul_core::sanitize::OneLine;
+use longhaul_core::topology::NodeName;
+use longhaul_network::intended::{NameScope, NetworkChanges};
+
+#[derive(Debug)]
+pub struct RefreshOutcome {
+    pub identity: TestbedIdentity,
+    pub nodes: BTreeMap<NodeName, RefreshedNode>,
+    /// The earliest end of the delays among the nodes that are served.
+    pub until: Option<SystemTime>,
+    pub operations: usize,
+    pub changes: NetworkChanges,
+    pub notes: Vec<String>,
+}
+
+/// The effect of a refresh on one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RefreshedNode {
+    Kept,
+    /// The node had no delays.
+    Restored,
+    /// The node has addresses that its peers did not delay.
+    Readdressed,
+    /// The node is not served, for this reason.
+    Missed(String),
+}
+
+impl RefreshOutcome {
+    /// `scope` is that of the testbed.
+    pub fn new(identity: TestbedIdentity, edit: &RuleEditOutcome, scope: NameScope) -> Self {
+        let state = |name| match edit.missed.get(name) {
+            Some(why) => RefreshedNode::Missed(why.clone()),
+            None if edit.undelayed.contains(name) => RefreshedNode::Restored,
+            None if edit.readdressed.contains(name) => RefreshedNode::Readdressed,
+            None => RefreshedNode::Kept,
+        };
+        let names = edit.nodes.iter().map(|node| &node.name);
+        Self {
+            identity,
+            nodes: names.map(|name| (name.clone(), state(name))).collect(),
+            until: None,
+            operations: edit.operations,
+            changes: edit.changes(scope),
+            notes: edit
+                .notes
+                .iter()
+                .chain(&edit.backend_note)
+                .cloned()
+                .collect(),
+        }
+    }
+
+    /// Records that these nodes are not served, each with the reason.
+    pub fn miss(&mut self, nodes: impl IntoIterator<Item = (NodeName, String)>) {
+        let missed = nodes.into_iter();
+        self.nodes
+            .extend(missed.map(|(name, why)| (name, RefreshedNode::Missed(why))));
+    }
+
+    /// Returns the nodes that are not served, each with the reason.
+    pub fn missed(&self) -> impl Iterator<Item = (&NodeName, &str)> {
+        self.nodes.iter().filter_map(|(name, state)| match state {
+            RefreshedNode::Missed(why) => Some((name, why.as_str())),
+            _ => None,
+        })
+    }
+}
+
+/// The state of a testbed after the previous refresh.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RefreshHistory {
+    served: BTreeSet<NodeName>,
+    lost: BTreeSet<NodeName>,
+    /// True if the previous refresh could not begin.
+    was_blocked: bool,
+}
+
+impl RefreshHistory {
+    /// Records a refresh that could not begin. Returns a line unless the previous one could not
+    /// either, or in any case if it `repeats_losses`.
+    pub fn record_obstacle(&mut self, why: &str, repeats_losses: bool) -> Option<Message> {
+        let is_news = !std::mem::replace(&mut self.was_blocked, true);
+        (is_news || repeats_losses)
+            .then(|| Message::failure(format!("not refreshed: {}", OneLine(why))))
+    }
+
+    /// Records a refresh. Returns a line for each node that is lost or back, and also for those that
+    /// are still lost if it `repeats_losses`.
+    pub fn record(&mut self, outcome: &RefreshOutcome, repeats_losses: bool) -> Vec<Message> {
+        let earlier = std::mem::take(self);
+        let testbed = &outcome.identity;
+        let mut news = Vec::new();
+        if earlier.was_blocked {
+            news.push(news_line(format!("{testbed} is refreshed again")));
+        }
+
+        for (name, state) in &outcome.nodes {
+            let was_lost = earlier.lost.contains(name);
+            // The command that blocked the refresh has usually cleared the nodes.
+            let was_served = earlier.served.contains(name) && !earlier.was_blocked;
+            let line = |label: &str, rest: &str| format!("{label}: `{name}` of {testbed}{rest}");
+            news.extend(match state {
+                RefreshedNode::Missed(why) => (!was_lost || repeats_losses)
+                    .then(|| Message::failure(line("lost", &format!(": {}", OneLine(why))))),
+                _ if was_lost => Some(news_line(line("back", " has its delays"))),
+                RefreshedNode::Restored if was_served => {
+                    Some(news_line(line("back", " had no delays, as after a reboot")))
+                }
+                RefreshedNode::Readdressed => Some(news_line(line(
+                    "back",
+                    " had an address that was not delayed",
+                ))),
+                RefreshedNode::Restored | RefreshedNode::Kept => None,
+            });
+
+            match state {
+                RefreshedNode::Missed(_) => self.lost.insert(name.clone()),
+                _ => self.served.insert(name.clone()),
+            };
+        }
+
+        let gone = earlier
+            .lost
+            .iter()
+            .filter(|name| !outcome.nodes.contains_key(name));
+        news.extend(gone.map(|name| news_line(format!("gone: `{name}` has left {testbed}"))));
+        news
+    }
+}
+
+/// Returns good news in the role of the bad, so that `--quiet` prints both.
+fn news_line(text: String) -> Message {
+    Message::new(Role::Failure, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RefreshedNode::{Kept, Missed, Readdressed, Restored};
+    use super::*;
+    use longhaul_core::message::texts;
+
+    fn outcome(states: &[RefreshedNode]) -> RefreshOutcome {
+        RefreshOutcome {
+            identity: TestbedIdentity {
+                kind: "testbed",
+                name: "edge".to_owned(),
+                option: "--hosts …",
+                noun: "host",
+            },
+            nodes: (1..).map(NodeName::numbered).zip(states.to_vec()).collect(),
+            until: None,
+            operations: 0,
+            changes: NetworkChanges::default(),
+            notes: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn each_loss_and_return_is_news_once() {
+        let down = |why: &str| Missed(why.to_owned());
+        let mut history = RefreshHistory::default();
+        for (states, expected) in [
+            (
+                vec![Restored, down("timeout")],
+                "lost: `n2` of testbed `edge`: timeout",
+            ),
+            (vec![Kept, down("no route")], ""),
+            (
+                vec![Kept, Restored],
+                "back: `n2` of testbed `edge` has its delays",
+            ),
+            (vec![Kept, Kept, Restored], ""),
+            (
+                vec![Restored, Kept],
+                "back: `n1` of testbed `edge` had no delays, as after a reboot",
+            ),
+            (
+                vec![Kept, Readdressed],
+                "back: `n2` of testbed `edge` had an address that was not delayed",
+            ),
+            (
+                vec![Kept, down("refused")],
+                "lost: `n2` of testbed `edge`: refused",
+            ),
+            (vec![Kept], "gone: `n2` has left testbed `edge`"),
+            (vec![Kept], ""),
+        ] {
+            let news = texts(history.record(&outcome(&states), false));
+            assert_eq!(news.join("\n"), expected, "{states:?}");
+        }
+    }
+
+    #[test]
+    fn obstacle_is_news_once_and_keeps_the_lost_nodes() {
+        let lost = Missed("timeout".to_owned());
+        let mut history = RefreshHistory::default();
+        history.record(&outcome(&[Kept, lost.clone()]), false);
+
+        assert!(history.record_obstacle("held", false).is_some());
+        assert!(history.record_obstacle("held", false).is_none());
+        assert!(history.record_obstacle("held", true).is_some());
+
+        let news = history.record(&outcome(&[Restored, lost]), false);
+        assert_eq!(texts(news), ["testbed `edge` is refreshed again"]);
+    }
+}

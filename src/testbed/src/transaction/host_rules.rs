@@ -1,0 +1,162 @@
+//! Changes the rules of hosts, each of which has its own copy. Performs no I/O.
+//!
+//! Every slice of rules here has one copy for each node of the observation, in its order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::draft::NodePair;
+use super::store::StoredNetwork;
+use crate::TestbedError;
+use crate::membership::{MemberRole, has_network};
+use crate::port::mismatch;
+use crate::reconcile::{Observation, ObservedNode};
+use longhaul_core::topology::NodeName;
+use longhaul_network::intended::{NameScope, Regions, RuleChange, RuleError, Rules};
+use longhaul_shaping::Row;
+
+#[derive(Default)]
+pub(super) struct RecordedChange {
+    /// The paths that the change selects.
+    pub(super) paths: BTreeSet<NodePair>,
+    /// Set if the change heals a partition that none of the hosts has.
+    pub(super) unknown: Option<RuleError>,
+}
+
+/// Records a change in the copy of each host.
+pub(super) fn record(
+    stored: &StoredNetwork,
+    observation: &Observation,
+    copies: &mut [Rules],
+    (change, regions): (&RuleChange, &Regions),
+    base: &[Row],
+) -> Result<RecordedChange, TestbedError> {
+    let named = &observation.scope;
+    let hosts = &observation.nodes;
+    let number = hosts
+        .iter()
+        .map(|host| host.rules.last_change() + 1)
+        .fold(stored.now.0, u64::max);
+    let present: BTreeMap<_, _> = hosts
+        .iter()
+        .map(|host| (observation.name(host), &host.rules))
+        .collect();
+    // A holder may remember changes that only a host which has rebooted since had seen.
+    let any_lacks_network = stored.agents().any(|(_, status)| !has_network(status));
+
+    let mut paths = BTreeSet::new();
+    let mut unknown = Vec::new();
+    // The distinct copies so far, each with a host that has recorded the change in it.
+    let mut recorded: Vec<(Rules, usize)> = Vec::new();
+    for (index, host) in hosts.iter().enumerate() {
+        let scope = host.scope(named);
+        let mut peers = scope.nodes.iter();
+        let are_all_present = peers.all(|peer| present.contains_key(&peer.name))
+            && !(any_lacks_network && has_network(&host.status));
+        let mut rules = copies[index].clone();
+        let name = observation.name(host);
+        rules.begin_change(name, named, &present, are_all_present, number);
+
+        let alike = recorded.iter().find(|(known, _)| known.is_alike(&rules));
+        let selected = if let Some((_, peer)) = alike {
+            rules.repeat_change(&copies[*peer]).map(|()| Vec::new())
+        } else {
+            let before = rules.clone();
+            rules
+                .record(change, named, regions, base)
+                .inspect(|_| recorded.push((before, index)))
+        };
+        match selected {
+            Ok(selected) => paths.extend(selected),
+            Err(error @ RuleError::NoSuchPartition(..)) => {
+                // The host may have missed an earlier `heal`, and have caught up just now.
+                if rules.partitions().eq(host.rules.partitions()) {
+                    unknown.push(error);
+                }
+            }
+            Err(error) => return Err(mismatch(error)),
+        }
+
+        rules.set_standalone(!has_network(&host.status));
+        copies[index] = rules;
+    }
+
+    let is_unknown = unknown.len() == hosts.len();
+    Ok(RecordedChange {
+        paths,
+        unknown: unknown.pop().filter(|_| is_unknown),
+    })
+}
+
+/// Gives the hosts that have lost their rules, by a reboot or with their network, those that their
+/// peers keep for them.
+pub(super) fn restore(stored: &StoredNetwork, observation: &Observation, copies: &mut [Rules]) {
+    let any_has_network = stored.agents().any(|(_, status)| has_network(status));
+    let is_intact = |host: &ObservedNode| {
+        has_network(&host.status) || !any_has_network && host.status.backend.is_some()
+    };
+    let hosts = observation.nodes.iter().zip(copies);
+    let (intact, lost): (Vec<_>, Vec<_>) = hosts
+        .filter(|(host, _)| !stored.agentless.contains(&host.node))
+        .partition(|(host, _)| is_intact(host));
+
+    let peers: BTreeMap<&NodeName, &Rules> = intact
+        .iter()
+        .map(|(host, copy)| (observation.name(host), &**copy))
+        .collect();
+    let nodes = &observation.scope.nodes;
+    let absent: BTreeSet<NodeName> = stored
+        .absent
+        .keys()
+        .map(|node| nodes[*node].name.clone())
+        .collect();
+    for (host, copy) in lost {
+        copy.restore(observation.name(host), &peers, &absent);
+    }
+}
+
+/// Returns the senders of healed paths that miss the change. The `copies` remember them, so that a
+/// second `heal` does not succeed without them.
+pub(super) fn note_unhealed(
+    named: &NameScope,
+    hosts: &mut [(&ObservedNode, &mut Rules)],
+    unreachable: &BTreeSet<NodeName>,
+) -> BTreeSet<NodeName> {
+    let known = hosts
+        .iter()
+        .filter_map(|(host, _)| host.membership.as_ref())
+        .flat_map(|known| &known.members);
+    let mut names: BTreeSet<NodeName> = known
+        .filter(|member| member.role == MemberRole::Former)
+        .map(|member| member.node.name.clone())
+        .collect();
+
+    // Without a network, an earlier `heal` may have left these hosts nothing to remember with.
+    let has_nothing = |host: &ObservedNode| {
+        !has_network(&host.status) && host.rules.partitions().next().is_none()
+    };
+    if hosts.iter().all(|(host, _)| has_nothing(host)) {
+        names.extend(unreachable.iter().cloned());
+    }
+
+    let mut missed = BTreeSet::new();
+    let are_alike = |a: &ObservedNode, b: &ObservedNode| {
+        a.rules.is_alike(&b.rules) && a.scope(named) == b.scope(named)
+    };
+    for alike in hosts.chunk_by(|(a, _), (b, _)| are_alike(a, b)) {
+        let (host, after) = &alike[0];
+        let scope = host.scope(named);
+        for (from, _) in after.healed_paths(&host.rules, &scope) {
+            let name = &scope.nodes[from].name;
+            if from >= named.nodes.len() || unreachable.contains(name) {
+                missed.insert(name.clone());
+            }
+        }
+    }
+    for (_, copy) in hosts {
+        names.extend(copy.note_unhealed(&missed));
+    }
+
+    let is_unnamed = |name: &NodeName| named.nodes.iter().all(|node| node.name != *name);
+    names.retain(|name| unreachable.contains(name) || is_unnamed(name));
+    names
+}

@@ -1,0 +1,103 @@
+//! [`RuleEditOutcome`]: the result of a transaction.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use super::draft::NodePair;
+use longhaul_core::topology::{Node, NodeName};
+use longhaul_core::units::Span;
+use longhaul_network::intended::{
+    NameScope, NetworkChanges, NetworkState, PathOverride, Regions, RuleChange, Rules,
+};
+use longhaul_shaping::{Row, Topology};
+
+#[derive(Debug, Default)]
+pub struct RuleEditOutcome {
+    /// The nodes at the time of the change, to which `paths` and `rows` refer.
+    pub nodes: Vec<Node>,
+    /// All paths that the change selects, including those that it leaves as they were.
+    pub paths: Vec<PathOverride>,
+    /// Each node's impairments before and after the change.
+    pub rows: Vec<(Row, Row)>,
+    /// The rules after the change.
+    pub rules: Rules,
+    /// The end of a temporary change.
+    pub end: Option<SystemTime>,
+    pub operations: usize,
+    /// Says why a node has left netem, or how netem deviates from the new impairments.
+    pub backend_note: Option<String>,
+    /// The paths of a partition that `paths` omits, as one of their ends does not run.
+    pub pending: Vec<[NodeName; 2]>,
+    /// Known ways across a partition, other than its paths. After `heal`, the cuts that remain.
+    pub leaks: Vec<String>,
+    /// Describes the nodes and the traffic that the change does not reach.
+    pub notes: Vec<String>,
+    /// The nodes that have not got the change, each with the reason.
+    pub missed: BTreeMap<NodeName, String>,
+    /// The nodes that had no network before the change.
+    pub undelayed: BTreeSet<NodeName>,
+    /// The nodes whose current addresses no peer delayed before the change.
+    pub readdressed: BTreeSet<NodeName>,
+}
+
+impl RuleEditOutcome {
+    /// Returns the links before and after the change, if there are any.
+    pub fn topologies(&self) -> Option<[&Topology; 2]> {
+        self.rows
+            .iter()
+            .find_map(|(before, now)| Some([before.topology.as_deref()?, now.topology.as_deref()?]))
+    }
+
+    /// Returns what the change has done to the network. `scope` is that of the testbed.
+    pub fn changes(&self, scope: NameScope) -> NetworkChanges {
+        // Members may have started or stopped since the testbed was connected.
+        let scope = if scope.nodes == self.nodes {
+            scope
+        } else {
+            NameScope::new(&self.nodes, &Regions::default())
+        };
+        let rows: (Vec<Row>, Vec<Row>) = self.rows.iter().cloned().unzip();
+        let [before, after] = <[_; 2]>::from(rows)
+            .map(|rows| NetworkState::from_rows(&scope, &rows).without_rule_list());
+        NetworkChanges::between(&before, &after)
+    }
+
+    /// Returns the change that lets routes converge, and the time until it is due.
+    pub(crate) fn convergence(&self) -> Option<(Span, RuleChange)> {
+        let links = self.rules.converging();
+        let [_, topology] = self.topologies().filter(|_| !links.is_empty())?;
+        Some((topology.convergence, RuleChange::Converge(links)))
+    }
+
+    /// Combines this change with the convergence of routes that followed it.
+    pub(crate) fn followed_by(self, mut later: Self) -> Self {
+        if self.nodes != later.nodes {
+            return later;
+        }
+        let paths = self.paths.iter().chain(&later.paths);
+        let paths: BTreeSet<NodePair> = paths.map(|path| (path.from, path.to)).collect();
+        for ((before, _), (first, _)) in later.rows.iter_mut().zip(self.rows) {
+            *before = first;
+        }
+        later.paths.clear();
+        later.operations += self.operations;
+        later.backend_note = self.backend_note.or(later.backend_note);
+        later.selecting(&Vec::from_iter(paths))
+    }
+
+    /// Lists `paths` with their impairments before and after the change.
+    #[must_use]
+    pub fn selecting(mut self, paths: &[NodePair]) -> Self {
+        for &(from, to) in paths {
+            let (before, now) = &self.rows[from];
+            let base = before.as_applied();
+            self.paths.push(PathOverride {
+                from,
+                to,
+                before: before.current_intent(&self.nodes[to], Some(base)),
+                now: now.current_intent(&self.nodes[to], Some(base)),
+            });
+        }
+        self
+    }
+}
